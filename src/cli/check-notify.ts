@@ -9,11 +9,16 @@ import { completeMessage } from '../notify/rules.ts';
 import { readLogbook } from '../report/logbook.ts';
 import { describeReceiver, listReceivers } from '../state/receivers.ts';
 
-/** Prints a summary and a line for each receiver. Returns the exit code of a monitoring plugin. */
+/**
+ * Sends a test notification to each receiver, and prints the results.
+ *
+ * @returns The exit code of a monitoring plugin.
+ */
 export async function testNotifications(env: Env, io: CommandIo): Promise<number> {
   const nowMs = env.clock.now();
   const { nodename } = env.host;
   const { receivers, refusals } = listReceivers(env);
+
   const text = `This is a test from ${nodename}. You get a notification like this one when a node fails.\n`;
   const message = completeMessage(
     { id: `${nowMs}-${nodename}-test`, event: 'test', subject: 'test notification from ganeti-ha', text },
@@ -22,15 +27,20 @@ export async function testNotifications(env: Env, io: CommandIo): Promise<number
   const results = await Promise.all(
     receivers.map(async (to) => ({ to, ...(await sendTo(env, to, message)) })),
   );
+
   const lines = results.map((sent) => {
     const { length } = listWaiting(readLogbook(env), sent.to, nowMs);
     const queued = length === 0 ? '' : ` (${formatCount(length, 'earlier notification')} queued)`;
     const result = sent.kind === 'done' ? 'accepted; check that it arrives' : `failed: ${sent.message}`;
     return `${describeReceiver(env, sent.to)}${queued}: ${result}`;
   });
+
   const accepted = results.filter(({ kind }) => kind === 'done').length;
   const total = receivers.length + refusals.length;
-  const state = total === 0 ? 'warning' : accepted < total ? 'critical' : 'ok';
+  const haveAllAccepted = accepted === total;
+  const stateOfDelivery = haveAllAccepted ? 'ok' : 'critical';
+  const state = total === 0 ? 'warning' : stateOfDelivery;
+
   const summary =
     total === 0
       ? 'this node has no receivers of notifications. For the fix, run: gnt-ha check'

@@ -1,7 +1,8 @@
 // The texts of `gnt-ha --help` and of the man page: the first steps, and a summary and examples for each command.
 
 import { Reason } from '../problems/codes.ts';
-/** Leads a new user from the installation through the first failure. */
+
+/** The part of the help that leads a new user from the installation through the first failure. */
 export const FIRST_STEPS = `  1. Observe, without acting:
        gnt-ha setup --mode observe --autorepair failover
        gnt-ha status
@@ -19,13 +20,14 @@ export const FIRST_STEPS = `  1. Observe, without acting:
   5. To add a node, install ganeti-ha on it and run:
        gnt-node add node4`;
 
+/** The part of the help that lists the exit codes. */
 export const EXIT_STATUS = `  status, check   0 OK, 1 warning, 2 critical, 3 unknown or usage error
   all others      0 done, 1 failed or refused, 2 usage error`;
 
-/** Each example has the arguments that follow the name of the command. */
+/** The summary of a command and its examples. An example consists of the arguments after the command's name. */
 type HelpEntry = readonly [summary: string, ...examples: string[]];
 
-/** By group and by command. */
+/** The help entries, by the heading of their group and by command. */
 const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
   'Set up:': {
     setup: [
@@ -68,12 +70,28 @@ const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
   },
 };
 
-/** `name`: the words after `gnt-ha`. Throws for a command without help. */
-export function findHelp(name: string) {
-  for (const [group, { [name]: entry }] of Object.entries(HELP)) {
+/** What the help and the man page say about one command, besides its options. */
+interface CommandHelp {
+  readonly group: string;
+  readonly summary: string;
+  /** Complete command lines. */
+  readonly examples: readonly string[];
+}
+
+/**
+ * Returns the group, the summary and the examples of a command.
+ *
+ * @param name The words after `gnt-ha`, such as `incidents cancel`.
+ * @throws If the command has no help entry.
+ */
+export function findHelp(name: string): CommandHelp {
+  for (const [group, entries] of Object.entries(HELP)) {
+    const entry = entries[name];
     if (entry === undefined) continue;
+
     const [summary, ...examples] = entry;
     return { group, summary, examples: examples.map((args) => `gnt-ha ${name} ${args}`.trimEnd()) };
   }
+
   throw new Error(`gnt-ha ${name} has no help`);
 }

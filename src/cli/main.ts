@@ -18,7 +18,7 @@ import { statusCommand } from './status.ts';
 import { overwriteText, type Terminal } from './terminal.ts';
 import { whyCommand } from './why.ts';
 
-/** In the order of the help and the man page. */
+/** All subcommands, in the order in which the help and the man page list them. */
 export const SUBCOMMANDS: readonly Subcommand[] = [
   setupCommand,
   checkCommand,
@@ -37,32 +37,38 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   resumeCommand,
 ];
 
-/** The user and the terminal. */
+/** What the process that runs a command line provides: its terminal, the user's answers, and its version. */
 interface Caller extends Pick<CommandIo, 'confirm' | 'interrupted'> {
-  /** Undefined if standard output is not a terminal. */
+  /** Returns the size of the terminal, or undefined if standard output is not a terminal. */
   terminal(): Terminal | undefined;
-  /** Version of this program, for `--version`. A second line names the bundled runtime. */
+  /** The version of this program, for `--version`. A second line names the bundled runtime. */
   readonly version: string;
 }
 
-const NOBODY: Caller = {
+const NO_TERMINAL: Caller = {
   version: 'unknown',
   terminal: () => undefined,
   confirm: async (_question, unattended = false) => unattended,
   interrupted: () => new Promise(() => {}),
 };
 
+interface CommandLineResult {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
 /**
- * Runs `gnt-ha` and returns its exit code and output. Usage errors return 2, or the subcommand's own code. With
- * `live`, each text is passed on at once and the returned output is empty. Without a caller, it behaves as
- * without a terminal.
+ * Runs `gnt-ha` and returns its exit code and output. A usage error returns 2, or the subcommand's own code.
+ *
+ * @param live Receives each piece of output at once. The returned output is then empty.
  */
 export async function runCommandLine(
   env: Env,
   args: readonly string[],
   live?: (stream: 'stdout' | 'stderr', text: string) => void,
-  { version, terminal, ...person }: Caller = NOBODY,
-) {
+  { version, terminal, ...user }: Caller = NO_TERMINAL,
+): Promise<CommandLineResult> {
   const out = { stdout: '', stderr: '' };
   const write = (stream: 'stdout' | 'stderr', text: string): void => {
     if (live === undefined) {
@@ -71,14 +77,17 @@ export async function runCommandLine(
       live(stream, text);
     }
   };
+
   const hasColours = terminal() !== undefined && !env.vars.NO_COLOR && env.vars.TERM !== 'dumb';
   const show = (text: string, colour?: (text: string) => string): void =>
     write('stdout', hasColours && colour !== undefined ? colour(text) : text);
+
   const print: CommandIo['print'] = (text, colour) => show(replaceControlCharacters(text), colour);
   const warn = (text: string): void => write('stderr', replaceControlCharacters(text));
   const redraw: CommandIo['redraw'] = (text, colour) =>
     show(overwriteText(replaceControlCharacters(text), terminal()), colour);
-  const io: CommandIo = { print, warn, redraw, ...person };
+  const io: CommandIo = { print, warn, redraw, ...user };
+
   const safeEnv = {
     ...env,
     log: (level: LogLevel, text: string) => env.log(level, replaceControlCharacters(text)),
@@ -114,34 +123,28 @@ async function runSubcommand(
   const program = describeProgram(version, io);
   let code = 0;
   let usageCode = USAGE_ERROR;
+
   const add = (to: Command, subcommand: Subcommand): void => {
     const command = subcommand.describe().copyInheritedSettings(to);
     command.exitOverride((error) => {
       usageCode = subcommand.usageCode ?? USAGE_ERROR;
       throw error;
     });
+
     const name = to === program ? command.name() : `${to.name()} ${command.name()}`;
     const { group, summary, examples } = findHelp(name);
     if (to === program) command.helpGroup(group);
     command.summary(summary).addHelpText('after', ['\nExamples:', ...examples].join('\n  '));
     command.showHelpAfterError(`See: gnt-ha ${name} --help`);
+
     for (const child of subcommand.subcommands ?? []) add(command, child);
     command.action(async () => {
-      const result = await subcommand.run(env, command, io).catch((error: unknown) => {
-        if (error instanceof CommanderError || subcommand.usageCode === undefined) throw error;
-        // Node would exit with 1, which a monitoring system takes for a mere warning.
-        io.print(`UNKNOWN: ${String(error)}\n`);
-        return subcommand.usageCode;
-      });
-      if (typeof result === 'number') {
-        code = result;
-      } else if (result.kind === 'failed') {
-        code = failWith(io, result.message);
-      }
+      code = await runParsedCommand(env, subcommand, command, io);
     });
     to.addCommand(command);
   };
   for (const subcommand of SUBCOMMANDS) add(program, subcommand);
+
   try {
     await program.parseAsync([...args], { from: 'user' });
   } catch (error) {
@@ -151,7 +154,26 @@ async function runSubcommand(
   return code;
 }
 
-/** Names, tags and reasons were written by other users. Control characters in them must not reach the terminal. */
+/** Runs a subcommand whose arguments have been parsed, prints its failure, and returns its exit code. */
+async function runParsedCommand(
+  env: Env,
+  subcommand: Subcommand,
+  command: Command,
+  io: CommandIo,
+): Promise<number> {
+  const result = await subcommand.run(env, command, io).catch((error: unknown) => {
+    if (error instanceof CommanderError || subcommand.usageCode === undefined) throw error;
+
+    // Node.js would exit with 1, which a monitoring system takes for a mere warning.
+    io.print(`UNKNOWN: ${String(error)}\n`);
+    return subcommand.usageCode;
+  });
+
+  if (typeof result === 'number') return result;
+  return result.kind === 'failed' ? failWith(io, result.message) : 0;
+}
+
+/** Replaces control characters with `?`, because other users have written the names, tags and reasons in the output. */
 function replaceControlCharacters(text: string): string {
   return text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f]/g, '?');
 }

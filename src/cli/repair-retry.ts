@@ -10,32 +10,41 @@ import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/pass.ts';
 import { planForgettingFailures } from '../repair/rules/forget.ts';
 
-/** `snapshot`: of the selected instances. Fails without a change if no new repair could follow now. */
+/**
+ * Removes the tags that record failed repairs. Fails without a change if no new repair could follow now.
+ *
+ * @param snapshot A snapshot whose plan covers only the selected instances.
+ */
 export async function forgetFailedRepairs(
   { env, trigger }: RepairRequest,
   snapshot: RepairSnapshot,
 ): Promise<Attempt> {
   const { facts, plan } = snapshot;
   const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}. See: gnt-ha status --all`);
+
   const refusal = findRefusal(facts.situation, 'start-instance');
   if (refusal !== undefined) return refuse(refusal.text);
   const held = plan.instances.find(({ policy }) => policy.kind === 'suspended' || policy.kind === 'unclear');
   if (held !== undefined) return refuse(`a tag forbids repairs of ${held.instance}`);
+
   const changes = facts.instances
     .filter(({ name }) => plan.instances.some(({ instance }) => instance === name))
     .map(({ name, tags, writtenTags = tags }) => ({ name, ...planForgettingFailures(writtenTags) }))
     .filter(({ remove }) => remove.length > 0);
   if (changes.length === 0) return DONE;
+
   const busy = facts.jobs.find(
     ({ status, instances }) =>
       status === 'unfinished' && changes.some(({ name }) => instances.includes(name)),
   );
   if (busy !== undefined) return refuse(`job ${busy.id} has to end first`);
+
   const operator = operatorName(env);
   const why = { source: 'gnt-ha', text: `repair --retry by ${operator}`, nowMs: env.clock.now() };
   const ops = changes.flatMap((change) => changeTags({ kind: 'instance', name: change.name }, change, why));
   const removed = await runJobOnMaster({ env, operator }, ops);
   if (removed.kind === 'failed') return failure(`${removed.message}. To try again, run the same command.`);
+
   const request = { event: 'request', did: 'repair --retry', by: operator } as const;
   const events = changes.map(({ name }) => ({ ...request, instance: name }));
   logEvents(env, trigger, events);

@@ -4,14 +4,17 @@ import { formatTime, listSome } from '../env/format.ts';
 import { toShownState } from '../instances/rules/health.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { remedyOf } from '../problems/problem.ts';
-import { formatRemedy, formatRemedyLines, toSentence } from '../problems/remedy.ts';
+import { formatRemedy, formatRemedyLines, type Remedy, toSentence } from '../problems/remedy.ts';
 import {
+  type Action,
   type InstancePlan,
   type Policy,
   type PolicySource,
   REPAIR_HEALTH_STATES,
   type RepairFacts,
   type RepairPlan,
+  type StepKind,
+  type TagChange,
 } from '../repair/facts.ts';
 import { adviseOnInstance } from '../repair/rules/advice.ts';
 import { describeCause } from '../repair/rules/problems.ts';
@@ -19,20 +22,51 @@ import { readRepairTagState } from '../repair/tags.ts';
 import { STEP_TEXTS } from '../state/event-texts.ts';
 import { formatSection } from './shared.ts';
 
-export type RepairView = ReturnType<typeof repairView>;
+/** The repair plan, in the form in which it is printed as text or JSON. */
+export interface RepairView {
+  /** Why no new repair may start, or null if repairs are allowed. */
+  readonly stopped: string | null;
+  /** The number of instances in each repair state. */
+  readonly counts: Readonly<Record<string, number>>;
+  readonly instances: readonly InstanceView[];
+  readonly expired: RepairPlan['expired'];
+  readonly warnings: readonly string[];
+}
 
-type InstanceView = ReturnType<typeof toInstanceView>;
+/** The state of the repair of one instance, and its next step. */
+interface InstanceView extends Pick<InstancePlan, 'instance' | 'state' | 'because' | 'policy'> {
+  readonly remedy: Remedy | null;
+  readonly observed: ReturnType<typeof toShownState>;
+  readonly mirror: InstancePlan['subject']['observed']['mirror'];
+  readonly next: NextStepView;
+  /** When the repair failed or began, in milliseconds since the epoch. */
+  readonly sinceMs: number | null;
+  /** The jobs that the repair's tag names. */
+  readonly jobs: readonly number[];
+  /** The unfinished jobs of all users that concern the instance. */
+  readonly unfinished: readonly number[];
+}
 
-/** Lists the instances that are not healthy or that need an action. `facts` must be the input of `plan`. */
-export function repairView(plan: RepairPlan, facts: RepairFacts) {
+type NextStepView =
+  | Extract<Action, { kind: 'none' | 'wait' }>
+  | (Partial<TagChange> & {
+      readonly kind: 'repair';
+      readonly step: StepKind;
+      readonly target: string | undefined;
+    })
+  | (TagChange & { readonly kind: 'tag'; readonly outcome: InstancePlan['ended'] });
+
+/** Prepares a plan for display, without the healthy instances that need no action. `facts` is the input of `plan`. */
+export function repairView(plan: RepairPlan, facts: RepairFacts): RepairView {
   const count = (state: string): number =>
-    plan.instances.filter((line) => line.state === state).length + (state === 'healthy' ? plan.healthy : 0);
+    plan.instances.filter((entry) => entry.state === state).length + (state === 'healthy' ? plan.healthy : 0);
+
   return {
     stopped: findRefusal(facts.situation, 'move-instance')?.text ?? null,
     counts: Object.fromEntries(REPAIR_HEALTH_STATES.map((state) => [state, count(state)])),
     instances: plan.instances
       .filter(({ state, action }) => state !== 'healthy' || action.kind !== 'none')
-      .map((line) => toInstanceView(line, facts)),
+      .map((entry) => toInstanceView(entry, facts)),
     expired: plan.expired,
     warnings: plan.warnings.map(
       (warning) => `${toSentence(warning.text)} ${formatRemedy(remedyOf(warning))}`,
@@ -40,22 +74,23 @@ export function repairView(plan: RepairPlan, facts: RepairFacts) {
   };
 }
 
-/** The state of the repair of one instance, and its next step. */
-export function toInstanceView(line: InstancePlan, { jobs, nodes, situation }: RepairFacts) {
-  const { instance, state, policy } = line;
-  const { observed, tags } = line.subject;
+/** Prepares the plan for one instance for display. */
+export function toInstanceView(plan: InstancePlan, { jobs, nodes, situation }: RepairFacts): InstanceView {
+  const { instance, state, policy } = plan;
+  const { observed, tags } = plan.subject;
   const { failures, active } = readRepairTagState(tags);
   const sinceSeconds = failures[0]?.at ?? active?.since;
+
   return {
     instance,
     state,
-    because: describeCause(line),
+    because: describeCause(plan),
     remedy:
-      state === 'healthy' ? null : adviseOnInstance(line, nodes, findRefusal(situation, 'start-instance')),
+      state === 'healthy' ? null : adviseOnInstance(plan, nodes, findRefusal(situation, 'start-instance')),
     observed: toShownState(observed.state),
     mirror: observed.mirror,
     policy,
-    next: nextOf(line),
+    next: toNextStep(plan),
     sinceMs: sinceSeconds === undefined ? null : sinceSeconds * 1_000,
     jobs: (failures[0] ?? active)?.jobs ?? [],
     unfinished: jobs
@@ -64,7 +99,7 @@ export function toInstanceView(line: InstancePlan, { jobs, nodes, situation }: R
   };
 }
 
-function nextOf({ action, ended, tags }: InstancePlan) {
+function toNextStep({ action, ended, tags }: InstancePlan): NextStepView {
   if (action.kind === 'repair') {
     return { kind: action.kind, step: action.step, target: action.target, ...tags };
   }
@@ -77,48 +112,50 @@ export function repairStatusText(view: RepairView): string {
   return [`repairs: ${counts}`, ...listRepairLines(view), ''].join('\n');
 }
 
-/** The same without the numbers. */
+/** Formats one entry for each cause, the expired suspensions, and the warnings. */
 export function listRepairLines({ stopped, instances, expired, warnings }: RepairView): readonly string[] {
-  const byCause = Map.groupBy(instances, (line) =>
-    [describeRepair(line), listReasons(line, 'INSTANCE')].join(),
+  const byCause = Map.groupBy(instances, (entry) =>
+    [describeRepair(entry), listReasons(entry, 'INSTANCE')].join(),
   );
+
   return [
     ...(stopped === null ? [] : [`no new repair starts: ${stopped}`]),
     ...[...byCause.values()].flatMap(formatRepairs).map((line) => `  ${line}`),
     ...formatSection(
       'expired suspensions, which will be removed',
-      expired.map(({ on, tag }) => `${on.object === 'instance' ? on.name : sourceText(on)}: ${tag}`),
+      expired.map(({ on, tag }) => `${on.object === 'instance' ? on.name : formatSource(on)}: ${tag}`),
     ),
     ...formatSection('warnings', warnings),
   ];
 }
 
-/** "Not allowed" would invite a higher policy, and that may be one that erases the disks. */
+/** The wording of repair states for administrators. "Not allowed" would invite a higher policy, which may erase disks. */
 const STATE_TEXTS: Readonly<Record<string, string>> = {
   'not-allowed': 'waiting for an administrator',
   'not-healthy': 'on hold',
   'needs-repair': 'not started yet',
 };
 
-/** For example `1 failed, 2 pending`. */
+/** Formats the number of instances in each repair state, for example `1 failed, 2 pending`. */
 export function countsText(counts: object): string {
   return Object.entries(counts)
-    .flatMap(([state, count]) => (count > 0 ? `${count} ${STATE_TEXTS[state] ?? state}` : []))
+    .filter(([, count]) => count > 0)
+    .map(([state, count]) => `${count} ${STATE_TEXTS[state] ?? state}`)
     .join(', ');
 }
 
-/** The lines for instances whose repairs are in the same state for the same reason. */
+/** Formats a group of instances whose repairs are in the same state for the same reason. */
 export function formatRepairs(group: readonly InstanceView[]): readonly string[] {
   const [first] = group;
   if (first === undefined) return [];
+
   const jobs = [...new Set(group.flatMap(({ jobs, unfinished }) => [...jobs, ...unfinished]))].map(String);
-  const facts = [
-    describeRepair(first),
-    first.sinceMs === null ? [] : `since ${formatTime(first.sinceMs)}`,
-    jobs.length === 0 ? [] : `${jobs.length === 1 ? 'job' : 'jobs'} ${listSome(jobs)}`,
-  ];
+  const details = [describeRepair(first)];
+  if (first.sinceMs !== null) details.push(`since ${formatTime(first.sinceMs)}`);
+  if (jobs.length > 0) details.push(`${jobs.length === 1 ? 'job' : 'jobs'} ${listSome(jobs)}`);
+
   return [
-    `${group.map(({ instance }) => instance).join(', ')}: ${facts.flat().join('; ')}`,
+    `${group.map(({ instance }) => instance).join(', ')}: ${details.join('; ')}`,
     ...listReasons(first, group.length === 1 ? first.instance : 'INSTANCE').map((text) => `  ${text}`),
   ];
 }
@@ -126,7 +163,7 @@ export function formatRepairs(group: readonly InstanceView[]): readonly string[]
 function describeRepair({ observed, mirror, state, policy, next }: InstanceView): string {
   const found = mirror === 'none' ? observed : `${observed}, mirror ${mirror}`;
   const step = next.kind === 'repair' ? `; next step: ${STEP_TEXTS[next.step]}` : '';
-  const allowed = state === 'not-allowed' ? '' : `; policy ${policyText(policy)}`;
+  const allowed = state === 'not-allowed' ? '' : `; policy ${formatPolicy(policy)}`;
   return `${found}; repair ${STATE_TEXTS[state] ?? state}${allowed}${step}`;
 }
 
@@ -136,14 +173,15 @@ function listReasons({ instance, because, remedy, next }: InstanceView, name: st
   return reasons.map((text) => text.replaceAll(` ${instance}`, ` ${name}`));
 }
 
-function policyText(policy: Policy): string {
+function formatPolicy(policy: Policy): string {
   if (policy.kind === 'none') return 'none';
+
   const untilMs = policy.kind === 'suspended' ? policy.untilMs : undefined;
   const until = untilMs === undefined ? '' : ` until ${formatTime(untilMs)}`;
-  return `${policy.kind === 'allowed' ? policy.type : policy.kind}${until} (${sourceText(policy.from)})`;
+  return `${policy.kind === 'allowed' ? policy.type : policy.kind}${until} (${formatSource(policy.from)})`;
 }
 
-/** The instance is already named in the same line, and there is only one cluster. */
-function sourceText({ object, name }: PolicySource): string {
+/** Names the object that carries a policy tag. The cluster and the instance itself need no name. */
+function formatSource({ object, name }: PolicySource): string {
   return object === 'group' || object === 'node' ? `${object} ${name}` : object;
 }

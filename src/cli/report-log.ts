@@ -10,9 +10,10 @@ const SUBJECT_FIELDS = ['node', 'nodes', 'instance', 'instances', 'blocked', 'fr
 
 /** Whether the entry concerns this node or instance. The name may be short, and Ganeti may no longer know it. */
 export function isAbout(entry: LogEntry, typed: string): boolean {
-  const names = Object.entries(entry).flatMap(([field, value]) =>
-    SUBJECT_FIELDS.includes(field) ? value : [],
-  );
+  const names = Object.entries(entry)
+    .filter(([field]) => SUBJECT_FIELDS.includes(field))
+    .flatMap(([, value]) => value);
+
   // An entry about instances names their nodes only in its text.
   const text = ('instance' in entry || 'instances' in entry) && 'text' in entry ? entry.text : '';
   const words = text.match(/[\w-]+(?:\.[\w-]+)*/g) ?? [];
@@ -24,7 +25,7 @@ export function entryText(entry: LogEntry, text = logEntryText(entry)): string {
   return `${formatTime(entry.at)}  ${text}  [${entry.trigger}]`;
 }
 
-/** What happened to the instance of an entry, without its name and its job. Undefined for other entries. */
+/** Describes what happened to the instance of an entry, without its name and its job. Other entries have no cause. */
 function findCause(entry: LogEntry): string | undefined {
   if (!('instance' in entry)) return undefined;
   if (entry.event === 'repair-ended' && entry.outcome === 'success') return 'repaired';
@@ -33,14 +34,17 @@ function findCause(entry: LogEntry): string | undefined {
     ?.replaceAll(` ${entry.instance}`, ' INSTANCE');
 }
 
+/** The time within which entries with the same cause share a line. */
 const SAME_CAUSE_MS = 60_000;
 
-/** Formats the entries. Instances to which the same happened within a minute share the line of the first one. */
+/** Formats the event log. Entries about different instances share a line if they have the same cause and minute. */
 export function formatLog(entries: readonly LogEntry[]): readonly string[] {
   const lines: { first: LogEntry; cause: string | undefined; names: string[] }[] = [];
+
   for (const entry of entries) {
     const cause = findCause(entry);
     const name = 'instance' in entry ? entry.instance : '';
+
     // The events of each single instance must stay in their order.
     const last = lines.findLast((line) => line.cause === cause || line.names.includes(name));
     const isSame = cause !== undefined && last !== undefined && !last.names.includes(name);
@@ -50,6 +54,7 @@ export function formatLog(entries: readonly LogEntry[]): readonly string[] {
       lines.push({ first: entry, cause, names: [name] });
     }
   }
+
   return lines.map(({ first, cause, names }) =>
     entryText(first, names.length > 1 ? `${listSome(names)}: ${cause}` : undefined),
   );

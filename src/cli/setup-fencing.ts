@@ -24,8 +24,10 @@ import { deviceKey } from '../setup/rules/schema.ts';
 import type { SetupFlags, SetupRun } from './setup-options.ts';
 
 /**
- * Shows the BMC addresses that the nodes report, and returns the edits that add them. `--yes` confirms none, because
- * nobody has seen them. A dry run needs no confirmation, and must then contact no device.
+ * Shows the BMC addresses that the nodes report, asks for confirmation, and returns the edits that add them.
+ *
+ * `--yes` confirms no address, because nobody has seen them. A dry run needs no confirmation, and must then contact no
+ * device.
  */
 export async function confirmBmcs(
   proposals: readonly BmcProposal[],
@@ -34,47 +36,56 @@ export async function confirmBmcs(
 ): Promise<{ readonly kind: 'confirmed'; readonly edits: Edits } | Failure> {
   const table = formatTable(proposals.map(({ node, address }) => ['', node, address]));
   io.print(`The nodes report these BMC addresses:\n${table.join('\n')}\n`);
+
   const edits = Object.fromEntries(
     proposals.map(({ node, address }) => [deviceKey(0, 'nodes', node), address]),
   );
   if (dryRun || proposals.every(({ isAccepted }) => isAccepted)) return { kind: 'confirmed', edits };
+
   const network = hasNetwork ? undefined : findCommonNetwork(proposals);
-  if (yes || !(await io.confirm('Are they correct? Setup will log in there with the BMC password.'))) {
+  const areConfirmed =
+    !yes && (await io.confirm('Are they correct? Setup will log in there with the BMC password.'));
+  if (!areConfirmed) {
     const list = network ?? proposals.map(({ node, address }) => `${node}=${address}`).join();
     return failure(
       `The addresses were not confirmed. If they are correct, run setup again with: --bmc ${list}`,
     );
   }
-  if (network && (await io.confirm(`Accept BMC addresses in ${network} for nodes that you add later?`))) {
-    edits[deviceKey(0, 'network')] = network;
+
+  if (network) {
+    const isAccepted = await io.confirm(`Accept BMC addresses in ${network} for nodes that you add later?`);
+    if (isAccepted) edits[deviceKey(0, 'network')] = network;
   }
   return { kind: 'confirmed', edits };
 }
 
-/** A run whose members are planned. */
+/** A run of setup that has planned the members of the cluster, and plans their fencing next. */
 export interface ClusterToFence extends SetupRun, Extract<MembershipPlan, { kind: 'planned' }> {
   /** Pacemaker's configuration. Undefined if the cluster does not exist yet. */
   readonly present: XmlElement | undefined;
 }
 
+/** The fence devices to configure, after the new and the changed ones have passed their test. */
 export interface WorkingDevices {
   readonly kind: 'working';
   readonly devices: readonly FenceDevice[];
-  /** They take options out of the devices. */
+  /** The steps that remove options which the devices should no longer have. */
   readonly removals: readonly SetupStep[];
 }
 
 /**
- * Plans the fence devices, and tries those that are new or change. A BMC that is broken must not hold up another
- * change, and the check at the end asks all.
+ * Plans the fence devices, and tests those that are new or have changed. The others are left to the check at the end of
+ * setup, so that a broken BMC does not block an unrelated change.
  */
 export async function findWorkingDevices(cluster: ClusterToFence): Promise<WorkingDevices | Mistake> {
   const { env, present, settings, nodesOnly } = cluster;
   if (!cluster.isArmed) return { kind: 'working', devices: [], removals: [] };
-  const first = planFirst(cluster);
-  const second = planSecond(cluster);
+
+  const first = planFirstMethod(cluster);
+  const second = planSecondMethod(cluster);
   if (first.kind === 'failed') return first;
   if (second.kind === 'failed') return second;
+
   const devices = [...first.devices, ...second.devices];
   const resolved = await Promise.all(
     devices.map(async (device) => ({ ...device, addresses: await resolveBmc(env, device) })),
@@ -83,56 +94,72 @@ export async function findWorkingDevices(cluster: ClusterToFence): Promise<Worki
   if (unsafe !== undefined) return unsafe;
   const missing = first.devices.length === 0 ? findMissingFencing(cluster) : undefined;
   if (missing !== undefined) return failure(missing);
+
   const changes = resolved.map((device) =>
     compareDevice(device, present, settings.record?.optionNames ?? []),
   );
-  const untried = changes.flatMap(({ device, isChanged }) =>
-    isChanged || listFilesOf(device).some((path) => settings.changed.includes(path)) ? [device] : [],
-  );
-  if (!cluster.isUnconfirmed && !(await tryDevices(untried, cluster))) {
-    return failure('The test of the fence devices failed. Check their addresses, login and options');
+  const hasChangedFile = (device: FenceDevice): boolean =>
+    listFilesOf(device).some((path) => settings.changed.includes(path));
+  const untested = changes
+    .filter(({ device, isChanged }) => isChanged || hasChangedFile(device))
+    .map(({ device }) => device);
+
+  if (!cluster.isUnconfirmed) {
+    const havePassed = await tryDevices(untested, cluster);
+    if (!havePassed) {
+      return failure('The test of the fence devices failed. Check their addresses, login and options');
+    }
   }
+
   const removals = nodesOnly === true ? [] : changes.flatMap((change) => change.removals);
   return { kind: 'working', devices, removals };
 }
 
-/** The message points to the first device with which the list becomes unsafe. */
+/** Returns the reason why the devices are unsafe, with the setting of the first device that makes them so. */
 function findUnsafe(
   devices: readonly ResolvedDevice[],
   { settings, facts }: ClusterToFence,
 ): Mistake | undefined {
   const message = findUnsafeDevice(devices);
   if (message === undefined) return undefined;
+
   const device = devices.find((_, index) => findUnsafeDevice(devices.slice(0, index + 1)) !== undefined);
   return mistake(message, device && findDeviceKey(settings.entries, facts, device));
 }
 
+/** Returns an error message if the cluster or a new node would have no fencing, given that no device is planned. */
 function findMissingFencing(cluster: ClusterToFence): string | undefined {
   const { nodesOnly, facts, present, steps, waitSeconds } = cluster;
   if (nodesOnly === true) return undefined;
   if (!hasFenceDevices(present)) return waitSeconds === undefined ? WITHOUT_FENCING : undefined;
+
   const hasNewNode = facts.nodes.some(
     ({ name, report }) => report !== undefined && isNewMachine(facts, name),
   );
   return steps.length > 0 && hasNewNode && readOwnDevices(present).length === 0 ? NODES_CHANGED : undefined;
 }
 
-/** For a hook, and if the file lists none, the devices stay. A new node gets a copy if that is safe. */
-function planFirst({ nodesOnly, settings, facts, present, steps }: ClusterToFence): DevicePlan {
+/**
+ * Plans the devices of the first fencing method. In a hook's run, or if the file lists no device, the existing devices
+ * stay, and a new node gets a copy of them if that is safe.
+ */
+function planFirstMethod({ nodesOnly, settings, facts, present, steps }: ClusterToFence): DevicePlan {
   const described = planDevices(settings, facts, present);
   const hasOwn = readOwnDevices(present).length > 0;
+
   if (nodesOnly === true) {
     return deriveDevices(facts, present, described.kind === 'planned' && hasOwn ? described.devices : []);
   }
-  return settings.entries.devices.length === 0 && steps.length > 0 && hasOwn
-    ? deriveDevices(facts, present)
-    : described;
+
+  const keepsExisting = settings.entries.devices.length === 0 && steps.length > 0 && hasOwn;
+  return keepsExisting ? deriveDevices(facts, present) : described;
 }
 
-/** A hook only adds the devices of a new node, if the file has its plugs. */
-function planSecond({ nodesOnly, settings, facts, present }: ClusterToFence): DevicePlan {
+/** Plans the devices of the second fencing method. A hook's run adds only those of a new node, if the file has its plugs. */
+function planSecondMethod({ nodesOnly, settings, facts, present }: ClusterToFence): DevicePlan {
   const described = planDevices(settings, facts, present, 1);
   if (nodesOnly !== true) return described;
+
   const known = readOwnDevices(present, 'second').map(({ node }) => node);
   if (described.kind === 'failed' || known.length === 0) return NO_DEVICES;
   return { kind: 'planned', devices: described.devices.filter(({ node }) => !known.includes(node)) };
@@ -146,7 +173,7 @@ const WITHOUT_FENCING = `An armed cluster needs fencing, but no fence device is 
   fence with the BMCs:   gnt-ha setup --fence ipmilan --user NAME --password-file FILE
   fence with watchdogs:  gnt-ha setup --mode armed --set fencing.watchdog=true`;
 
-/** An answer that takes longer delays each failover. */
+/** The response time above which setup warns about a device, because it would delay each failover. */
 const SLOW_DEVICE_MS = 5_000;
 
 const DEVICE_TIMEOUT_MS = 60_000;
@@ -156,6 +183,7 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
   const { env, settings } = cluster;
   const { print, warn } = cluster.io;
   if (devices.length === 0) return true;
+
   const problems = new Set<string>();
   let slowestMs = 0;
   print(`Trying ${formatCount(devices.length, 'fence device')} ...\n`);
@@ -164,9 +192,11 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
     const { content, source } = settings.copies.get(path) ?? {};
     const configured = { ...device, id: deviceId(device) };
     const trial = await tryConfiguredDevice(env, configured, device.node, DEVICE_TIMEOUT_MS, content?.trim());
+
     const problem = findProblem(device, trial, cluster);
     if (problem !== undefined) problems.add(settings.explain(problem));
     if (trial.kind === 'on') slowestMs = Math.max(slowestMs, trial.durationMs);
+
     const wasCopied = source !== path && settings.previous?.copies[path]?.source === source;
     if (trial.kind === 'no-answer' && settings.changed.includes(path) && wasCopied) {
       problems.add(
@@ -174,6 +204,7 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
       );
     }
   }
+
   for (const problem of problems) warn(`${problem}\n`);
   if (problems.size === 0) print(`All answer, the slowest after ${(slowestMs / 1_000).toFixed(1)} s.\n`);
   if (slowestMs > SLOW_DEVICE_MS) {
@@ -184,6 +215,7 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
   return problems.size === 0;
 }
 
+/** Judges the test of one device. Returns undefined if the device has passed. */
 function findProblem(
   device: ResolvedDevice,
   trial: Trial,
@@ -192,6 +224,7 @@ function findProblem(
   const { node, agent, cord, options, addresses = [] } = device;
   const name =
     cord === undefined ? `The fence device of ${node}` : `Plug ${options.plug} of ${options.ip} for ${node}`;
+
   const own = facts.nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
   const foreign = findForeignBmc(node, addresses, own);
   const key = findDeviceKey(entries, facts, device);
@@ -200,10 +233,12 @@ function findProblem(
     return mistake(`${name} says "off", but that node runs. It belongs to another machine`, key);
   }
   if (trial.kind === 'no-answer') return mistake(`${name} does not answer: ${trial.message}`, key);
+
   const unknown = trial.ignored?.find(
     (option) => record?.optionNames.includes(option) && option in options && !option.startsWith('pcmk_'),
   );
   if (unknown === undefined) return undefined;
+
   const message = `${agent} does not know the option ${unknown}. Remove it`;
   return mistake(message, findDeviceKey(entries, facts, device, unknown));
 }

@@ -10,6 +10,7 @@ import { deviceKey, explainUnknownKey, KEY_RULES, KEYS } from '../setup/rules/sc
 import type { SetupSettings } from '../setup/settings.ts';
 import type { ChangeFlags } from './shared.ts';
 
+/** The parsed options of `gnt-ha setup`. */
 export interface SetupFlags extends ChangeFlags {
   readonly mode?: string;
   readonly fence?: string;
@@ -24,6 +25,7 @@ export interface SetupFlags extends ChangeFlags {
   readonly nodesOnly?: boolean;
 }
 
+/** The options of a run of setup, and what it has found on the nodes. */
 export interface SetupContext extends SetupFlags {
   readonly env: Env;
   readonly io: CommandIo;
@@ -33,9 +35,9 @@ export interface SetupContext extends SetupFlags {
 /** A run that applies the configuration file. */
 export interface SetupRun extends SetupContext {
   readonly settings: SetupSettings;
-  /** In observe mode the devices of the file are neither configured nor tried. */
+  /** Whether the cluster is to be armed. In observe mode, the fence devices are neither configured nor tested. */
   readonly isArmed: boolean;
-  /** The file has BMC addresses that nobody has confirmed. Only in a dry run. */
+  /** Whether the settings contain BMC addresses that nobody has confirmed. Only a dry run goes on with them. */
   readonly isUnconfirmed: boolean;
 }
 
@@ -44,6 +46,7 @@ const DESCRIPTION = `Apply the configuration file ${SETUP_FILE} to all nodes, an
 const BMC_HELP =
   'BMC addresses as NODE=ADDRESS[:PORT],... or a network such as 10.0.9.0/24, to accept any detected address in it (default: detect them and ask)';
 
+/** Defines the command `gnt-ha setup` with its options. */
 export function describeSetup(): Command {
   const command = new Command('setup')
     .description(DESCRIPTION)
@@ -73,6 +76,7 @@ export function describeSetup(): Command {
       'change any setting, such as fencing.devices.0.options.cipher=3 for the first device; an empty value removes it, and += extends a list (repeatable)',
       addSetting,
     );
+
   const editing = command.options.map((option) => option.attributeName());
   return command
     .option('-n, --dry-run', 'show drift and every planned command, and change nothing')
@@ -87,10 +91,12 @@ export function describeSetup(): Command {
 function addSetting(text: string, before: Edits = {}): Edits {
   const [, key, value = ''] = /^([\w.-]+\+?)=(.*)$/s.exec(text) ?? [];
   if (key === undefined) throw new InvalidArgumentError('Expected NAME=VALUE.');
+
   const isList = KEY_RULES.get(key.replace('+', ''))?.type === 'list';
   if (key.endsWith('+') && !isList) throw new InvalidArgumentError('Only a list can be extended with +=.');
   const unknown = isList ? undefined : explainUnknownKey(key);
   if (unknown !== undefined) throw new InvalidArgumentError(`${key}: ${unknown}`);
+
   const earlier = key.endsWith('+') ? (before[key] ?? []) : [];
   return { ...before, [key]: isList ? [...earlier, ...value.split(',').filter(Boolean)] : value };
 }
@@ -101,16 +107,24 @@ function addBmcs(list: string, before: Edits = {}): Edits {
   return list.split(',').reduce((edits, item) => addSetting(toSetting(item), edits), before);
 }
 
-/** Returns what the options change in the file. The path becomes absolute, because a later run has another directory. */
+/** Returns the changes that the options make to the configuration file. */
 export function readEdits({ files }: Env, flags: SetupFlags): Edits {
+  // The path is stored as an absolute one, because a later run has another working directory.
   const directory = files.readLink('/proc/self/cwd') ?? '.';
-  const named = Object.entries({
+  const passwordFile = flags.passwordFile?.replace(/^(?=[^/])/, () => `${directory}/`);
+
+  const values = {
     mode: flags.mode ?? (flags.fence ? 'armed' : undefined),
     [deviceKey(0, 'agent')]: flags.fence,
     [deviceKey(0, 'user')]: flags.user,
-    [deviceKey(0, 'password-file')]: flags.passwordFile?.replace(/^(?=[^/])/, () => `${directory}/`),
+    [deviceKey(0, 'password-file')]: passwordFile,
     'repairs.policy': flags.autorepair,
     'notifications.receivers': flags.notify,
-  }).flatMap(([key, value]) => (value === undefined ? [] : [[key, value]]));
-  return { ...Object.fromEntries(named), ...flags.bmc, ...flags.set };
+  };
+
+  const edits: Record<string, Edits[string]> = {};
+  for (const [key, value] of Object.entries(values)) {
+    if (value !== undefined) edits[key] = value;
+  }
+  return { ...edits, ...flags.bmc, ...flags.set };
 }

@@ -8,28 +8,41 @@ import type { ClusterStatus } from '../health/observe.ts';
 import { HEALTH_STATES } from '../health/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import { type Problem, remedyOf } from '../problems/problem.ts';
-import { REASONS } from '../problems/reasons.ts';
+import { REASONS, type Severity } from '../problems/reasons.ts';
+import type { Remedy } from '../problems/remedy.ts';
 import { askMaster } from './shared.ts';
 
 /** The exit code of a monitoring plugin that has no answer, also after a usage error. */
 export const EXIT_UNKNOWN = HEALTH_STATES.indexOf('unknown');
 
-/** Only the master knows the instances. A master that is gone is not asked, because ssh would wait for it. */
+/** Whether a command should be forwarded to the master. A master that is gone is not asked, because ssh would hang. */
 export function canAskMaster({ snapshot: { onMaster, cluster, ssconf }, found }: ClusterStatus): boolean {
   const isSimulated = found.some(({ code }) => code === Reason.simulated);
   return !onMaster && !isSimulated && findNodeState(cluster, ssconf.masterNode) === 'member';
 }
 
 /** Prints the master's answer to the same command line, and returns its exit code. Undefined if there is none. */
-export async function forwardToMaster(env: Env, view: ClusterStatus, command: Command, io: CommandIo) {
-  if (command.opts().here === true || !canAskMaster(view)) return undefined;
-  const answer = await askMaster(env, view.snapshot.ssconf, command.parent?.args ?? []);
+export async function forwardToMaster(
+  env: Env,
+  status: ClusterStatus,
+  command: Command,
+  io: CommandIo,
+): Promise<number | undefined> {
+  if (command.opts().here === true || !canAskMaster(status)) return undefined;
+
+  const answer = await askMaster(env, status.snapshot.ssconf, command.parent?.args ?? []);
   if (answer !== undefined) io.print(answer.stdout);
   return answer?.code;
 }
 
 /** A problem in the JSON output. */
-export function toProblemJson(problem: Problem) {
+export interface ProblemJson extends Pick<Problem, 'code' | 'text' | 'cause' | 'node' | 'instances'> {
+  readonly severity: Severity;
+  readonly remedy: Remedy;
+}
+
+/** Converts a problem for the JSON output, with its severity and its effective remedy. */
+export function toProblemJson(problem: Problem): ProblemJson {
   const { code, text, cause, node, instances } = problem;
   return { code, severity: REASONS[code].severity, text, remedy: remedyOf(problem), cause, node, instances };
 }

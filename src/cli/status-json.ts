@@ -1,99 +1,178 @@
 // The data that `gnt-ha status` prints as JSON, and from which it makes its text.
 
+import type { NodeStateName } from '../cluster/rules/node-state.ts';
 import { isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
 import { formatCount, listSome } from '../env/format.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { ClusterStatus } from '../health/observe.ts';
+import type { ClusterHealth } from '../health/rules/health.ts';
 import { isInstanceDown } from '../health/rules/instances.ts';
 import { listShownProblems, mergeNodeProblems, outlineProblem } from '../health/texts.ts';
 import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { findMode } from '../permissions/rules/observe-only.ts';
+import type { Pause } from '../permissions/rules/overrides.ts';
 import { activePauses } from '../permissions/rules/overrides.ts';
 import type { Problem } from '../problems/problem.ts';
 import { is } from '../problems/reasons.ts';
 import type { FailureRecord } from '../report/records.ts';
+import type { Report } from '../report/rules/report.ts';
 import { makeReport } from '../report/rules/report.ts';
+import type { RepairState } from '../state/repair-state.ts';
 import type { RepairView } from './repair-view.ts';
+import type { ProblemJson } from './show.ts';
 import { toProblemJson } from './show.ts';
+import type { DecisionView } from './why-node.ts';
 import { findDecision, findGanetiRole } from './why-node.ts';
 
-/** Output of `gnt-ha status`. Null means unknown. */
-export type Status = ReturnType<typeof toStatus>;
+/** The output of `gnt-ha status`, in which null means unknown. docs/reference/json.md describes the fields. */
+export interface Status extends Pick<ClusterStatus, 'mayFail' | 'successors' | 'gaps'> {
+  readonly health: ClusterHealth['state'];
+  readonly summary: string;
+  readonly isActing: boolean;
+  readonly problems: readonly ProblemJson[];
+  readonly mode: ReturnType<typeof findMode>;
+  readonly quorum: boolean | null;
+  readonly master: {
+    readonly ganeti: string;
+    readonly pacemaker: readonly string[] | null;
+    readonly agree: boolean | null;
+  };
+  readonly nodes: readonly NodeStatusView[];
+  readonly instances: readonly Omit<NonNullable<ClusterHealth['instances']>[number], 'isAbsent'>[] | null;
+  readonly limit: {
+    readonly slots: number;
+    readonly taken: readonly string[];
+    readonly massFailure: 'none' | 'on' | 'over';
+  };
+  readonly pauses: readonly Pause[] | null;
+  readonly jobs: readonly { readonly id: number; readonly status: string; readonly summary: string }[] | null;
+  readonly repairs: NonNullable<RepairState['counts']> | null;
+  readonly repairPlan: RepairView | undefined;
+  readonly incidents: NonNullable<RepairState['incidents']> | null;
+  readonly balancing: string | null;
+  readonly failure: Report | null;
+}
 
-/** `repairPlan`: only with `--all`. */
-export function toStatus(view: ClusterStatus, failure: FailureRecord | undefined, repairPlan?: RepairView) {
-  const { snapshot, plan, health } = view;
+interface NodeStatusView {
+  readonly node: string;
+  readonly state: NodeStateName;
+  /** The node's flags in Pacemaker, such as `online standby`. */
+  readonly pacemaker: string;
+  readonly ganeti: ReturnType<typeof findGanetiRole>;
+  readonly pending: DecisionView;
+}
+
+/**
+ * Selects what `gnt-ha status` shows.
+ *
+ * @param failure The most recent failure.
+ * @param repairPlan The plan of the repairs, which only `--all` shows.
+ */
+export function toStatus(
+  status: ClusterStatus,
+  failure: FailureRecord | undefined,
+  repairPlan?: RepairView,
+): Status {
+  const { snapshot, plan, health } = status;
   const { cluster, overrides, ssconf, ganeti, nowMs } = snapshot;
   const { input } = plan;
-  const repairs = view.repairs?.off === true ? undefined : view.repairs;
+  const repairs = status.repairs?.off === true ? undefined : status.repairs;
   const jobs = ganeti?.jobs.filter(({ source }) => isAgentSource(source));
-  const shown = listShownProblems(health);
-  // An instance that is down makes the health critical, even if its problem is only a warning.
-  const down = new Set(health.instances?.filter(isInstanceDown).map(({ instance }) => instance));
-  const ofDown = shown.filter(({ instances }) => instances?.some((name) => down.has(name)));
-  const problems = [...new Set([...shown.filter(is('critical')), ...ofDown, ...shown])];
+  const problems = listProblemsByUrgency(health);
+
   return {
     health: health.state,
-    summary: summarize(view, mergeNodeProblems(problems)),
+    summary: summarize(status, mergeNodeProblems(problems)),
     isActing: health.isActing,
     problems: problems.map(toProblemJson),
     mode: findMode(snapshot),
     quorum: cluster.answer.kind === 'ok' ? cluster.answer.state.quorum : null,
-    mayFail: view.mayFail,
-    master: { ganeti: ssconf.masterNode, pacemaker: view.roleHolders, agree: view.mastersAgree },
-    successors: view.successors,
+    mayFail: status.mayFail,
+    master: { ganeti: ssconf.masterNode, pacemaker: status.roleHolders, agree: status.mastersAgree },
+    successors: status.successors,
     nodes: plan.states.map(({ node, state, pacemaker }) => ({
       node,
       state,
-      pacemaker: pacemaker === undefined ? 'unknown' : flagsOf(pacemaker),
+      pacemaker: pacemaker === undefined ? 'unknown' : formatFlags(pacemaker),
       ganeti: findGanetiRole(node, snapshot),
       pending: findDecision(plan, node),
     })),
     instances: health.instances?.map(({ isAbsent: _, ...line }) => line) ?? null,
     limit: { slots: slotsOf(input), taken: takenSlots(input), massFailure: input.massFailure.kind },
     pauses: overrides.kind === 'known' ? activePauses(overrides.pauses, nowMs) : null,
-    jobs: jobs?.map(({ id, status, summary }) => ({ id, status, summary: summary.join(', ') })) ?? null,
+    jobs: jobs?.map((job) => ({ id: job.id, status: job.status, summary: job.summary.join(', ') })) ?? null,
     repairs: repairs?.counts ?? null,
     repairPlan,
     incidents: repairs?.incidents ?? null,
     balancing: repairs?.balancing ?? null,
     failure: failure === undefined ? null : makeReport(failure, health),
-    gaps: view.gaps,
+    gaps: status.gaps,
   };
 }
 
-/** The line that a monitoring system shows: the worst problem, or else the size of the cluster. */
-function summarize({ snapshot, plan, health }: ClusterStatus, problems: readonly Problem[]): string {
-  const { instances, isActing } = health;
-  const [worst] = problems;
-  // The title of a code states a failure, which a mere doubt is not.
-  const title =
-    health.state === 'unknown' && worst?.isPublic
-      ? worst.text.replace(/\.$/, '')
-      : worst && outlineProblem(worst);
-  const names = worst?.instances?.length ? `: ${listSome(worst.instances, ', ', 3)}` : '';
-  const running = instances?.filter(({ state }) => state === 'running');
-  const verb = instances?.some(({ state }) => state === 'unknown') ? 'known to run' : 'running';
-  const members = plan.states.filter(({ state }) => state === 'member');
-  const more = problems.length > 1 ? ` (and ${formatCount(problems.length - 1, 'more problem')})` : '';
-  // An instance that a job such as a backup holds causes a warning before it counts as a problem.
-  const absent = instances?.flatMap(({ instance, isAbsent }) => (isAbsent ? instance : [])) ?? [];
-  const waiting =
-    absent.length === 0 ? [] : `waiting for ${listSome(absent)} to run (see: gnt-ha why ${absent[0]})`;
-  return [
-    title === undefined ? waiting : title + names + more,
-    isInMaintenanceMode(snapshot.cluster) ? 'Pacemaker is in maintenance mode' : [],
-    `${members.length} of ${formatCount(plan.states.length, 'node')} in the cluster`,
-    instances?.length ? `${running?.length} of ${formatCount(instances.length, 'instance')} ${verb}` : [],
-    isActing ? 'work in progress' : [],
-  ]
-    .flat()
-    .join('; ');
+function listProblemsByUrgency(health: ClusterHealth): readonly Problem[] {
+  const shown = listShownProblems(health);
+
+  // An instance that is down makes the health critical, even if its problem is only a warning.
+  const down = new Set(health.instances?.filter(isInstanceDown).map(({ instance }) => instance));
+  const ofDown = shown.filter(({ instances }) => instances?.some((name) => down.has(name)));
+
+  return [...new Set([...shown.filter(is('critical')), ...ofDown, ...shown])];
 }
 
-function flagsOf({ type, online, pending, unclean, standby, maintenance, shutdown }: PacemakerNode): string {
+/** Returns the line that a monitoring system shows: the worst problem, and the numbers of nodes and instances. */
+function summarize({ snapshot, plan, health }: ClusterStatus, problems: readonly Problem[]): string {
+  const { instances, isActing } = health;
+  const headline = describeWorstProblem(health, problems) ?? describeAbsentInstances(health);
+  const parts = headline === undefined ? [] : [headline];
+  if (isInMaintenanceMode(snapshot.cluster)) parts.push('Pacemaker is in maintenance mode');
+
+  const members = plan.states.filter(({ state }) => state === 'member');
+  parts.push(`${members.length} of ${formatCount(plan.states.length, 'node')} in the cluster`);
+
+  if (instances?.length) {
+    const running = instances.filter(({ state }) => state === 'running');
+    const verb = instances.some(({ state }) => state === 'unknown') ? 'known to run' : 'running';
+    parts.push(`${running.length} of ${formatCount(instances.length, 'instance')} ${verb}`);
+  }
+
+  if (isActing) parts.push('work in progress');
+  return parts.join('; ');
+}
+
+function describeWorstProblem(health: ClusterHealth, problems: readonly Problem[]): string | undefined {
+  const [worst] = problems;
+  if (worst === undefined) return undefined;
+
+  // The title of a reason code states a failure, so it would overstate a mere doubt.
+  const isDoubt = health.state === 'unknown' && worst.isPublic;
+  const title = isDoubt ? worst.text.replace(/\.$/, '') : outlineProblem(worst);
+  const names = worst.instances?.length ? `: ${listSome(worst.instances, ', ', 3)}` : '';
+  const more = problems.length > 1 ? ` (and ${formatCount(problems.length - 1, 'more problem')})` : '';
+  return title + names + more;
+}
+
+/** Names the instances that do not run but are no problem yet, for example because a backup has stopped them. */
+function describeAbsentInstances({ instances }: ClusterHealth): string | undefined {
+  const absent = (instances ?? []).filter(({ isAbsent }) => isAbsent).map(({ instance }) => instance);
+  if (absent.length === 0) return undefined;
+
+  return `waiting for ${listSome(absent)} to run (see: gnt-ha why ${absent[0]})`;
+}
+
+function formatFlags({
+  type,
+  online,
+  pending,
+  unclean,
+  standby,
+  maintenance,
+  shutdown,
+}: PacemakerNode): string {
   const flags = { remote: type === 'remote', pending, unclean, standby, maintenance, shutdown };
-  const set = Object.entries(flags).flatMap(([name, isSet]) => (isSet ? [name] : []));
+  const set = Object.entries(flags)
+    .filter(([, isSet]) => isSet)
+    .map(([name]) => name);
   return [online ? 'online' : 'offline', ...set].join(' ');
 }

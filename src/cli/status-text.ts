@@ -17,17 +17,22 @@ import { countsText, repairStatusText } from './repair-view.ts';
 import { formatSection } from './shared.ts';
 import type { Status } from './status-json.ts';
 
-/** More instances than this are shown in groups. */
+/** The number of instances above which they are shown in groups. */
 const MAX_INSTANCES = 12;
 
-/** More nodes than this are only counted. */
+/** The number of possible successors above which they are only counted. */
 const MAX_NAMES = 3;
 
-/** One screen: a summary, the problems, the cluster, its nodes and its instances. `isAll`: list every instance. */
+/**
+ * Formats the status for one screen: a summary, the problems, the cluster, its nodes and its instances.
+ *
+ * @param isAll Whether to list every instance and every problem, without grouping.
+ */
 export function statusText(status: Status, nowMs: number, isAll: boolean): string {
   const { health, summary, problems, incidents, repairPlan, gaps } = status;
   const shown = isAll ? problems : mergeNodeProblems(problems);
   const faults = (incidents ?? []).map(({ node, status: stage, text }) => `${node}, ${stage}: ${text}`);
+
   return [
     `${health.toUpperCase()}: ${summary}`,
     ...formatSection('problems', shown.flatMap(formatWithSeverity)),
@@ -51,21 +56,22 @@ function formatWithSeverity(problem: Problem): readonly string[] {
 function listClusterLines(status: Status, nowMs: number): readonly (readonly [string, string])[] {
   const { quorum, mayFail, instances, limit, pauses, jobs, repairs, failure } = status;
   const failed = failure && `${failure.what} ${formatAge(nowMs - failure.atMs)} ago. ${failure.result}`;
+
   return [
     ['mode', MODE_TEXTS[status.mode]],
-    ['quorum', quorumText(quorum, mayFail)],
-    ['master', masterText(status)],
+    ['quorum', formatQuorum(quorum, mayFail)],
+    ['master', formatMaster(status)],
     ['instances', summarizeInstances(instances)],
     ['repairs', countsText(repairs ?? {})],
     ['jobs', listSome((jobs ?? []).map(({ id, status: stage, summary }) => `${id} ${stage} ${summary}`))],
     ['balancing', status.balancing ?? ''],
     ['pause', pauseText(pauses ?? [])],
-    ['limit', limitText(limit, mayFail)],
+    ['limit', formatLimit(limit, mayFail)],
     [failure?.kind ?? '', failed === null ? '' : `${failed} See: gnt-ha report`],
   ];
 }
 
-function quorumText(quorum: boolean | null, mayFail: number | null): string {
+function formatQuorum(quorum: boolean | null, mayFail: number | null): string {
   if (quorum !== true) return quorum === null ? 'unknown' : 'NO';
   if (mayFail === null) return 'yes';
   return mayFail === 0
@@ -73,17 +79,19 @@ function quorumText(quorum: boolean | null, mayFail: number | null): string {
     : `yes, also after the loss of ${formatCount(mayFail, 'node')}`;
 }
 
-function masterText({ master: { ganeti, pacemaker, agree }, successors, nodes }: Status): string {
+function formatMaster({ master: { ganeti, pacemaker, agree }, successors, nodes }: Status): string {
   if (nodes.some(({ node, state }) => node === ganeti && state === 'lost')) return `${ganeti}, which is lost`;
   if (pacemaker?.length === 0) return `none; the last one was ${ganeti}`;
   if (agree === false) return `Ganeti ${ganeti}, Pacemaker ${pacemaker?.join(', ')}: THEY DO NOT AGREE`;
   if (successors === null) return ganeti;
+
   const { able } = successors;
-  return `${ganeti}; the role could move to ${able.length > MAX_NAMES ? `${able.length} nodes` : able.join(', ') || 'no node'}`;
+  const targets = able.length > MAX_NAMES ? `${able.length} nodes` : able.join(', ');
+  return `${ganeti}; the role could move to ${targets || 'no node'}`;
 }
 
-/** The offline limit matters only while it would hold up the next failure. One that costs the quorum waits anyway. */
-function limitText({ slots, taken, massFailure }: Status['limit'], mayFail: number | null): string {
+/** Describes the offline limit if it would hold up the next failure. A failure that costs the quorum waits anyway. */
+function formatLimit({ slots, taken, massFailure }: Status['limit'], mayFail: number | null): string {
   if (massFailure !== 'none') return `more nodes failed than the ${slots} that may be marked offline at once`;
   if (taken.length === 0 || taken.length < slots || mayFail === 0) return '';
   return `after ${listSome(taken)}, one more failed node would wait up to ${OFFLINE_LIMIT_WINDOW_MS / 60_000} minutes to be marked offline`;
@@ -98,22 +106,29 @@ function listNodes({ nodes, instances }: Status): readonly string[] {
   return formatTable([['node', 'state', 'Pacemaker', 'Ganeti', 'instances'], ...rows]);
 }
 
-/** Scenario: `the-output-fits-twelve-nodes-and-a-hundred-instances`. */
+/**
+ * Formats the table of instances. In a large cluster, instances with the same state and protection share a row.
+ * Scenario: `the-output-fits-twelve-nodes-and-a-hundred-instances`.
+ */
 function listInstances(
   instances: Readonly<NonNullable<Status['instances']>>,
   isAll: boolean,
 ): readonly string[] {
   if (instances.length === 0) return [];
+
   const isGrouped = !isAll && instances.length > MAX_INSTANCES;
   const groups = Map.groupBy(instances, (line) => (isGrouped ? line.state + line.protection : line.instance));
-  const rows = [...groups.values()].flatMap(([first, ...others]) => {
-    if (first === undefined) return [];
-    const { size } = new Set([first, ...others].map(({ node }) => node));
+
+  const rows: string[][] = [];
+  for (const [first, ...others] of groups.values()) {
+    if (first === undefined) continue;
+
+    const nodeCount = new Set([first, ...others].map(({ node }) => node)).size;
     const name = others.length === 0 ? first.instance : `${first.instance} and ${others.length} more`;
-    return [
-      [name, size === 1 ? first.node : `${size} nodes`, first.state, describeProtection(first.protection)],
-    ];
-  });
+    const place = nodeCount === 1 ? first.node : `${nodeCount} nodes`;
+    rows.push([name, place, first.state, describeProtection(first.protection)]);
+  }
+
   return [
     '',
     ...formatTable([['instance', 'node', 'state', 'if its node fails'], ...rows]),

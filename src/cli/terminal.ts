@@ -18,6 +18,7 @@ const REST_OF_SCREEN = '\x1b[J';
  */
 export function overwriteText(text: string, terminal: Terminal | undefined): string {
   if (terminal === undefined) return `${text}\n`;
+
   const lines: string[] = [];
   let free = terminal.rows - 1;
   for (const line of text.trimEnd().split('\n')) {
@@ -25,6 +26,7 @@ export function overwriteText(text: string, terminal: Terminal | undefined): str
     if (free < 0) break;
     lines.push(`${line}${REST_OF_LINE}\n`);
   }
+
   return `${HOME}${lines.join('')}${REST_OF_SCREEN}`;
 }
 
@@ -35,12 +37,13 @@ const COLOURS = [
   [33, 'left|unknown|offline|drained|paused|interrupted|not protected|WARNING|UNKNOWN'],
 ] as const;
 
-/** Such a word begins a line or a cell of a table, and is no part of a name. */
+/** Matches a coloured word at the start of a line or of a table cell, unless it is part of a name. */
 const STATE = new RegExp(
   `(?<=^|\\x1b\\[H|\\S {2,})(?:${COLOURS.map(([, words]) => `(${words})`).join('|')})(?![\\w.-])`,
   'gm',
 );
 
+/** Colours the words that name a state, such as `running` or `CRITICAL`, with ANSI escape sequences. */
 export function colourStates(text: string): string {
   return text.replace(STATE, (word, ...groups: readonly unknown[]) => {
     const [colour] = COLOURS.find((_, index) => groups[index] !== undefined) ?? [0];

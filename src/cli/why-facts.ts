@@ -9,12 +9,16 @@ import { listSsconfLines } from '../ganeti/ssconf.ts';
 import { inspectRole } from '../health/inspect.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
+import type { RoleFacts } from '../master/rules/role.ts';
 import { decide } from '../nodes/rules/plan.ts';
 import { Reason, type ReasonCode } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { is } from '../problems/reasons.ts';
+import type { RepairFacts } from '../repair/facts.ts';
 import { observeRepairs } from '../repair/pass.ts';
 import { readLogbook } from '../report/logbook.ts';
+import type { FailureRecord } from '../report/records.ts';
+import type { Incident } from '../state/incident-tags.ts';
 
 /** The answer about one node or instance. It is printed as `lead`, the problems, `notes`, and the remedies. */
 export interface Explanation {
@@ -22,38 +26,52 @@ export interface Explanation {
   readonly lead: readonly string[];
   readonly problems: readonly Problem[];
   readonly notes: readonly string[];
-  /** The lines that `--verbose` adds, and the same as fields of the JSON output. */
+  /** The lines that `--verbose` adds. */
   readonly evidence: readonly string[];
+  /** The evidence as fields of the JSON output. */
   readonly json: object;
 }
 
-export type WhyFacts = Awaited<ReturnType<typeof gatherFacts>>;
-
 /**
- * Adds to a view what the question about `typed` needs, or without it what any question needs. The result must contain
- * neither Ganeti's own objects nor the fence devices, because their parameters may be secret.
+ * Everything from which `gnt-ha why` answers. A bug report contains all of it, so it must include neither Ganeti's own
+ * objects nor the fence devices, whose parameters may be secret.
  */
-export async function gatherFacts(env: Env, view: ClusterStatus, typed?: string) {
-  const { snapshot, plan, health, gaps, events } = view;
+export interface WhyFacts extends Pick<ClusterStatus, 'snapshot' | 'plan' | 'health' | 'gaps' | 'events'> {
+  /** The primary node of each instance, as far as this host knows it. */
+  readonly primaries: ReadonlyMap<string, string | undefined>;
+  /** The input of the decision whether the master role would start on this host. */
+  readonly role: RoleFacts | undefined;
+  /** The input of the repair planner, which only a working master has. */
+  readonly repairs: RepairFacts | undefined;
+  readonly failures: readonly FailureRecord[];
+  readonly incidents: readonly Incident[];
+}
+
+/** Collects the facts for a question about the node or instance `typed`, or for any question if no name is given. */
+export async function gatherFacts(env: Env, status: ClusterStatus, typed?: string): Promise<WhyFacts> {
+  const { snapshot, plan, health, gaps, events } = status;
   const primaries = readPrimaries(env);
   const needsInstances = typed === undefined || resolveName(typed, [...primaries.keys()]) !== undefined;
+
   const [role, observed] = await Promise.all([
     inspectRole(env, snapshot, typed),
     needsInstances && snapshot.onMaster
       ? observeRepairs({ env, trigger: 'why', unattended: true })
       : undefined,
   ]);
+
   const repairs = observed?.kind === 'done' ? observed.facts : undefined;
   const { failures } = readLogbook(env);
-  const incidents = view.repairs?.incidents ?? [];
+  const incidents = status.repairs?.incidents ?? [];
   return { snapshot, plan, health, gaps, events, primaries, role, repairs, failures, incidents };
 }
 
-/** The primary node of each instance. A node that is not a master candidate knows only the names of the instances. */
+/** Returns the primary node of each instance. A node that is not a master candidate knows only the instances' names. */
 function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
   const config = readConfig(env);
   const primaries = new Map<string, string | undefined>();
   for (const name of listSsconfLines(env.files, 'instance_list')) primaries.set(name, undefined);
+
   if (config.kind === 'known') {
     for (const { name, primary_node } of config.instances()) {
       primaries.set(name, config.nodes.get(primary_node)?.name);
@@ -74,23 +92,24 @@ export function findClusterObstacle({ problems }: ClusterHealth): Problem | unde
     Reason.noMaster,
     Reason.repairsOff,
   ];
+
   return problems.find(
     (problem) => stopsAll.includes(problem.code) || is('stops-repairs', 'stalls')(problem),
   );
 }
 
-/** Changes when the file of an older version can no longer be read. */
+/** The version marker of a bug report. Change it when the files of an older version can no longer be read. */
 const FORMAT = 'ganeti-ha facts 1';
 
-/** Ten thousand instances need about 10 MiB. */
+/** The size limit of a bug report. Ten thousand instances need about 10 MiB. */
 const MAX_BYTES = 256 * 1024 * 1024;
 
-/** The content of the file. The decisions are left out, because the reader makes them again. */
+/** Formats the facts as the JSON of a bug report. The plan is left out, because the reader computes it again. */
 export function formatFactsFile({ plan: _, ...facts }: WhyFacts): string {
   return `${JSON.stringify({ format: FORMAT, ...facts }, toJson, 1)}\n`;
 }
 
-/** JSON has no maps, no sets and no infinity, which is the free disk space of a node without LVM. */
+/** Encodes the values that JSON lacks: maps, sets, and infinity, which is the free disk space of a node without LVM. */
 function toJson(_: string, value: unknown): unknown {
   if (value instanceof Map) return { map: [...value] };
   if (value instanceof Set) return { set: [...value] };
@@ -106,12 +125,14 @@ function fromJson(_: string, value: unknown): unknown {
 
 /** Reads a file of `gnt-ha report --bug`, and returns what `use` makes of it. It may come from another version. */
 export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyFacts) => T): T | Failure {
-  const unusable = (why: string) =>
+  const unusable = (why: string): Failure =>
     failure(`${path} ${why}. To write a new one, run: gnt-ha report --bug FILE`);
+
   const read = files.read(path, MAX_BYTES);
   if (read.kind !== 'text') {
     return unusable(read.kind === 'missing' ? 'does not exist' : `cannot be read (${read.message})`);
   }
+
   try {
     // Nothing acts on these facts. Wrong content can only make `decide` or `use` throw.
     const saved: WhyFacts & { format: unknown } = JSON.parse(read.text, fromJson);

@@ -20,15 +20,20 @@ import { formatSection } from './shared.ts';
 import { type Explanation, findClusterObstacle, type WhyFacts } from './why-facts.ts';
 import { NODE_STATE_TEXTS } from './why-node.ts';
 
-/** Scenario: `why-answers-for-an-instance-in-each-state`. */
+/**
+ * Explains the state of an instance: its causes and remedies or, if it has no problem, whether it is protected.
+ * Scenario: `why-answers-for-an-instance-in-each-state`.
+ */
 export function explainInstance(name: string, facts: WhyFacts): Explanation {
   const { repairs } = facts;
   const instance = repairs?.instances.find((found) => found.name === name);
   if (repairs === undefined || instance === undefined) return explainWithoutMaster(name, facts);
-  const line = planAhead(repairs, () => 'ID').instances.find((found) => found.instance === name);
-  const repair = line && toInstanceView(line, repairs);
-  const outer = line && findOuterCause(instance, line, facts);
-  const problems = outer === undefined ? findCauses(instance, line, facts) : [outer];
+
+  const instancePlan = planAhead(repairs, () => 'ID').instances.find((found) => found.instance === name);
+  const repair = instancePlan && toInstanceView(instancePlan, repairs);
+  const outer = instancePlan && findOuterCause(instance, instancePlan, facts);
+  const problems = outer === undefined ? findCauses(instance, instancePlan, facts) : [outer];
+
   const { template, primary, secondary = 'none', adminState, observed } = instance;
   const isForMaintenance =
     observed.state.kind === 'stopped' && repairs.nodes.get(primary)?.tags?.includes(stoppedTag(name));
@@ -37,7 +42,8 @@ export function explainInstance(name: string, facts: WhyFacts): Explanation {
     : describeInstance(instance);
   const outlook = isForMaintenance
     ? [`It starts again when you run: gnt-ha readmit ${primary}`]
-    : describeOutlook(instance, line, facts);
+    : describeOutlook(instance, instancePlan, facts);
+
   return {
     name,
     // The instance's own problem already says that it is down or paused.
@@ -64,17 +70,25 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
 }
 
 /**
- * If a repair only waits for a node or for the whole cluster, then their problem is the one to fix.
+ * Returns the problem of a node or of the whole cluster for which a repair waits. That problem is the one to fix.
  * Scenario: `why-follows-an-instance-from-a-failed-fencing-to-a-failed-repair`.
  */
-function findOuterCause({ primary, secondary }: RepairInstance, line: InstancePlan, { health }: WhyFacts) {
-  const holdup = findHoldup(line);
+function findOuterCause(
+  { primary, secondary }: RepairInstance,
+  instancePlan: InstancePlan,
+  { health }: WhyFacts,
+): Problem | undefined {
+  const holdup = findHoldup(instancePlan);
   if (holdup === 'node-unknown') return findFirstProblem([primary, secondary], health);
-  const isDue = holdup === undefined && isRepairProgressing(line);
+
+  const isDue = holdup === undefined && isRepairProgressing(instancePlan);
   return holdup === 'stopped' || isDue ? findClusterObstacle(health) : undefined;
 }
 
-function findFirstProblem(nodes: readonly (string | undefined)[], health: WhyFacts['health']) {
+function findFirstProblem(
+  nodes: readonly (string | undefined)[],
+  health: WhyFacts['health'],
+): Problem | undefined {
   const problems = nodes.flatMap((node) =>
     health.problems.filter((problem) => node !== undefined && problem.node === node),
   );
@@ -82,41 +96,71 @@ function findFirstProblem(nodes: readonly (string | undefined)[], health: WhyFac
   return problems.find(({ instances }) => instances === undefined) ?? findClusterObstacle(health);
 }
 
-/** The health groups instances by cause, and shows some causes only after a while. So the plan is asked first. */
+/**
+ * Returns the problems of an instance. Those from the repair plan come first, because the health groups instances by
+ * cause and shows some causes only after a delay.
+ */
 function findCauses(
   instance: RepairInstance,
-  line: InstancePlan | undefined,
+  instancePlan: InstancePlan | undefined,
   { health, repairs }: WhyFacts,
 ): readonly Problem[] {
   if (health.problems.some(({ code }) => code === Reason.notSetUp)) return health.problems;
+
   const listed = health.problems.filter(({ instances }) => instances?.includes(instance.name));
-  if (line === undefined || repairs === undefined || (listed.length === 0 && isRepairProgressing(line))) {
+  if (
+    instancePlan === undefined ||
+    repairs === undefined ||
+    (listed.length === 0 && isRepairProgressing(instancePlan))
+  ) {
     return listed;
   }
+
   const isDown = instance.adminState === 'up' && isAbsent(instance.observed.state);
-  const own = listInstanceProblems(line, repairs, isDown ? (listed[0]?.sinceMs ?? repairs.nowMs) : undefined);
+  const own = listInstanceProblems(
+    instancePlan,
+    repairs,
+    isDown ? (listed[0]?.sinceMs ?? repairs.nowMs) : undefined,
+  );
   return [...own, ...listed.filter(({ code }) => !own.some((problem) => problem.code === code))];
 }
 
-/** For an instance without a problem: what has happened to it, and what would happen next. */
+/** Describes what has happened to an instance without a problem, and what would happen next. */
 function describeOutlook(
   { name, primary, observed: { state } }: RepairInstance,
-  line: InstancePlan | undefined,
+  instancePlan: InstancePlan | undefined,
   { health, failures }: WhyFacts,
 ): readonly string[] {
   if (state.kind === 'stopped' || state.kind === 'user-down') {
     return [`ganeti-ha does not start it. To start it, run: gnt-instance startup ${name}`];
   }
-  if (line !== undefined && line.state !== 'healthy') {
-    return isRepairProgressing(line)
-      ? [`Work is in progress: ${line.because}.`, 'To follow it, run: gnt-ha status --watch']
-      : [`It is not being repaired: ${describeCause(line)}.`];
+
+  if (instancePlan !== undefined && instancePlan.state !== 'healthy') {
+    return isRepairProgressing(instancePlan)
+      ? [`Work is in progress: ${instancePlan.because}.`, 'To follow it, run: gnt-ha status --watch']
+      : [`It is not being repaired: ${describeCause(instancePlan)}.`];
   }
+
   const hit = failures
     .flatMap(({ instances }) => instances ?? [])
     .findLast(({ instance }) => instance === name);
   const restartMs = hit?.hasKeptRunning === true ? undefined : hit?.runningMs;
+  const outlook = describeNextFailure(name, primary, health);
+  if (!restartMs) return outlook;
+
+  return [`It was restarted at ${formatTime(restartMs)}, after ${hit?.from} went down.`, ...outlook];
+}
+
+/** Describes whether an instance would survive the failure of its node, and how to protect it if not. */
+function describeNextFailure(name: string, primary: string, health: WhyFacts['health']): readonly string[] {
   const protection = health.instances?.find(({ instance }) => instance === name)?.protection ?? 'not-checked';
+  const forecast =
+    protection === 'not-checked'
+      ? `To see whether it would survive a failure of its node, run: gnt-ha check --fail ${primary}`
+      : `If its node fails: ${describeProtection(protection)}`;
+  const lines = protection === 'not-needed' ? [] : [forecast];
+  if (!isAtRisk(protection)) return lines;
+
   const ofRisk = new Map(Object.entries(RISK_REMEDIES)).get(protection);
   // In the remedy for a missing secondary node, NODE is not the primary node.
   const node = protection === 'no-secondary' ? undefined : primary;
@@ -124,28 +168,26 @@ function describeOutlook(
     INSTANCE: name,
     NODE: node,
   });
-  const forecast =
-    protection === 'not-checked'
-      ? `To see whether it would survive a failure of its node, run: gnt-ha check --fail ${primary}`
-      : `If its node fails: ${describeProtection(protection)}`;
-  return [
-    restartMs ? `It was restarted at ${formatTime(restartMs)}, after ${hit?.from} went down.` : [],
-    protection === 'not-needed' ? [] : forecast,
-    isAtRisk(protection) ? formatRemedyLines(remedy) : [],
-  ].flat();
+  return [...lines, ...formatRemedyLines(remedy)];
 }
 
-/** Scenario: `why-answers-for-an-instance-while-the-master-is-dead`. */
+/**
+ * Explains why the state of an instance is unknown while the master does not answer.
+ * Scenario: `why-answers-for-an-instance-while-the-master-is-dead`.
+ */
 function explainWithoutMaster(name: string, { primaries, plan, health, snapshot }: WhyFacts): Explanation {
   const { masterNode } = snapshot.ssconf;
   const primary = primaries.get(name);
+
   const own = health.problems.find(({ instances }) => instances?.includes(name));
   const isMasterUp = findNode(plan, masterNode).state === 'member';
   const cause = own ?? findFirstProblem(isMasterUp ? [primary, masterNode] : [masterNode, primary], health);
+
   const place = primary && `Its node is ${primary}, which ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
   const next = snapshot.onMaster
     ? 'Run: gnt-cluster master-ping'
     : `Run on ${masterNode}: gnt-ha why ${name}`;
+
   return {
     name,
     lead: [

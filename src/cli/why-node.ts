@@ -10,14 +10,14 @@ import { decideStartNow } from '../health/inspect.ts';
 import { isUnwell } from '../health/rules/instances.ts';
 import { isMissing, type MasterStatus, type Self } from '../master/rules/role.ts';
 import type { StartAction } from '../master/rules/start.ts';
-import type { Plan } from '../nodes/rules/plan.ts';
+import type { NodeDecision, Plan } from '../nodes/rules/plan.ts';
 import { findLastFencing, findRequesterOf } from '../pacemaker/fencing.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Evidence } from '../state/event-log.ts';
 import { formatSection } from './shared.ts';
 import { type Explanation, findClusterObstacle, type WhyFacts } from './why-facts.ts';
 
-/** The rest of a sentence that begins with the name of a node. */
+/** The wording of each node state, as the rest of a sentence that begins with the node's name. */
 export const NODE_STATE_TEXTS: Readonly<Record<NodeStateName, string>> = {
   member: 'is a member of the cluster',
   left: 'has left the cluster with a clean shutdown',
@@ -26,51 +26,59 @@ export const NODE_STATE_TEXTS: Readonly<Record<NodeStateName, string>> = {
   unknown: 'is in an unknown state',
 };
 
-/** The advice comes from the problems of the health, so that status and why never disagree. */
+/** Explains the state of a node. The advice comes from the health assessment, so that status and why never disagree. */
 export function explainNode(node: string, facts: WhyFacts): Explanation {
-  const { snapshot, plan, health, incidents } = facts;
+  const { snapshot, plan, health } = facts;
   const { state } = findNode(plan, node);
   const role = findGanetiRole(node, snapshot);
+
   // Suspended I/O names instances, but its cause and its remedy are on the node.
   const own = health.problems.filter(
     (problem) => problem.node === node && (!problem.instances || problem.code === Reason.ioSuspended),
   );
   const obstacle = state === 'member' ? undefined : findClusterObstacle(health);
-  const unwell = health.instances?.flatMap((line) =>
-    line.node === node && isUnwell(line) ? line.instance : [],
-  );
+
   // Ganeti does not update the files of an offline node, so that node does not know that it is offline.
   const successor = plan.master.isReplaced ? plan.master.newer[0]?.master : undefined;
   const inGaneti =
     snapshot.onMaster && successor === undefined
       ? `In Ganeti it is ${ROLES[role]}`
       : `For its state in Ganeti, run this on the master, ${successor ?? snapshot.ssconf.masterNode}`;
-  const isStateTold = own.length > 0 && (state !== 'member' || role === 'offline');
+  const doProblemsShowState = own.length > 0 && (state !== 'member' || role === 'offline');
+
   return {
     name: node,
-    lead: isStateTold ? [] : [`${node} ${NODE_STATE_TEXTS[state]}. ${inGaneti}`],
+    lead: doProblemsShowState ? [] : [`${node} ${NODE_STATE_TEXTS[state]}. ${inGaneti}`],
     problems: own.length === 0 && obstacle !== undefined ? [obstacle] : own,
-    notes: [
-      ...describeFailureOf(node, facts),
-      ...incidents.flatMap((fault) =>
-        fault.node === node ? `Its incident is ${fault.status}: ${fault.text}` : [],
-      ),
-      ...(unwell?.length
-        ? [`Not seen running there: ${listSome(unwell)}. See: gnt-ha why ${unwell[0]}`]
-        : []),
-    ],
+    notes: [...describeFailureOf(node, facts), ...describeIncidentsAndInstances(node, facts)],
     ...collectDetails(node, facts),
   };
 }
 
-/** Who fenced the node, and who marked it offline. Without a record nothing is claimed, in either direction. */
+function describeIncidentsAndInstances(node: string, { incidents, health }: WhyFacts): readonly string[] {
+  const notes = incidents
+    .filter((incident) => incident.node === node)
+    .map(({ status, text }) => `Its incident is ${status}: ${text}`);
+
+  const notRunning = (health.instances ?? [])
+    .filter((entry) => entry.node === node && isUnwell(entry))
+    .map(({ instance }) => instance);
+  if (notRunning.length > 0) {
+    notes.push(`Not seen running there: ${listSome(notRunning)}. See: gnt-ha why ${notRunning[0]}`);
+  }
+  return notes;
+}
+
+/** Describes who fenced the node and who marked it offline, as far as there are records of it. */
 function describeFailureOf(node: string, { plan, events }: WhyFacts): readonly string[] {
   const { state, fencings } = findNode(plan, node);
   const fencing = state === 'fenced' ? findLastFencing(fencings) : undefined;
   if (fencing?.completedMs === undefined) return [];
+
   const { client, completedMs } = fencing;
   const what =
     findRequesterOf(client) === 'recover' ? 'An administrator confirmed that it is off' : 'It was fenced';
+
   const ended = events
     .filter((entry) => entry.event === 'offline-submitted' || entry.event === 'job-ended')
     .findLast(
@@ -88,6 +96,7 @@ function collectDetails(node: string, facts: WhyFacts): Pick<Explanation, 'evide
   const decision = findDecision(facts.plan, node);
   const evidence = evidenceAbout(node, facts.snapshot);
   const role = describeRole(node, facts);
+
   const rows = evidence.map(({ atMs, source, what }) => [formatTime(atMs), source, what]);
   const lines = [
     ...formatSection('evidence, oldest first', formatTable(rows)),
@@ -101,21 +110,37 @@ function collectDetails(node: string, facts: WhyFacts): Pick<Explanation, 'evide
   return { evidence: lines, json: { kind: 'node', state, reasons, evidence, decision, masterRole: role } };
 }
 
-/** What the next pass does with a node. Throws for a node that is not in the plan. */
-export function findDecision(plan: Plan, node: string) {
+type WithoutNode<Decision> = Decision extends unknown ? Omit<Decision, 'node'> : never;
+
+/** A decision about a node as the JSON output shows it, without the node's name. */
+export type DecisionView = WithoutNode<NodeDecision>;
+
+/** Returns what the next pass will do with a node. Throws for a node that is not in the plan. */
+export function findDecision(plan: Plan, node: string): DecisionView {
   const found = plan.nodes.find((entry) => entry.node === node);
   if (found === undefined) throw new Error(`no decision about ${node}`);
   const { node: _node, ...decision } = found;
+
   return decision;
 }
 
-/** What a start of the master role would do. Undefined for all nodes but the one that was inspected. */
-function describeRole(node: string, { role }: WhyFacts) {
+interface MasterRoleView {
+  readonly status: MasterStatus['kind'];
+  readonly text: string;
+  /** What a start of the role would do. */
+  readonly start: string;
+}
+
+/** Describes the master role on the node that was inspected. Returns undefined for any other node. */
+function describeRole(node: string, { role }: WhyFacts): MasterRoleView | undefined {
   const decision = role && decideStartNow(role);
   if (decision === undefined || isMissing(decision)) return undefined;
+
   const { master, actions, refusal, warning } = decision;
   if (!('me' in master) || master.me !== node) return undefined;
-  const steps = actions.flatMap((action) => START_STEPS[action.do] ?? []).join(', ') || 'change nothing';
+
+  const shown = actions.map((action) => START_STEPS[action.do]).filter((text) => text !== undefined);
+  const steps = shown.join(', ') || 'change nothing';
   const start = refusal === undefined ? steps : `fail: ${refusal.code} ${refusal.text}`;
   return {
     status: master.kind,
@@ -124,7 +149,7 @@ function describeRole(node: string, { role }: WhyFacts) {
   };
 }
 
-/** The other actions only prepare a failover. */
+/** The wording of the main actions of a start. Actions that only prepare a failover are not shown. */
 const START_STEPS: { readonly [Kind in StartAction['do']]?: string } = {
   'skip-vote': "skip Ganeti's vote",
   'take-master-role': 'take the role',
@@ -144,18 +169,19 @@ function describeStatus(master: MasterStatus & Self): string {
   }
 }
 
-/** Returns all facts about the node, with those that affect only the decision. */
+/** Returns the evidence for the node's state, and what Ganeti and the network add for the decision about it. */
 function evidenceAbout(node: string, snapshot: NodesSnapshot): readonly Evidence[] {
   const { cluster, ganeti, network, nowMs } = snapshot;
   const role = `${node} is ${ROLES[findGanetiRole(node, snapshot)]}`;
   const texts =
     ganeti === undefined ? [`${role}, according to this host's ssconf`] : [role, ...listJobs(node, ganeti)];
+
   return [
     ...(cluster.evidence.get(node) ?? []),
     ...texts.map((what): Evidence => ({ source: 'ganeti', what, atMs: nowMs })),
-    ...network.flatMap(({ node: asked, what, atMs }): Evidence[] =>
-      asked === node ? [{ source: 'network', what, atMs }] : [],
-    ),
+    ...network
+      .filter((answer) => answer.node === node)
+      .map(({ what, atMs }): Evidence => ({ source: 'network', what, atMs })),
   ];
 }
 
@@ -178,13 +204,14 @@ const ROLES: Readonly<Record<GanetiNode['role'] | 'online', string>> = {
   online: 'neither offline nor a master candidate',
 };
 
-/** Without luxid only ssconf is available, and it does not contain the drained flag. */
+/** Returns the role of a node in Ganeti. Without luxid a drained node is just `online`, because ssconf lacks that flag. */
 export function findGanetiRole(
   node: string,
   { ganeti, ssconf }: NodesSnapshot,
 ): GanetiNode['role'] | 'online' {
   const role = ganeti?.nodes.find(({ name }) => name === node)?.role;
   if (role !== undefined) return role;
+
   if (ssconf.offlineNodes.includes(node)) return 'offline';
   if (ssconf.masterNode === node) return 'master';
   return ssconf.masterCandidates.includes(node) ? 'candidate' : 'online';

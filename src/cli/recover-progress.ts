@@ -1,0 +1,183 @@
+// Prints the progress of `gnt-ha recover` until the recovery has ended.
+
+import { type Attempt, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { readGuestConfig } from '../ganeti/guest-config.ts';
+import { readSsconf } from '../ganeti/ssconf.ts';
+import { type ClusterStatus, observeStatus } from '../health/observe.ts';
+import { describeFailedStarts, type RecoverContext } from '../maintenance/recover.ts';
+import { describeProblem } from '../problems/problem.ts';
+import { readLogbook } from '../report/logbook.ts';
+import type { FailureRecord, HitInstance } from '../report/records.ts';
+import { findClusterObstacle } from './why-facts.ts';
+
+const POLL_MS = 1_000;
+
+/** How often the whole cluster is examined for obstacles. Most recoveries end before the first examination. */
+const OBSTACLE_POLL_MS = 30_000;
+
+/** How long the command waits without any progress. A start of the master role may take five minutes. */
+const MAX_IDLE_MS = 360_000;
+
+interface RecoveryProgress {
+  /** One sentence for each step that has been completed. */
+  readonly done: readonly string[];
+  /** The exit code, once the recovery has ended. */
+  readonly code?: number;
+}
+
+/** The nodes to recover, as they were when the command began. */
+interface NodesToRecover {
+  readonly nodes: readonly string[];
+  /** The instances that had one of the nodes as their primary node, if this host knows them. */
+  readonly primaries: readonly string[] | undefined;
+  /** The nodes that were still online in Ganeti, or may have had instances. The others have nothing to recover. */
+  readonly pending: readonly string[];
+}
+
+/**
+ * Prints each step of a recovery and each obstacle once, until the recovery ends or stalls.
+ *
+ * @param before The status of the cluster when the command began.
+ * @returns The exit code, or a failure if nothing has happened for six minutes.
+ */
+export async function followRecovery(
+  { env, io, nodes }: RecoverContext,
+  before: ClusterStatus,
+): Promise<number | Attempt> {
+  const lost = readNodesToRecover(env, nodes, before);
+  const printed = new Set<string>();
+  let changedMs = env.clock.monotonic();
+  let examinedMs = changedMs;
+
+  while (env.clock.monotonic() - changedMs < MAX_IDLE_MS) {
+    const { done, code } = observeProgress(env, lost, before);
+    const lines = [...done];
+
+    const isExaminationDue = code === undefined && env.clock.monotonic() - examinedMs > OBSTACLE_POLL_MS;
+    if (isExaminationDue) {
+      lines.push(...(await describeObstacles(env)));
+      examinedMs = env.clock.monotonic();
+    }
+
+    for (const line of lines.filter((text) => !printed.has(text))) {
+      io.print(`${line}\n`);
+      printed.add(line);
+      if (done.includes(line)) changedMs = env.clock.monotonic();
+    }
+
+    if (code !== undefined) return code;
+    await env.clock.sleep(POLL_MS);
+  }
+
+  return failure(
+    `Nothing has happened for ${MAX_IDLE_MS / 60_000} minutes. For the reason, see: gnt-ha status`,
+  );
+}
+
+/**
+ * Describes the problem of the whole cluster that holds up the recovery, if there is one.
+ * Scenario: `recover-reports-that-the-quorum-was-lost-meanwhile`.
+ */
+async function describeObstacles(env: Env): Promise<readonly string[]> {
+  const status = await observeStatus(env);
+  if (status.kind !== 'seen') return [];
+
+  const obstacle = findClusterObstacle(status.health);
+  return obstacle === undefined ? [] : [describeProblem(obstacle), ...describeFailedStarts(status)];
+}
+
+function readNodesToRecover(env: Env, nodes: readonly string[], { snapshot }: ClusterStatus): NodesToRecover {
+  const config = readGuestConfig(env);
+  if (config.kind !== 'known') return { nodes, primaries: undefined, pending: nodes };
+
+  const primariesOf = (node: string): readonly string[] => config.nodes.get(node)?.primaries ?? [];
+  const pending = nodes.filter(
+    (node) => !snapshot.ssconf.offlineNodes.includes(node) || primariesOf(node).length > 0,
+  );
+  return { nodes, primaries: nodes.flatMap(primariesOf), pending };
+}
+
+/** Reads the progress from this host's files: ssconf, and the failure record that the master sends to each candidate. */
+function observeProgress(env: Env, lost: NodesToRecover, { snapshot, me }: ClusterStatus): RecoveryProgress {
+  const { nodes, primaries, pending } = lost;
+  const { ssconf } = readSsconf(env.files);
+  if (ssconf === undefined) return { done: [] };
+
+  const { masterNode, masterCandidates, offlineNodes } = ssconf;
+  const offline = nodes.filter((node) => offlineNodes.includes(node));
+  const done = offline.map((node) => `${node} is offline in Ganeti.`);
+  if (masterNode !== snapshot.ssconf.masterNode) done.unshift(`${masterNode} is the master now.`);
+
+  const { failures } = readLogbook(env);
+  const seeStatus = `run on ${masterNode}: gnt-ha status`;
+  const returned = failures
+    .flatMap((record) => record.nodes)
+    .find(({ node, returnedMs }) => nodes.includes(node) && (returnedMs ?? 0) > snapshot.nowMs);
+  if (returned !== undefined) {
+    return { done: [...done, `${returned.node} is up again. For its instances, ${seeStatus}`], code: 1 };
+  }
+  if (offline.length < nodes.length) return { done };
+
+  const records = nodes
+    .map((node) => failures.findLast((record) => coversRecovery(record, node)))
+    .filter((record) => record !== undefined);
+  const unrecorded = pending.filter((node) => !records.some((record) => coversRecovery(record, node)));
+
+  // The master makes no record of a node that an administrator had already marked offline.
+  const isRecordExpected = unrecorded.some((node) => !snapshot.ssconf.offlineNodes.includes(node));
+  if (isRecordExpected && masterCandidates.includes(me)) return { done };
+  if (unrecorded.length > 0 && primaries?.length !== 0) {
+    return { done: [...done, `To see the instances come back, ${seeStatus}`], code: 1 };
+  }
+
+  const ofInstances = describeInstanceProgress(records, lost, masterNode);
+  return { ...ofInstances, done: [...done, ...ofInstances.done] };
+}
+
+function describeInstanceProgress(
+  records: readonly FailureRecord[],
+  lost: NodesToRecover,
+  master: string,
+): RecoveryProgress {
+  const affected = listAffectedInstances(records, lost);
+  const started = affected
+    .filter(({ to }) => to !== null)
+    .map(({ instance, to }) => `${instance} runs on ${to}.`);
+
+  const areAllBack = affected.length > 0 && started.length === affected.length;
+  const isOngoing = records.some(({ endedMs }) => endedMs === null);
+  if (isOngoing && !areAllBack) return { done: started };
+
+  // A closed record still lists an instance that an administrator has failed over since.
+  const notStarted = affected
+    .filter(({ instance, to }) => to === null && lost.primaries?.includes(instance) !== false)
+    .map(({ instance }) => `${instance} was NOT started. For the reason, run: gnt-ha why ${instance}`);
+  const next = lost.nodes.map(
+    (node) => `When ${node} works again, run on ${master}: gnt-ha readmit --bring-back ${node}`,
+  );
+  return { done: [...started, ...notStarted, ...next], code: notStarted.length === 0 ? 0 : 1 };
+}
+
+/**
+ * Returns the recorded instances that belong to this recovery. A record may also cover the failure of another node, or
+ * name a failover to a node that has died since.
+ * Scenario: `recover-does-not-wait-for-another-dead-node`.
+ */
+function listAffectedInstances(
+  records: readonly FailureRecord[],
+  { nodes, primaries }: NodesToRecover,
+): readonly HitInstance[] {
+  return [...new Set(records)]
+    .flatMap(({ instances }) => instances ?? [])
+    .filter(({ instance, from }) => nodes.includes(from) || primaries?.includes(instance))
+    .filter(({ to }) => to === null || !nodes.includes(to));
+}
+
+/** Whether the record tracks the instances of the node. A record that was closed before the fencing does not. */
+function coversRecovery({ nodes, endedMs }: FailureRecord, node: string): boolean {
+  const failed = nodes.findLast((entry) => entry.node === node);
+  if (failed?.returnedMs !== null) return false;
+
+  return endedMs === null || (failed.fencedMs ?? Number.POSITIVE_INFINITY) <= endedMs;
+}

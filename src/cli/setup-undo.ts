@@ -1,0 +1,74 @@
+import { tagsOfSetting } from '../cluster/rules/setting-tags.ts';
+import { type Attempt, DONE } from '../env/attempt.ts';
+import { SETTINGS_DIR } from '../env/paths.ts';
+import { isObserveOnly } from '../permissions/rules/observe-only.ts';
+import { planDissolution, planRoleRemoval } from '../setup/apply.ts';
+import { queryConfiguration } from '../setup/observe.ts';
+import { planHandlerOff } from '../setup/rules/drbd.ts';
+import { planHostsUndo } from '../setup/rules/hosts-file.ts';
+import { planWaitRemoval } from '../setup/rules/levels.ts';
+import { REMOVE_TAG } from '../setup/rules/mode.ts';
+import { areAllNodesOwn } from '../setup/rules/plan.ts';
+import { planRemoteUndo } from '../setup/rules/remote.ts';
+import { addRenamedSteps } from '../setup/rules/renamed-properties.ts';
+import type { SetupContext } from './setup-options.ts';
+import { confirmAndRun } from './setup-run.ts';
+
+/** Removes ganeti-ha from Pacemaker after confirmation. If setup has formed the cluster, it is dissolved too. */
+export async function undoSetup(context: SetupContext): Promise<Attempt> {
+  const { env, facts, io } = context;
+  printWhatIsRemoved(context);
+  printWhatStays(context);
+
+  const present = await queryConfiguration(env);
+  if (context.dryRun) return DONE;
+
+  const isOwn = areAllNodesOwn(facts);
+  // A cluster that does not run has no resources to stop.
+  const isRunning = !isOwn || present !== undefined;
+  const steps = [...planHandlerOff(facts, facts.drbd), ...planHostsUndo(facts)];
+  if (!isOwn) steps.push(...addRenamedSteps(facts, planWaitRemoval(present)));
+  if (isRunning) steps.push(...planRoleRemoval());
+  if (isOwn) steps.push(...planDissolution(facts));
+  if (isObserveOnly(facts.tags)) steps.push(REMOVE_TAG);
+
+  const undone = await confirmAndRun(context, steps);
+  if (undone.kind === 'done') io.print('Done.\n');
+  return undone;
+}
+
+function printWhatIsRemoved({ facts, io: { print } }: SetupContext): void {
+  if (planHandlerOff(facts, facts.drbd).length > 0) {
+    print('The fence-peer handler is removed from DRBD, and suspended I/O resumes.\n');
+  }
+  print('The resources ganeti-master and ganeti-node are removed from Pacemaker.\n');
+
+  const isOwn = areAllNodesOwn(facts);
+  if (isOwn) {
+    print('Then Pacemaker and Corosync are stopped on all nodes, and their configuration is deleted.\n');
+  }
+  if (isOwn && planRemoteUndo(facts).length > 0) {
+    print('Pacemaker Remote is stopped, too. Nodes that were master capable before become so again.\n');
+  }
+  if (isOwn && facts.offline.length > 0) {
+    print('On each offline node, run later: systemctl disable --now pacemaker corosync\n');
+  }
+
+  if (planHostsUndo(facts).length > 0) print('The lines that setup has added to /etc/hosts are removed.\n');
+}
+
+function printWhatStays({ facts, io: { print } }: SetupContext): void {
+  print("Ganeti's daemons and instances keep running.\n");
+
+  for (const tag of tagsOfSetting(facts.tags, 'repairs.policy')) {
+    print(`The repair policy stays, because harep uses it. To remove it: gnt-cluster remove-tags ${tag}\n`);
+  }
+  print(`The settings and passwords in ${SETTINGS_DIR} stay. A purge of the package removes them.\n`);
+  if (facts.tags.some((tag) => tag.startsWith('ocf:') && !isObserveOnly([tag]))) {
+    print('The settings in cluster tags that begin with ocf: stay. See: gnt-cluster list-tags\n');
+  }
+
+  for (const { name } of facts.nodes.filter((node) => node.isInMaintenance)) {
+    print(`${name} is in maintenance, and would stay drained. First run: gnt-ha readmit ${name}\n`);
+  }
+}
