@@ -47,57 +47,34 @@ export const NO_SIMULATIONS: Simulations = { active: () => undefined, refused: [
  * root, because a simulation can stop the whole cluster. Never throws: Pacemaker fences a node if `stop` fails.
  */
 export function readSimulations(env: Env, agentName: string): Simulations {
-  const { sources, refused } = readDirectory(env, agentName);
-
-  return {
-    active: (condition) => (sources.has(condition) ? `Caused by ${sources.get(condition)}.` : undefined),
-    refused,
-  };
-}
-
-/** Returns a sentence for each simulation that is active on this host, for any agent. */
-export function listAllSimulations(env: Env): readonly string[] {
-  const texts = new Set<string>();
-
-  for (const agent of AGENTS) {
-    const { sources } = readDirectory(env, agent);
-    for (const condition of CONDITIONS) {
-      if (sources.has(condition)) texts.add(`SIMULATED by ${sources.get(condition)}.`);
-    }
-  }
-
-  return [...texts];
-}
-
-interface SimulationDirectory {
-  /** The file and the expiry of each active condition, in the form `PATH until TIME`. */
-  readonly sources: ReadonlyMap<SimulatedCondition, string>;
-  readonly refused: readonly string[];
-}
-
-function readDirectory(env: Env, agentName: string): SimulationDirectory {
-  const sources = new Map<SimulatedCondition, string>();
+  const texts = new Map<SimulatedCondition, string>();
   const refused: string[] = [];
 
   try {
     const names = env.files.list(SIMULATE_DIR);
-    if (names.length === 0) return { sources, refused };
+    if (names.length === 0) return NO_SIMULATIONS;
 
     const folder = env.files.lstat(SIMULATE_DIR);
     for (const name of names) {
       const file = readSimulationFile(env, agentName, name, folder);
       if (file.kind === 'refused') refused.push(file.message);
-      if (file.kind === 'active') sources.set(file.condition, file.source);
+      if (file.kind === 'active') texts.set(file.condition, file.text);
     }
   } catch (error) {
     refused.push(`${SIMULATE_DIR} could not be read: ${String(error)}`);
   }
 
-  return { sources, refused };
+  return { active: (condition) => texts.get(condition), refused };
+}
+
+/** Returns a sentence for each simulation that is active on this host, for any agent. */
+export function listAllSimulations(env: Env): readonly string[] {
+  const texts = AGENTS.flatMap((agent) => CONDITIONS.map(readSimulations(env, agent).active));
+  return [...new Set(texts)].filter((text) => text !== undefined);
 }
 
 type SimulationFile =
-  | { readonly kind: 'active'; readonly condition: SimulatedCondition; readonly source: string }
+  | { readonly kind: 'active'; readonly condition: SimulatedCondition; readonly text: string }
   | { readonly kind: 'refused'; readonly message: string }
   | { readonly kind: 'ignored' };
 
@@ -137,7 +114,7 @@ function readSimulationFile(env: Env, agentName: string, name: string, folder: S
   const untilMs = Math.min(readExpiry(content.text, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
   if (untilMs <= nowMs) return IGNORED;
 
-  return { kind: 'active', condition, source: `${path} until ${isoSeconds(untilMs)}` };
+  return { kind: 'active', condition, text: `Fault SIMULATED by ${path} until ${isoSeconds(untilMs)}.` };
 }
 
 /** Whether a file or directory belongs to root or to `uid`, and nobody else may write to it. */
