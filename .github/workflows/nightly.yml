@@ -1,4 +1,4 @@
-# Each night: all drills on both Debian releases, the slow tests, and the campaign and chaos with new seeds.
+# Each night: all drills on both Debian releases, the slow tests, the long mutation run, and the campaign and chaos with new seeds.
 name: Nightly
 
 on:
@@ -30,6 +30,8 @@ jobs:
         include:
           - name: slow
             command: npm test -- slow
+          - name: mutation
+            command: npm run mutation -- nightly
           - name: campaign
             command: npm run campaign -- 20000 "$GITHUB_RUN_NUMBER"
           - name: chaos

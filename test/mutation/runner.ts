@@ -1,10 +1,11 @@
-// A test runner for Stryker (its plugin API, `TestRunner`). The rules are pure, so all their tests run in one process.
+// A test runner for Stryker (its plugin API, `TestRunner`). For speed, all tests run in one process.
 
 import { globSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { resolve } from 'node:path';
-import { collected } from './collect.ts';
-import { LEFT_OUT, TESTS } from './rules.ts';
+import { collected, collectFile } from './collect.ts';
+import { LEFT_OUT } from './rules.ts';
+import { readSelection } from './selection.ts';
 
 /** What the instrumented code reads and writes. */
 interface Probe {
@@ -36,16 +37,25 @@ async function loadTests(): Promise<void> {
     resolve: (name, context, next) =>
       name === 'node:test' ? { url, shortCircuit: true } : next(name, context),
   });
-  for (const file of globSync(TESTS, { exclude: LEFT_OUT }).sort()) await import(resolve(file));
+
+  const { sources, tests } = readSelection();
+  for (const file of globSync(tests, { exclude: LEFT_OUT }).sort()) await collectFile(resolve(file));
+  // A module that a test loaded lazily would keep the mutated constants for all later tests.
+  for (const file of sources) await import(resolve(file));
 }
 
 /** Returns the error, if there is one. */
 async function attempt(run: () => unknown): Promise<string | undefined> {
+  // As in node:test, an error in a callback or in a promise that nobody awaits fails the running test.
+  const uncaught = Promise.withResolvers<never>();
+  process.on('uncaughtException', uncaught.reject);
   try {
-    await run();
+    await Promise.race([run(), uncaught.promise]);
     return undefined;
   } catch (error) {
     return String(error);
+  } finally {
+    process.off('uncaughtException', uncaught.reject);
   }
 }
 

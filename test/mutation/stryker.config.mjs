@@ -1,12 +1,14 @@
 // Stryker's settings. Paths are relative to the project.
 
-import { SAFETY_RULES } from './rules.ts';
+import { readSelection } from './selection.ts';
+
+const { name, sources, concurrency, timeoutMs } = readSelection();
 
 export default {
   plugins: ['./test/mutation/runner.ts'],
   testRunner: 'rules',
   coverageAnalysis: 'perTest',
-  mutate: SAFETY_RULES,
+  mutate: sources,
   // A changed name of a kind is a type error, and the scenarios hold the messages.
   mutator: { excludedMutations: ['StringLiteral'] },
   // A changed constant would need a new process for each mutant.
@@ -24,9 +26,9 @@ export default {
     '/test/scenarios/*/',
   ],
   disableTypeChecks: false,
-  tempDirName: 'build/stryker',
+  tempDirName: `build/stryker/${name}`,
   reporters: ['json', 'progress-append-only'],
-  jsonReporter: { fileName: 'build/mutation.json' },
-  timeoutMS: 60_000,
-  concurrency: 2,
+  jsonReporter: { fileName: `build/mutation/${name}.json` },
+  timeoutMS: timeoutMs,
+  concurrency,
 };

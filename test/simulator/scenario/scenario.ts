@@ -130,12 +130,12 @@ const START_CHECK_MS = 10_000;
 /** How long the scenario continues after its last command, if there is no `end` command. */
 const AFTER_LAST_COMMAND_MS = 300_000;
 
-/** Starts the cluster of a scenario and waits until all services run. Throws ScenarioError if they do not start. */
-export async function startCluster(
+/** Builds the cluster of a scenario and switches its hosts on. No simulated time passes. */
+export function bootCluster(
   cluster: ScenarioCluster,
+  options: PacemakerOptions,
   gntHa: GntHa = realGntHa,
-  file = 'cluster',
-): Promise<SimCluster> {
+): SimCluster {
   // Ganeti writes all names in lower case (netutils.Hostname).
   const ganetiName = (name: string): string =>
     (cluster.domain === '' ? name : `${name}.${cluster.domain}`).toLowerCase();
@@ -146,7 +146,7 @@ export async function startCluster(
       address: `192.0.2.${11 + index}`,
     })),
   );
-  const pacemaker = addPacemaker(world, pacemakerOptions(cluster));
+  const pacemaker = addPacemaker(world, { ...pacemakerOptions(cluster), ...options });
   const ganeti = addGaneti(world, ganetiOptions(cluster, ganetiName));
   const simCluster: SimCluster = {
     world,
@@ -156,6 +156,17 @@ export async function startCluster(
     gntHa: (host, args) => runGntHa(world, host.name, args, gntHa),
   };
   for (const host of world.hosts) world.powerOn(host);
+  return simCluster;
+}
+
+/** Starts the cluster of a scenario and waits until all services run. Throws ScenarioError if they do not start. */
+export async function startCluster(
+  cluster: ScenarioCluster,
+  gntHa: GntHa = realGntHa,
+  file = 'cluster',
+): Promise<SimCluster> {
+  const simCluster = bootCluster(cluster, {}, gntHa);
+  const { world, pacemaker } = simCluster;
   await waitForStart(simCluster, cluster);
   if (pacemaker.masterOn().join() !== cluster.master) {
     throw new ScenarioError(

@@ -1,0 +1,45 @@
+// The code that the nightly mutation run changes: it computes the inputs of the safety rules, or carries out their
+// decisions.
+
+interface Folder {
+  /** The files to mutate, as a pattern for their names in `src/FOLDER`, without the extension. */
+  readonly sources: string;
+  /** The tests that must notice it, as a pattern for their names in `test/src/FOLDER`. Each takes milliseconds. */
+  readonly tests: string;
+}
+
+/** The callers of the safety rules, by their folder in `src`. */
+export const CALLERS: Readonly<Record<string, Folder>> = {
+  drbd: {
+    sources: '*',
+    tests: '*',
+  },
+  permissions: {
+    sources: '*',
+    tests: '*',
+  },
+  cluster: {
+    sources: '{observe,hold-fencing,situation,power,peers}',
+    tests: '*',
+  },
+  nodes: {
+    sources: '{offline,missing,depose}',
+    tests: '*',
+  },
+  master: {
+    sources: '{failover,no-voting,follow,stop-daemons}',
+    tests: '*',
+  },
+  instances: {
+    sources: '{observe,gate,instance-hook,migrations,reconcile}',
+    tests: '*',
+  },
+  repair: {
+    sources: '{load,submit}',
+    tests: '*',
+  },
+  maintenance: {
+    sources: 'recover',
+    tests: '*',
+  },
+};
