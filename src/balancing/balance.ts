@@ -8,70 +8,84 @@ import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
 import { type LuxiResult, withLuxi } from '../ganeti/luxi.ts';
 import { findLack, surveyNodes } from '../ganeti/needs.ts';
 import { runHbal } from '../permissions/jobs.ts';
-import type { RepairFacts } from '../repair/facts.ts';
+import type { RepairFacts, RepairInstance } from '../repair/facts.ts';
 import { groupOnlineNodes } from '../repair/rules/diagnose.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { type BalancingFacts, planBalancing } from './rules.ts';
 
+/** The result of one attempt to balance the cluster. */
 export type BalancingResult =
-  /** hbal did not run, and why. */
+  /** hbal did not run, for the given reason. */
   | { readonly kind: 'wait'; readonly because: string }
   | {
       readonly kind: 'ran';
       /** The jobs that move instances. They may still run. Empty if no move would have gained enough. */
       readonly jobs: readonly number[];
-      /** One sentence or more for each failure. */
+      /** A message for each failure. */
       readonly failures: readonly string[];
     };
 
 /**
- * How long an instance stays where it was moved, whoever moved it. Otherwise a changing load would move it to and fro.
- * Ganeti remembers its jobs for just as long, so a new master knows them too.
+ * How long an instance stays where it was moved, no matter who moved it. This keeps a changing load from moving
+ * it back and forth. Ganeti keeps its jobs for just as long, so a new master also knows the moves.
  */
 const REST_MS = 6 * 3_600_000;
 
 /**
- * After its jobs are submitted, hbal only waits for them, so it may be killed then. Before that it must be killed after
- * a while: its list of instances that must not move becomes outdated.
+ * The time after which hbal is killed, because its list of excluded instances becomes outdated. Once hbal has
+ * submitted its jobs it only waits for them, so killing it does no harm.
  */
 const HBAL_TIMEOUT_MS = 120_000;
 
 /**
- * Lets hbal submit the first set of moves in each node group, if `planBalancing` allows it. This can take some minutes,
- * so a loop must not wait for it. Never start it twice at the same time.
+ * Lets hbal submit the first set of moves in each node group, if `planBalancing` allows it.
+ *
+ * A call can take minutes, so the daemon's loop must not wait for it. Calls must not overlap.
  */
 export async function balance(env: Env, input: Omit<BalancingFacts, 'pinned'>): Promise<BalancingResult> {
   const moves = await loadMoves(env);
   if (moves.kind === 'failed') {
     return { kind: 'ran', jobs: [], failures: [`${moves.message} No instance was balanced.`] };
   }
-  const moved = moves.value.flatMap(({ instances }) => instances);
-  const pinned = new Set([...moved, ...(await listDemanding(env, input.facts))]);
-  const plan = planBalancing({ ...input, pinned });
+
+  const recentlyMoved = moves.value.flatMap(({ instances }) => instances);
+  const restricted = await listRestrictedInstances(env, input.facts);
+  const plan = planBalancing({ ...input, pinned: new Set([...recentlyMoved, ...restricted]) });
   if (plan.kind === 'wait') return plan;
-  const ended = await Promise.all(
+
+  const runs = await Promise.all(
     plan.runs.map(async ({ group, args }) => {
       const outcome = await runHbal(env, input.facts.situation, args, HBAL_TIMEOUT_MS);
       return { group, outcome };
     }),
   );
-  const isKilled = ended.some(({ outcome }) => outcome.kind === 'timed-out');
-  const unprinted = isKilled ? await findNewJobs(env, moves.value) : [];
-  const jobs = new Set([...ended.flatMap(({ outcome }) => readJobIds(outcome)), ...unprinted]);
-  const failures = ended.flatMap(({ group, outcome }) => {
-    const why = outcome.kind === 'timed-out' && unprinted.length > 0 ? undefined : findFailure(outcome);
-    return why
-      ? `hbal did not balance the node group ${group}: ${why}. Try it by hand: hbal -L -G ${group}`
-      : [];
-  });
+
+  const hasTimedOut = runs.some(({ outcome }) => outcome.kind === 'timed-out');
+  const unprintedJobs = hasTimedOut ? await findNewJobs(env, moves.value) : [];
+  const jobs = new Set([...runs.flatMap(({ outcome }) => readJobIds(outcome)), ...unprintedJobs]);
+
+  const failures: string[] = [];
+  for (const { group, outcome } of runs) {
+    const wasOnlyWaiting = outcome.kind === 'timed-out' && unprintedJobs.length > 0;
+    const why = wasOnlyWaiting ? undefined : findFailure(outcome);
+    if (why) {
+      failures.push(
+        `hbal did not balance the node group ${group}: ${why}. Try it by hand: hbal -L -G ${group}`,
+      );
+    }
+  }
   return { kind: 'ran', jobs: [...jobs], failures };
 }
 
 /**
- * Returns the instances that some node of their group cannot run, or has not said so. hbal takes no list of possible
- * nodes, so they do not move at all. Scenario: `balancing-leaves-an-instance-that-a-node-cannot-run`.
+ * Returns the instances that are not known to be able to run on every online node of their group. hbal takes no
+ * list of possible nodes, so these instances do not move at all.
+ * Scenario: `balancing-leaves-an-instance-that-a-node-cannot-run`.
  */
-async function listDemanding(env: Env, { nodes, instances }: RepairFacts): Promise<readonly string[]> {
+async function listRestrictedInstances(
+  env: Env,
+  { nodes, instances }: RepairFacts,
+): Promise<readonly string[]> {
   const config = readGuestConfig(env);
   const online = groupOnlineNodes(nodes);
   const names = instances.map(({ name }) => name);
@@ -81,42 +95,65 @@ async function listDemanding(env: Env, { nodes, instances }: RepairFacts): Promi
     [...online.values()].flat(),
     names,
   );
-  return instances.flatMap(({ name, primary }) => {
-    const group = online.get(nodes.get(primary)?.group ?? '') ?? [];
-    return group.every((node) => survey?.answers.has(node) && !findLack(survey, name, node, true))
-      ? []
-      : [name];
-  });
-}
 
-/** Says which instance each of these jobs moves, and where. `facts`: from before the jobs. Leaves out unknown jobs. */
-export async function describeMoves(env: Env, jobs: readonly number[], facts: RepairFacts) {
-  const moves = jobs.length === 0 ? undefined : await loadMoves(env);
-  return (moves?.value ?? []).flatMap((job): BalancedEvent | [] => {
-    const moved = facts.instances.find(({ name }) => job.instances.includes(name));
-    if (!jobs.includes(job.id) || moved === undefined) return [];
-    const { opcodes, status } = job;
-    const to = opcodes.includes('OP_INSTANCE_REPLACE_DISKS') ? undefined : (job.target ?? moved.secondary);
-    const step = to === undefined ? 'move' : opcodes.includes('OP_INSTANCE_MIGRATE') ? 'migrate' : 'failover';
-    const move = { instance: moved.name, job: job.id, from: moved.primary, ...(to !== undefined && { to }) };
-    const hasFailed = status === 'failed' || status === 'canceled';
-    return { event: 'balanced', ...move, step, ...(hasFailed && { hasFailed }) };
-  });
+  const canRunEverywhere = ({ name, primary }: RepairInstance): boolean => {
+    const group = online.get(nodes.get(primary)?.group ?? '') ?? [];
+    return group.every((node) => survey?.answers.has(node) && !findLack(survey, name, node, true));
+  };
+  return instances.filter((instance) => !canRunEverywhere(instance)).map(({ name }) => name);
 }
 
 type BalancedEvent = Extract<LogEvent, { event: 'balanced' }>;
+
+/**
+ * Returns an event for each of hbal's jobs, saying which instance it moves and where. Unknown jobs are left out.
+ *
+ * @param facts The state of the cluster before the jobs ran.
+ */
+export async function describeMoves(
+  env: Env,
+  jobIds: readonly number[],
+  facts: RepairFacts,
+): Promise<readonly BalancedEvent[]> {
+  if (jobIds.length === 0) return [];
+
+  const moves = await loadMoves(env);
+  const events: BalancedEvent[] = [];
+  for (const job of moves.value ?? []) {
+    const instance = facts.instances.find(({ name }) => job.instances.includes(name));
+    if (jobIds.includes(job.id) && instance !== undefined) events.push(toBalancedEvent(job, instance));
+  }
+  return events;
+}
+
+function toBalancedEvent(
+  { id, opcodes, status, target }: InstanceJob,
+  instance: RepairInstance,
+): BalancedEvent {
+  const to = opcodes.includes('OP_INSTANCE_REPLACE_DISKS') ? undefined : (target ?? instance.secondary);
+  const step = opcodes.includes('OP_INSTANCE_MIGRATE') ? 'migrate' : 'failover';
+  const move = { event: 'balanced', instance: instance.name, job: id, from: instance.primary } as const;
+  const event: BalancedEvent = to === undefined ? { ...move, step: 'move' } : { ...move, to, step };
+
+  const hasFailed = status === 'failed' || status === 'canceled';
+  return hasFailed ? { ...event, hasFailed } : event;
+}
 
 function loadMoves(env: Env): Promise<LuxiResult<readonly InstanceJob[]>> {
   const options = { requestMs: 30_000, connectMs: 5_000 };
   return withLuxi(env, options, (call) => queryMoves(call, env.clock.now() - REST_MS));
 }
 
-/** hbal prints its jobs only at its end (run, 3.0.2). So if it was killed, only luxid knows the jobs. */
+/**
+ * Asks luxid for the jobs of an hbal that was killed. hbal prints its jobs only when it exits (observed with
+ * Ganeti 3.0.2).
+ */
 async function findNewJobs(env: Env, before: readonly InstanceJob[]): Promise<readonly number[]> {
   const moves = await loadMoves(env);
   if (moves.kind === 'failed') return [];
-  const old = new Set(before.map(({ id }) => id));
-  return moves.value.filter(({ id, source }) => source === 'hbal' && !old.has(id)).map(({ id }) => id);
+
+  const oldIds = new Set(before.map(({ id }) => id));
+  return moves.value.filter(({ id, source }) => source === 'hbal' && !oldIds.has(id)).map(({ id }) => id);
 }
 
 function readJobIds(outcome: Outcome | Failure): readonly number[] {
@@ -124,10 +161,11 @@ function readJobIds(outcome: Outcome | Failure): readonly number[] {
   return line?.split(', ').map(Number) ?? [];
 }
 
-/** hbal has also succeeded if it moved nothing. */
+/** Returns why hbal has failed, or undefined if it has succeeded. A run without moves is a success. */
 function findFailure(outcome: Outcome | Failure): string | undefined {
   if (outcome.kind === 'failed') return outcome.message;
   if (outcome.kind !== 'exited') return describeOutcome(outcome);
+
   // Warnings about the data of the cluster may come before the error.
   const stderr = /^Error: (.+)$/m.exec(outcome.stderr)?.[1] ?? outcome.stderr;
   return outcome.code === 0 ? undefined : describeOutcome({ ...outcome, stderr });

@@ -1,4 +1,4 @@
-// The maintenance daemon starts hbal when that is due, and says what balancing does.
+// The task of the maintenance daemon that balances the cluster.
 
 import type { Env } from '../env/env.ts';
 import { formatCount } from '../env/format.ts';
@@ -10,19 +10,20 @@ import type { PassOutcome, Task } from '../state/task.ts';
 import { balance, describeMoves } from './balance.ts';
 import { type BalancingFacts, balanceSettings, planBalancing, REPAIRS_STOPPED } from './rules.ts';
 
-const FAILED = `The last run has failed. See: ${MAINTD_LOG}`;
+const FAILED_TEXT = `The last run has failed. See: ${MAINTD_LOG}`;
 
+/** Runs hbal when a repair pass finds it due, and keeps a status text about balancing. */
 export class BalanceTask implements Task<RepairPassReport> {
   readonly name = 'balancing';
-  /** Grows with the end of each run, and when the next one is due. */
+  /** A counter that triggers a repair pass. It grows when a run ends, and when the next one is due. */
   changes = 0;
-  /** What balancing does or waits for, by the last pass. Undefined if balancing is off. */
+  /** What balancing does or waits for as of the last pass, or undefined if balancing is off. */
   status: string | undefined;
   readonly #env: Env;
-  /** When the last run ended, or when the daemon started. Wall clock. */
+  /** The wall-clock time at which the last run ended, or the daemon started. */
   #lastMs: number;
   #lastResult: string | undefined;
-  /** Set from the pass that finds hbal due until the end of that run. */
+  /** The input of the run that is due or in progress. */
   #input: Omit<BalancingFacts, 'pinned'> | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
 
@@ -32,7 +33,7 @@ export class BalanceTask implements Task<RepairPassReport> {
   }
 
   isDue(): boolean {
-    // Only a pass starts hbal, and a quiet cluster has few passes.
+    // Request a pass, because only a pass starts hbal and a quiet cluster has few of them.
     if (this.#env.clock.now() >= this.#dueMs) {
       this.#dueMs = Number.POSITIVE_INFINITY;
       this.changes += 1;
@@ -46,39 +47,53 @@ export class BalanceTask implements Task<RepairPassReport> {
     this.status = settings && this.#plan(settings, pass);
   }
 
-  /** Decides whether hbal runs, and returns the status. `pass`: undefined if the pass has learned nothing. */
+  /**
+   * Decides whether hbal runs, and returns the status text.
+   *
+   * @param pass The last repair pass, or undefined if it was refused or repairs are off.
+   */
   #plan(settings: BalancingFacts['settings'], pass: RepairPassReport | undefined): string {
     const dueMs = this.#lastMs + 1_000 * settings.intervalSeconds;
     if (dueMs > this.#env.clock.now()) this.#dueMs = dueMs;
-    const waits = (because: string): string =>
-      [`on; it waits, because ${because}`, this.#lastResult ?? []].flat().join('. ');
+
     if (this.#input === undefined) {
-      if (pass === undefined) return waits(REPAIRS_STOPPED);
+      if (pass === undefined) return this.#describeWait(REPAIRS_STOPPED);
+
       const input = { settings, facts: pass.facts, plan: pass.plan, lastMs: this.#lastMs };
       const plan = planBalancing({ ...input, pinned: new Set() });
-      if (plan.kind === 'wait') return waits(plan.because);
+      if (plan.kind === 'wait') return this.#describeWait(plan.because);
+
       this.#input = input;
     }
     return 'on; hbal compares the nodes, or waits for its moves';
   }
 
+  #describeWait(because: string): string {
+    const text = `on; it waits, because ${because}`;
+    return this.#lastResult === undefined ? text : `${text}. ${this.#lastResult}`;
+  }
+
   async run(): Promise<boolean> {
     if (this.#input === undefined) return false;
+
     let result: string | undefined;
     try {
       result = await balanceAndLog(this.#env, this.#input);
       return result !== undefined;
     } finally {
-      [this.#lastMs, this.#lastResult, this.#input] = [this.#env.clock.now(), result ?? FAILED, undefined];
+      this.#lastMs = this.#env.clock.now();
+      this.#lastResult = result ?? FAILED_TEXT;
+      this.#input = undefined;
       this.changes += 1;
     }
   }
 }
 
-/** Returns the result in a sentence, or undefined if the run has failed. */
+/** Runs hbal and logs its moves. Returns a sentence for the status, or undefined if the run has failed. */
 async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'pinned'>): Promise<string | undefined> {
   const result = await balance(env, input);
   if (result.kind === 'wait') return 'At the last run no instance was allowed to move';
+
   const { jobs, failures } = result;
   const events = await describeMoves(env, jobs, input.facts);
   logEvents(env, 'maintd', events);
@@ -86,8 +101,10 @@ async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'pinned'>): P
   if (jobs.length > events.length) {
     env.log('warning', `luxid did not describe all balancing jobs: ${jobs.join(', ')}`);
   }
+
   for (const failure of failures) env.log('warning', failure);
   if (failures.length > 0) return undefined;
+
   return jobs.length === 0
     ? 'The last run found no move that gains enough'
     : `The last run began ${formatCount(jobs.length, 'move')}. See: gnt-ha report --log`;

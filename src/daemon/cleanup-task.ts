@@ -1,4 +1,4 @@
-// The task that cleans up what a failure has left behind in Pacemaker: stopped fence devices, blocked agents, lost monitors.
+// The task that cleans up what a failure has left behind in Pacemaker.
 
 import type { Env } from '../env/env.ts';
 import { retryDistrustedDevices } from '../fencing/distrust.ts';
@@ -9,23 +9,27 @@ import { cibIdentity } from '../pacemaker/membership.ts';
 import { clearResources } from '../permissions/pacemaker.ts';
 import type { LastRun, Task } from '../state/task.ts';
 
-/** A change of Pacemaker's configuration may be the start or the end of its maintenance mode. */
+/** The time between runs. It is shorter after the CIB changes, as maintenance mode may have begun or ended. */
 const INTERVAL_MS = { normal: 60_000, afterChange: 10_000 } as const;
 
 const TIMEOUT_MS = 5_000;
 
-/** Like the `failure-timeout`. An agent that still hangs keeps Pacemaker busy for minutes after each cleanup. */
+/**
+ * The least time between cleanups of a blocked agent, which matches the `failure-timeout`. An agent that still
+ * hangs keeps Pacemaker busy for minutes after each cleanup.
+ */
 const UNBLOCK_INTERVAL_MS = 600_000;
 
+/** Makes Pacemaker retry stopped fence devices and blocked agents, and restart lost monitors. */
 export class CleanupTask implements Task {
   readonly name = 'pacemaker-cleanup';
   readonly waitsFirst = true;
   readonly #env: Env;
-  /** Pacemaker's configuration at the last look. */
+  /** The identity of Pacemaker's configuration at the last run. */
   #cib: string | undefined;
-  /** Pacemaker has cancelled monitors of our agents, and no cleanup has followed yet. */
+  /** Whether Pacemaker has cancelled monitors of our agents, and no cleanup has followed yet. */
   #wasUnmanaged = false;
-  /** The last cleanup was for these lost monitors. It also resets fail counts, so it is not repeated if it did not help. */
+  /** The lost monitors at the last cleanup. A cleanup also resets fail counts, so it is not repeated for them. */
   #cleanedFor = '';
   /** The last known record of each monitor. */
   #running: MonitorHistory['running'] = new Map();
@@ -37,7 +41,8 @@ export class CleanupTask implements Task {
   }
 
   isDue({ sinceStartMs }: LastRun): boolean {
-    return sinceStartMs >= INTERVAL_MS[cibIdentity(this.#env) === this.#cib ? 'normal' : 'afterChange'];
+    const hasCibChanged = cibIdentity(this.#env) !== this.#cib;
+    return sinceStartMs >= (hasCibChanged ? INTERVAL_MS.afterChange : INTERVAL_MS.normal);
   }
 
   async run(): Promise<boolean> {
@@ -45,6 +50,7 @@ export class CleanupTask implements Task {
     this.#cib = cibIdentity(env);
     const placement = isInPacemaker(env) ? await queryPlacement(env, TIMEOUT_MS) : undefined;
     if (placement === undefined) return false;
+
     const blocked = placement.instances.filter(
       (instance) => instance.type === 'ganeti-node' && instance.blocked,
     );
@@ -55,40 +61,59 @@ export class CleanupTask implements Task {
     } else {
       await this.#restartMonitors(placement);
     }
-    for (const id of await restartAnsweringDevices(env, placement)) {
+
+    const restartedDevices = await restartAnsweringDevices(env, placement);
+    for (const id of restartedDevices) {
       env.log('info', `the fence device ${id} answers again, so Pacemaker was told to start it`);
     }
     await retryDistrustedDevices(env);
     return true;
   }
 
-  /** With `on-fail=block` Pacemaker never forgets a failed stop. `ignore` would restart a broken agent without end. */
+  /**
+   * Clears the failed stops of the node agent, which Pacemaker never forgets with `on-fail=block`.
+   * `on-fail=ignore` is no alternative, because it would restart a broken agent endlessly.
+   */
   async #unblock(blocked: ResourcePlacement['instances']): Promise<void> {
     const env = this.#env;
     if (env.clock.monotonic() - this.#unblockedMs < UNBLOCK_INTERVAL_MS) return;
+
     const done = await Promise.all(blocked.map(({ id, nodes }) => clearResources(env, [id], nodes[0])));
     if (!done.includes(true)) return;
+
     this.#unblockedMs = env.clock.monotonic();
     env.log('info', 'Pacemaker was told to try ganeti-node again where its stop has failed');
   }
 
-  /** Pacemaker's records do not show each lost monitor. So the end of a maintenance mode is reason enough. */
+  /**
+   * Cleans up our resources if Pacemaker may have lost their monitors. Its history does not show every lost
+   * monitor, so the end of maintenance mode is reason enough.
+   */
   async #restartMonitors({ instances, bans }: ResourcePlacement): Promise<void> {
     const env = this.#env;
-    // The cleanup would lift this ban, and so meet the start that follows. The ban ends by its `failure-timeout`.
-    if (bans.some(({ kind, resource }) => kind === 'failed' && instances.some(({ id }) => id === resource))) {
-      return;
-    }
+    const resources = new Set(instances.map(({ id }) => id));
+
+    // A cleanup would lift the ban of a failed resource, and race with the start that follows. Wait until the
+    // `failure-timeout` ends the ban.
+    const hasFailedResource = bans.some(({ kind, resource }) => kind === 'failed' && resources.has(resource));
+    if (hasFailedResource) return;
+
     const history = await queryMonitorHistory(env, TIMEOUT_MS);
     if (history === undefined) return;
-    // A maintenance mode may begin and end between two looks. Then only the other monitors show it.
+
+    // If maintenance mode began and ended between two runs, only the restart of other monitors shows it.
     if (history.isDoubtful && hasRestartedMonitor(this.#running, history)) this.#wasUnmanaged = true;
     this.#running = new Map([...this.#running, ...history.running]);
-    const lost = history.lost.join(', ');
-    if (this.#wasUnmanaged || (lost !== '' && lost !== this.#cleanedFor)) {
-      if (!(await clearResources(env, [...new Set(instances.map(({ id }) => id))]))) return;
+
+    const lostMonitors = history.lost.join(', ');
+    const hasNewLoss = lostMonitors !== '' && lostMonitors !== this.#cleanedFor;
+    if (this.#wasUnmanaged || hasNewLoss) {
+      const isCleared = await clearResources(env, [...resources]);
+      if (!isCleared) return;
       env.log('info', 'Pacemaker was told to start the monitors that its maintenance mode may have stopped');
     }
-    [this.#wasUnmanaged, this.#cleanedFor] = [false, lost];
+
+    this.#wasUnmanaged = false;
+    this.#cleanedFor = lostMonitors;
   }
 }

@@ -20,17 +20,17 @@ import { pendingJobs } from '../nodes/rules/jobs.ts';
 import { ringIdentity } from '../pacemaker/membership.ts';
 import { MAX_SITUATION_AGE_MS } from '../permissions/rules/conditions.ts';
 import { Reason } from '../problems/codes.ts';
-import { formatProblem } from '../problems/problem.ts';
+import { formatProblem, type Problem } from '../problems/problem.ts';
 import { type PassRefusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
-import { hasWaitingFailovers, nextPassIn, summarizePass } from '../repair/summary.ts';
+import { type FaultSummary, hasWaitingFailovers, nextPassIn, summarizePass } from '../repair/summary.ts';
 import { readEntriesForPass } from '../state/event-log.ts';
 import { promiseProgress } from '../state/progress.ts';
 import { NO_REPAIRS, type RepairState, writeRepairState } from '../state/repair-state.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 import { createTasks, type DaemonTasks } from './tasks.ts';
 
-/** The same exit codes as Ganeti's own master daemons. */
+/** The exit code on a node that is not the master. Ganeti's own master daemons use the same one. */
 export const EXIT_NOT_MASTER = 11;
 
 export const EXIT_FAILURE = 1;
@@ -38,45 +38,49 @@ export const EXIT_FAILURE = 1;
 /** How often the daemon checks for changes. Each check costs about a millisecond. */
 export const POLL_MS = { busy: 500, idle: 1_000 } as const;
 
-/** The rest after a pass, compared with its duration. Jobs run meanwhile, and a pass takes CPU time from them. */
+/** The least rest after a pass, as a multiple of its duration. A pass takes CPU time from running jobs. */
 const REST_FACTOR = 3;
 
-/** A luxid that hangs makes a pass long. The repairs must go on soon after it answers again. */
+/** The cap on the rest after a slow pass, so that repairs continue soon after a hung luxid answers again. */
 const MAX_REST_MS = 20_000;
 
 /**
- * After these times the monitor replaces the daemon. A pass may wait 30 s for each of several answers of luxid. Between
- * passes the promise is renewed after a third of its time.
+ * How long the daemon may show no progress before the monitor replaces it. A pass may wait 30 s for each of
+ * several answers from luxid. Between passes, the deadline is renewed after a third of its time.
  */
 const PROGRESS_MS = { pass: MAX_SITUATION_AGE_MS, idle: 60_000 } as const;
 
 interface DaemonOptions {
-  /** The caller has made sure that this node is the master. So the other nodes need not confirm it. */
+  /** Whether to skip the vote of the nodes, because the caller has made sure that this node is the master. */
   readonly noVoting?: boolean;
   /** Receives what the daemon shows over HTTP, after each pass. */
   readonly publish?: (view: MaintdView) => void;
-  /** The views that the HTTP answers use, too. */
+  /** The cluster status that the tasks share with the HTTP server. */
   readonly view?: SharedStatus;
 }
 
 /**
- * Repairs instances and reacts to faults of nodes, as long as this node is the Ganeti master. Waits for no job: each
- * pass submits what is possible, and the next change starts the next pass. Everything that must last is in Ganeti's
- * tags and in the reasons of the jobs. So the daemon may be killed at any time. Returns the exit code.
+ * Repairs instances and reacts to faults of nodes, as long as this node is the Ganeti master.
+ *
+ * The daemon waits for no job: each pass submits what is possible, and the next change starts the next pass.
+ * All lasting state is in Ganeti's tags and in the reason trails of jobs, so it may be killed at any time.
+ *
+ * @returns The exit code.
  */
 export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}): Promise<number> {
-  const fail = (text: string): number => {
-    env.log('error', text);
-    return EXIT_FAILURE;
-  };
   if (isMaintenanceDaemonRunning(env)) {
-    return fail('the maintenance daemon already runs here. Nothing was done.');
+    env.log('error', 'the maintenance daemon already runs here. Nothing was done.');
+    return EXIT_FAILURE;
   }
-  if (!(await isMaster(env))) {
+
+  const isMaster = await isThisNodeMaster(env);
+  if (!isMaster) {
     env.log('info', 'this node is not the Ganeti master, so the maintenance daemon ends');
     return EXIT_NOT_MASTER;
   }
-  if (options.noVoting !== true && !(await isConfirmed(env))) {
+
+  const isConfirmed = options.noVoting === true || (await isConfirmedByVote(env));
+  if (!isConfirmed) {
     const text =
       'most nodes do not confirm that this node is the master. The maintenance daemon does not start';
     env.log(
@@ -85,29 +89,35 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
     );
     return EXIT_NOT_MASTER;
   }
+
+  // Set the progress deadline before the PID file, because the monitor replaces a daemon that has none.
   const owner = ownerLine(env);
-  // This comes first: the monitor replaces a daemon that has promised nothing.
   promiseProgress(env, owner, PROGRESS_MS.pass);
-  // Two daemons would do no harm: only one pass runs at a time. So this file needs no lock.
+
+  // The PID file needs no lock. Two daemons would do no harm, since only one pass runs at a time.
   const written = env.files.write(MAINTD_PID_FILE, owner);
   if (written.kind === 'failed') {
-    return fail(`${written.message}. The maintenance daemon does not start. Free space under /run.`);
+    env.log('error', `${written.message}. The maintenance daemon does not start. Free space under /run.`);
+    return EXIT_FAILURE;
   }
+
   const code = await workWhileMaster({ ...env, jobMark: JOB_MARK }, owner, options);
   const why = code === 0 ? 'it was stopped' : 'this node is not master';
   env.log('info', `the maintenance daemon ends: ${why}`);
   return code;
 }
 
-/** As Ganeti's own master daemons do it (Daemon/Utils.hs). */
+/** How often the vote is tried, and the pause in between, as in Ganeti's master daemons (Daemon/Utils.hs). */
 const VOTES = { rounds: 6, pauseMs: 10_000 } as const;
 
-/** Asks all nodes which master they know. More than half of them must name this one. */
-async function isConfirmed(env: Env): Promise<boolean> {
+/** Asks all nodes for their master, and returns whether more than half of them name this node. */
+async function isConfirmedByVote(env: Env): Promise<boolean> {
   for (let round = 0; round < VOTES.rounds; round++) {
     if (round > 0) await env.clock.sleep(VOTES.pauseMs);
+
     const { ssconf } = readSsconf(env.files);
     if (ssconf === undefined) continue;
+
     const { masterNode, nodeList } = ssconf;
     const peers = await askPeers(env, ssconf, [{ ask: 'noded', nodes: nodeList }]);
     if (majorityMaster(peers, nodeList) === masterNode) return true;
@@ -115,136 +125,175 @@ async function isConfirmed(env: Env): Promise<boolean> {
   return false;
 }
 
-/** Returns the exit code. */
-async function workWhileMaster(
-  env: Env,
-  owner: string,
-  { publish, view = shareClusterView(env) }: DaemonOptions,
-): Promise<number> {
+/** Runs passes and tasks until the daemon is stopped or the master changes, and returns the exit code. */
+async function workWhileMaster(env: Env, owner: string, options: DaemonOptions): Promise<number> {
   const { clock } = env;
   let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
-  const tasks = createTasks(env, view);
+  const tasks = createTasks(env, options.view ?? shareClusterView(env));
   const { runner } = tasks;
+
   for (;;) {
-    // Read the marks first, so that no change is missed.
-    const marks = readMarks(env, tasks);
-    if (!isWanted(env, owner)) return 0;
+    // Read the markers before the pass, so that a change during the pass triggers another one.
+    const markers = readChangeMarkers(env, tasks);
+    if (!ownsPidFile(env, owner)) return 0;
+
     promiseProgress(env, owner, PROGRESS_MS.pass);
-    if (!(await isMaster(env))) return EXIT_NOT_MASTER;
+    const isMaster = await isThisNodeMaster(env);
+    if (!isMaster) return EXIT_NOT_MASTER;
+
     const beganMs = clock.monotonic();
-    const { pass, problems, ...result } = await runMaintdPass(env, state, tasks);
-    logNewReasons(env, state, result.state);
-    state = result.state;
-    publish?.(viewOf(env, state, pass));
-    // Waiting for the nodes takes no CPU time. A rest after a node that has just died would delay its failovers.
+    const { pass, problems, state: newState } = await runMaintdPass(env, state, tasks);
+    logNewReasons(env, state, newState);
+    state = newState;
+    options.publish?.(viewOf(env, state, pass));
+
+    // Waiting for nodes takes no CPU time, so it earns no rest, which would delay the failovers of a dead node.
     const waitedMs = (pass?.observation.waitedMs ?? 0) + (pass?.reconciled.tookMs ?? 0);
     const tookMs = clock.monotonic() - beganMs - waitedMs;
     env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
+
+    // After the rest, the next pass begins when something changes or its time has come.
     const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
-    const endMs = restEndMs + nextPassIn(state, pass);
-    const isUnchanged = (): boolean =>
-      clock.monotonic() < endMs &&
-      isDeepStrictEqual(problems, runner.listProblems()) &&
-      !hasNews(marks, readMarks(env, tasks), pass);
-    const isResting = (): boolean => clock.monotonic() < restEndMs || isUnchanged();
+    const nextPassMs = restEndMs + nextPassIn(state, pass);
+    const isPassDue = (): boolean =>
+      clock.monotonic() >= nextPassMs ||
+      !isDeepStrictEqual(problems, runner.listProblems()) ||
+      hasRelevantChange(markers, readChangeMarkers(env, tasks), pass);
+    const isResting = (): boolean => clock.monotonic() < restEndMs || !isPassDue();
     await runTasksWhile(isResting, { env, owner, state, runner });
   }
 }
 
-type Rest = Pick<DaemonTasks, 'runner'> & Readonly<{ env: Env; owner: string; state: RepairState }>;
+interface RestContext extends Pick<DaemonTasks, 'runner'> {
+  readonly env: Env;
+  readonly owner: string;
+  readonly state: RepairState;
+}
 
-/** The time between two passes. It begins with writing `state`, and the tasks get at least one turn. */
-async function runTasksWhile(isResting: () => boolean, { env, owner, state, runner }: Rest): Promise<void> {
+/** Publishes the repair state and runs the tasks between two passes. The tasks get at least one turn. */
+async function runTasksWhile(isResting: () => boolean, context: RestContext): Promise<void> {
+  const { env, owner, state, runner } = context;
   const { clock } = env;
   let renewMs = 0;
+
   do {
     if (clock.monotonic() >= renewMs) {
       promiseProgress(env, owner, PROGRESS_MS.idle);
       writeRepairState(env, owner, { ...state, taskSuccesses: runner.successes });
       renewMs = clock.monotonic() + PROGRESS_MS.idle / 3;
     }
+
     runner.startDue();
-    await clock.sleep(POLL_MS[state.open ? 'busy' : 'idle']);
-  } while (isWanted(env, owner) && isResting());
+    await clock.sleep(state.open ? POLL_MS.busy : POLL_MS.idle);
+  } while (ownsPidFile(env, owner) && isResting());
 }
 
-/** The agent deletes the file to stop the daemon. */
-function isWanted(env: Env, owner: string): boolean {
+/** Whether the PID file still names this process. The master agent deletes the file to stop the daemon. */
+function ownsPidFile(env: Env, owner: string): boolean {
   return readText(env, MAINTD_PID_FILE) === owner;
 }
 
-async function isMaster(env: Env): Promise<boolean> {
-  return (await identifyMaster({ env, call: { onNode: undefined } })) === 'ours';
+async function isThisNodeMaster(env: Env): Promise<boolean> {
+  const master = await identifyMaster({ env, call: { onNode: undefined } });
+  return master === 'ours';
 }
 
-/** Runs one pass, and lets the tasks follow it. `pass` is undefined if it has learned nothing. */
-async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks) {
+interface MaintdPassResult {
+  readonly state: RepairState;
+  /** The report of the repair pass, or undefined if it was refused or repairs are off. */
+  readonly pass: RepairPassReport | undefined;
+  /** The problems that the tasks had at the end of the pass. */
+  readonly problems: readonly Problem[];
+}
+
+/** Runs one pass, hands its outcome to the tasks, and sums it up. */
+async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): Promise<MaintdPassResult> {
   const atMs = env.clock.now();
   const { outcome, faults, repairs } = await repairAndReact(env, last, tasks);
   tasks.runner.follow(repairs ?? outcome);
+
   const problems = tasks.runner.listProblems();
-  const pass = outcome.kind === 'done' ? outcome : undefined;
-  const found = faults && { ...faults, reasons: [...problems, ...faults.reasons] };
-  const summary =
+  const faultsWithProblems = faults && { ...faults, reasons: [...problems, ...faults.reasons] };
+  const summary: RepairState =
     outcome.kind === 'off'
-      ? { ...NO_REPAIRS, atMs, off: true as const }
-      : summarizePass(last, outcome, atMs, found);
-  const dead = [...(pass?.observation.answers ?? [])].flatMap(([node, { kind }]) =>
-    kind === 'dead' ? [node] : [],
-  );
+      ? { ...NO_REPAIRS, atMs, off: true }
+      : summarizePass(last, outcome, atMs, faultsWithProblems);
+
+  const pass = outcome.kind === 'done' ? outcome : undefined;
+  const answers = [...(pass?.observation.answers ?? [])];
+  const dead = answers.filter(([, answer]) => answer.kind === 'dead').map(([node]) => node);
   return { state: { ...summary, dead, balancing: tasks.balancing.status }, pass, problems };
 }
 
-/** Repairs instances, then reacts to faults. An error does not stop the daemon, and the tasks still get `repairs`. */
-async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks) {
+interface RepairsAndFaults {
+  readonly outcome: RepairPassReport | PassRefusal | { readonly kind: 'off' };
+  readonly faults?: FaultSummary;
+  /** The result of the repair pass if the reaction to faults has thrown afterwards. The tasks still need it. */
+  readonly repairs?: RepairPassReport | PassRefusal | undefined;
+}
+
+/** Repairs instances, then reacts to faults. An error in either is logged and returned as a refusal. */
+async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): Promise<RepairsAndFaults> {
   await withdrawOverduePreference(env);
-  if (!readSetting(readClusterTags(env.files), 'repairs.enabled')) {
-    return { outcome: { kind: 'off' } as const };
-  }
+
+  const isEnabled = readSetting(readClusterTags(env.files), 'repairs.enabled');
+  if (!isEnabled) return { outcome: { kind: 'off' } };
+
   let repairs: RepairPassReport | PassRefusal | undefined;
   try {
     repairs = await runRepairPass({
       env,
       trigger: 'maintd',
       unattended: true,
-      offlining: offliningJobs(env),
+      offlining: readOfflineJobs(env),
       reachability: tasks.instances,
     });
     if (repairs.kind === 'refused') return { outcome: repairs };
-    return { outcome: repairs, faults: await reactToFaults(env, repairs, tasks.faults, last.incidents) };
+
+    const faults = await reactToFaults(env, repairs, tasks.faults, last.incidents);
+    return { outcome: repairs, faults };
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
     const text = `The repair pass fails (${messageOf(error)}), so no instance is repaired.`;
-    return { outcome: { kind: 'refused', code: Reason.internalError, text } as const, repairs };
+    return { outcome: { kind: 'refused', code: Reason.internalError, text }, repairs };
   }
 }
 
 function logNewReasons(env: Env, last: RepairState, state: RepairState): void {
-  // GNH411 is normal while an administrator runs a repair.
-  for (const problem of state.reasons.filter((reason) => reason.code !== Reason.repairsAlreadyRunning)) {
-    if (!last.reasons.some((reason) => reason.text === problem.text)) {
-      env.log('warning', formatProblem(problem));
-    }
+  for (const problem of state.reasons) {
+    // A busy repair lock is normal while an administrator runs `gnt-ha repair`.
+    if (problem.code === Reason.repairsAlreadyRunning) continue;
+
+    const isNew = !last.reasons.some((reason) => reason.text === problem.text);
+    if (isNew) env.log('warning', formatProblem(problem));
   }
 }
 
-/** Returns the offline jobs of this host that have not ended, by node. */
-function offliningJobs(env: Env): ReadonlyMap<string, number> {
-  const pending = pendingJobs(readEntriesForPass(env));
-  return new Map(pending.flatMap(({ what, node, job }) => (what === 'offline' ? [[node, job]] : [])));
+/** Returns the unfinished jobs with which this host marks nodes offline, by node. */
+function readOfflineJobs(env: Env): ReadonlyMap<string, number> {
+  const jobs = pendingJobs(readEntriesForPass(env)).filter(({ what }) => what === 'offline');
+  return new Map(jobs.map(({ node, job }) => [node, job]));
+}
+
+/** Values that change whenever there may be new work. They are only compared with their earlier selves. */
+interface ChangeMarkers {
+  /** The values that each failover changes: Ganeti's configuration, and the guests that the nodes report. */
+  readonly ofFailovers: object;
+  readonly others: object;
 }
 
 /**
- * Changes when there may be work: with Ganeti's configuration, with Corosync's membership, and with each decision of
- * the agents. Also with each new answer of a node, and with a job that is killed.
+ * Reads the markers of Ganeti's configuration, Corosync's membership, the agents' decisions, the nodes' answers
+ * and killed jobs.
  * Scenario: `a-killed-job-does-not-hold-up-a-maintenance`.
  */
-function readMarks(env: Env, { runner, instances }: DaemonTasks) {
+function readChangeMarkers(env: Env, { runner, instances }: DaemonTasks): ChangeMarkers {
   const running = listRunningOpcodes(env.files);
-  // Ganeti writes ssconf after config.data. So a new master may be missing when config.data has changed.
+
+  // Ganeti writes ssconf after config.data, so a pass that only followed config.data could miss a new master.
   const files = [...['master_node', 'master_ip', 'cluster_tags'].map(ssconfPath), EVENT_LOG_FILE];
+
   return {
-    // Each failover changes Ganeti's configuration, and the guests that the nodes report.
     ofFailovers: { config: env.files.stat(GANETI_CONFIG), instanceChanges: instances.changes },
     others: {
       files: files.map((file) => env.files.stat(file)),
@@ -256,13 +305,15 @@ function readMarks(env: Env, { runner, instances }: DaemonTasks) {
   };
 }
 
-type Marks = ReturnType<typeof readMarks>;
-
-/** A pass after each of many failovers would only take their CPU time. One comes every few seconds all the same. */
-function hasNews(before: Marks, now: Marks, pass: RepairPassReport | undefined): boolean {
+/** Whether something has changed that is worth a pass. */
+function hasRelevantChange(
+  before: ChangeMarkers,
+  now: ChangeMarkers,
+  pass: RepairPassReport | undefined,
+): boolean {
   if (!isDeepStrictEqual(now.others, before.others)) return true;
-  return (
-    !isDeepStrictEqual(now.ofFailovers, before.ofFailovers) &&
-    (pass === undefined || !hasWaitingFailovers(pass))
-  );
+  if (isDeepStrictEqual(now.ofFailovers, before.ofFailovers)) return false;
+
+  // A pass after each of many failovers would only take their CPU time. One runs every few seconds anyway.
+  return pass === undefined || !hasWaitingFailovers(pass);
 }

@@ -1,4 +1,4 @@
-// Marks a node offline as soon as a fencing has succeeded whose notification one of our own records has cost.
+// The task that marks a fenced node offline when Pacemaker's notification about the fencing gets lost.
 
 import { observeForAgent } from '../cluster/observe.ts';
 import { nodesWithState } from '../cluster/rules/snapshot.ts';
@@ -19,11 +19,14 @@ const INTERVAL_MS = 1_000;
 const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
 
 /**
- * The record of a hold changes Pacemaker's configuration. Pacemaker then drops the rest of its plan, and with it the
- * notification of the agents. So the daemon runs their pass while the fence device works.
+ * Runs the node pass every second during a fencing about which Pacemaker may not notify the agents.
+ *
+ * Recording a hold changes Pacemaker's configuration. Pacemaker then aborts the rest of its transition, which
+ * includes the notification.
  * Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
  *
- * The record of a DRBD primary that has lost its peer does the same, and DRBD's timeout often ends during the fencing.
+ * The record of a DRBD primary that has lost its peer has the same effect, and DRBD's timeout often expires
+ * during the fencing.
  * Scenario: `a-record-during-a-fencing-delays-no-failover`.
  */
 export class HoldTask implements Task {
@@ -32,7 +35,7 @@ export class HoldTask implements Task {
   #cib: string | undefined;
   #holds: ReturnType<typeof readStoredHolds> = new Map();
   #drbdRecords: string | undefined;
-  /** Until then a fencing may end whose notification was lost to a record about DRBD. Monotonic clock. */
+  /** The monotonic time until which a fencing may end whose notification was lost to a DRBD record. */
   #watchedUntilMs = 0;
 
   constructor(env: Env) {
@@ -43,38 +46,49 @@ export class HoldTask implements Task {
     const env = this.#env;
     this.#followCib();
     if (sinceEndMs < INTERVAL_MS) return false;
-    const isAwaited = [...this.#holds].some(
+
+    const isFencingAfterHold = [...this.#holds].some(
       ([node, hold]) =>
         hold?.state === 'over' &&
         Math.abs(env.clock.now() - hold.writtenMs) <= DEVICE_MS &&
         !isOffline(env, node),
     );
-    return (env.clock.monotonic() < this.#watchedUntilMs || isAwaited) && isNodeStarted(env);
+    const hasRecentDrbdRecord = env.clock.monotonic() < this.#watchedUntilMs;
+    return (hasRecentDrbdRecord || isFencingAfterHold) && isNodeStarted(env);
   }
 
   async run(): Promise<boolean> {
     const env = this.#env;
     const { ssconf } = readSsconf(env.files);
     if (ssconf === undefined) return false;
+
     const context = { env, simulations: readSimulations(env, 'ganeti-node') };
-    const { view } = await runMasterPass(context, {
+    const { view: cluster } = await runMasterPass(context, {
       ssconf,
       source: 'ocf:ganeti:ganeti-node',
       trigger: 'maintd',
       lockWaitMs: 0,
       observe: () => observeForAgent(context, ssconf),
     });
-    if (view !== undefined && nodesWithState(view, 'lost').size === 0) this.#watchedUntilMs = 0;
-    return view !== undefined;
+    if (cluster === undefined) return false;
+
+    // Without a lost node, there is no fencing left to wait for.
+    if (nodesWithState(cluster, 'lost').size === 0) this.#watchedUntilMs = 0;
+    return true;
   }
 
+  /** Rereads the holds and the DRBD records if Pacemaker's configuration has changed. */
   #followCib(): void {
     const env = this.#env;
     const cib = cibIdentity(env);
     if (cib === this.#cib) return;
-    [this.#cib, this.#holds] = [cib, readStoredHolds(env)];
+
+    this.#holds = readStoredHolds(env);
+    this.#cib = cib;
+
     const records = (readText(env, CIB_FILE).match(DRBD_RECORD) ?? []).join();
-    if (records !== (this.#drbdRecords ?? records)) this.#watchedUntilMs = env.clock.monotonic() + DEVICE_MS;
+    const hasChangedRecords = this.#drbdRecords !== undefined && records !== this.#drbdRecords;
+    if (hasChangedRecords) this.#watchedUntilMs = env.clock.monotonic() + DEVICE_MS;
     this.#drbdRecords = records;
   }
 }

@@ -5,12 +5,13 @@ import { listIgnoredTags, readSetting } from '../cluster/rules/setting-tags.ts';
 import type { Env } from '../env/env.ts';
 import type { HttpPlace } from '../env/http-server.ts';
 
+/** The parsed options of `ganeti-maintd`. */
 export interface MaintenanceOptions {
   readonly foreground?: true;
   readonly debug?: true;
   readonly port?: number;
   readonly bind?: string;
-  /** `false` with `--no-voting`. */
+  /** Whether the other nodes must confirm this master. `--no-voting` turns that off. */
   readonly voting: boolean;
   readonly yesDoIt?: true;
   readonly log?: string;
@@ -21,7 +22,7 @@ const MAINTD_PORT = 1816;
 
 const LOOKUP_TIMEOUT_MS = 2_000;
 
-/** Returns the port of `ganeti-maintd/tcp` in the services database, as Ganeti's own daemons do, or the default. */
+/** Looks up the daemon's port in the services database, as Ganeti's daemons do, or returns the default. */
 export async function lookUpPort({ run }: Pick<Env, 'run'>): Promise<number> {
   const args = ['services', 'ganeti-maintd/tcp'];
   const outcome = await run({ program: 'getent', args, timeoutMs: LOOKUP_TIMEOUT_MS });
@@ -29,7 +30,7 @@ export async function lookUpPort({ run }: Pick<Env, 'run'>): Promise<number> {
   return found === undefined ? MAINTD_PORT : Number(found);
 }
 
-/** Returns where HTTP requests are answered. Options override the settings. Undefined if the port is closed. */
+/** Returns the address and port of the HTTP server, or undefined if it is off. Options override settings. */
 export function chooseHttpPlace(
   tags: readonly string[],
   options: Pick<MaintenanceOptions, 'bind' | 'port'>,
@@ -37,6 +38,7 @@ export function chooseHttpPlace(
 ): HttpPlace | undefined {
   const host = options.bind ?? readSetting(tags, 'web.address') ?? defaults.host;
   const port = options.port ?? readSetting(tags, 'web.port') ?? defaults.port;
+
   // A mistake in a tag must not open a port that was meant to be closed, or open it on another address.
   const isUnclear = listIgnoredTags(tags.filter((tag) => tag.startsWith('ocf:web:'))).length > 0;
   return port === 0 || isUnclear ? undefined : { host, port };

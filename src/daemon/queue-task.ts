@@ -1,4 +1,4 @@
-// The task that checks Ganeti's job queue. A job that never starts changes nothing else that the daemon would notice.
+// The task that checks Ganeti's job queue.
 
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
@@ -9,12 +9,13 @@ import type { LastRun, Task } from '../state/task.ts';
 
 const INTERVAL_MS = 30_000;
 
+/** Reports a stalled job queue. A job that never starts changes nothing else that the daemon would notice. */
 export class QueueTask implements Task {
   readonly name = 'job-queue';
   readonly waitsFirst = true;
   problems: readonly Problem[] = [];
   readonly #env: Env;
-  /** The last job of the queue when none was queued. Without a newer job luxid need not be asked. */
+  /** The queue's serial when no job was last seen waiting. luxid is not asked again until it changes. */
   #settledSerial: string | undefined;
 
   constructor(env: Env) {
@@ -29,10 +30,12 @@ export class QueueTask implements Task {
     const { clock, files } = this.#env;
     const serial = files.read(`${GANETI_DATA_DIR}/queue/serial`).text ?? '';
     if (serial === this.#settledSerial) return true;
+
     const answer = await withLuxi(this.#env, INTERVAL_MS / 2, (call) =>
       queryQueueProgress(call, clock.now()),
     );
     if (answer.kind === 'failed') return false;
+
     this.problems = answer.value.kind === 'stalled' ? [answer.value.problem] : [];
     this.#settledSerial = answer.value.kind === 'flowing' ? serial : undefined;
     return true;

@@ -1,4 +1,4 @@
-// The list of the maintenance daemon's tasks. A new task is a file with a class that implements `Task`, and a line here.
+// The list of the maintenance daemon's tasks. To add one, implement `Task` and add a line to the list below.
 
 import { BalanceTask } from '../balancing/task.ts';
 import { CheckTask } from '../check/task.ts';
@@ -23,21 +23,28 @@ import { QueueTask } from './queue-task.ts';
 import { TaskRunner } from './task-runner.ts';
 import { UpgradeTask } from './upgrade-task.ts';
 
-/**
- * Returns the runner of all tasks, and the three tasks whose findings a pass reads. What the tasks remember can be lost:
- * the nodes and luxid report it again.
- */
-export function createTasks(env: Env, view: SharedStatus) {
+/** The runner of all tasks, and the three tasks whose findings a pass reads. */
+export interface DaemonTasks {
+  readonly runner: TaskRunner<RepairPassReport>;
+  readonly faults: FaultTask;
+  readonly instances: InstanceTask;
+  readonly balancing: BalanceTask;
+}
+
+/** Creates the daemon's tasks. Their memory may be lost at any time, as the nodes and luxid report it again. */
+export function createTasks(env: Env, sharedStatus: SharedStatus): DaemonTasks {
   const logbook = new OwnLogbook(env);
   const faults = new FaultTask(env);
   const blockingJobs = new BlockingJobTask(env);
   const instances = new InstanceTask(env);
   const balancing = new BalanceTask(env);
   const failures = new FailureTask(env, logbook);
-  // What can wait leaves the master to a recovery. Test: test/src/daemon/long-recovery.test.ts.
+
+  // Work that can wait leaves the master's CPU to a recovery. Test: test/src/daemon/long-recovery.test.ts.
   const isRecovering = (): boolean =>
     blockingJobs.isMakingProgress || !needsHealth(logbook.content, env.clock.now());
-  const notify = new NotifyTask(env, logbook, view, isRecovering);
+  const notify = new NotifyTask(env, logbook, sharedStatus, isRecovering);
+
   const runner = new TaskRunner<RepairPassReport>(env, [
     new UpgradeTask(env),
     new HoldTask(env),
@@ -50,7 +57,7 @@ export function createTasks(env: Env, view: SharedStatus) {
     new ShutdownTask(env),
     instances,
     new ProblemTask(env),
-    new CheckTask(env, view, isRecovering),
+    new CheckTask(env, sharedStatus, isRecovering),
     notify,
     new DeliveryTask(env, logbook, notify),
     balancing,
@@ -60,5 +67,3 @@ export function createTasks(env: Env, view: SharedStatus) {
   ]);
   return { runner, faults, instances, balancing };
 }
-
-export type DaemonTasks = ReturnType<typeof createTasks>;
