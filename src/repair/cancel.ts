@@ -10,9 +10,12 @@ import { findWhyObsolete, isOpenRepairJob } from './rules/jobs.ts';
 type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 
 /**
- * Cancels repair jobs that still wait in Ganeti's queue although the node is back. A failover would now run the
- * instance twice, and a reinstallation would destroy its last copy. A job that cannot be canceled has already
- * started. Throws LuxiError if luxid does not answer.
+ * Cancels the repair jobs that still wait in Ganeti's queue but must no longer run.
+ *
+ * If the failed node is back, for example, a failover would run the instance twice, and a reinstallation would
+ * destroy its last copy. A job that cannot be canceled has already started.
+ *
+ * @throws LuxiError if luxid does not answer.
  */
 export async function cancelObsoleteJobs(
   call: LuxiCall,
@@ -21,16 +24,21 @@ export async function cancelObsoleteJobs(
 ): Promise<readonly CancelEvent[]> {
   const { jobs, instances } = facts;
   const canceled: CancelEvent[] = [];
+
   for (const job of jobs) {
-    if (!isOpenRepairJob(job) || job.untouched !== true) continue;
+    const isWaitingRepair = isOpenRepairJob(job) && job.untouched === true;
+    if (!isWaitingRepair) continue;
+
     const instance = instances.find(({ name }) => job.instances.includes(name));
     if (instance === undefined) continue;
+
     const text = findWhyObsolete(job, instance, facts);
     if (text === undefined) continue;
+
     const { name } = instance;
     const { done, message } = await cancelOwnJob(call, env, job.id);
-    const did = done ? 'was cancelled' : `could not be cancelled (${message})`;
-    env.log('warning', `GNH402 ${name}: job ${job.id} (${job.step ?? 'repair'}) ${did}: ${text}`);
+    const outcome = done ? 'was cancelled' : `could not be cancelled (${message})`;
+    env.log('warning', `GNH402 ${name}: job ${job.id} (${job.step ?? 'repair'}) ${outcome}: ${text}`);
     canceled.push({ event: 'repair-cancelled', instance: name, job: job.id, done, text });
   }
   return canceled;

@@ -9,15 +9,17 @@ import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 import type { RepairSnapshot } from './load.ts';
 
-/** Ganeti gives a call up if TLS is not set up within this time (Constants.hs, rpcConnectTimeout). */
+/** The time after which Ganeti abandons a call without a TLS handshake (Constants.hs, rpcConnectTimeout). */
 const CONNECT_MS = 5_000;
 
-/** The time of a refusal counts from when nft has loaded it. */
+/** The time allowed for nft to load a rule, whose lifetime begins only then. */
 const LOAD_MS = 1_000;
 
 /**
- * Ganeti copies each step of each job to all master candidates, and waits 5 s for each copy that a noded does not take.
- * While guests are down, those calls are made to fail at once. That node gets the same as before: nothing.
+ * Makes calls to a hung noded fail at once while guests are down.
+ *
+ * Ganeti copies each step of each job to all master candidates, and waits 5 s for each copy that a noded does
+ * not accept. The hung node loses nothing, because it would not have received the copies anyway.
  * Scenario: `a-noded-that-hangs-on-one-node-holds-up-no-failover-to-another`.
  */
 export class HungNodeTask implements Task<RepairSnapshot> {
@@ -27,10 +29,10 @@ export class HungNodeTask implements Task<RepairSnapshot> {
   #pass: RepairSnapshot | undefined;
   /** The addresses of the living nodes that did not answer the last pass. */
   #silent: readonly string[] = [];
-  /** Monotonic clock. */
+  /** The monotonic time at which the next probe is due. */
   #probeMs = 0;
   #refusedUntilMs = 0;
-  /** The addresses that hung at the last probe. It is made before anything fails, so that a recovery need not wait for it. */
+  /** The addresses that hung at the last probe. Probes run in advance, so that a recovery need not wait for one. */
   #hung: readonly string[] = [];
 
   constructor(env: Env, queue: { readonly hasRecoveryJobs: boolean }) {
@@ -40,11 +42,13 @@ export class HungNodeTask implements Task<RepairSnapshot> {
 
   follow(pass: PassOutcome<RepairSnapshot>): void {
     if (pass.kind !== 'done') return;
+
     const { answers, access } = pass.observation;
     this.#pass = pass;
     this.#silent = pass.living
       .filter((node) => answers.get(node)?.kind === 'no-reply')
-      .flatMap((node) => access?.config.nodes.get(node)?.primaryIp ?? [])
+      .map((node) => access?.config.nodes.get(node)?.primaryIp)
+      .filter((address) => address !== undefined)
       .filter((address) => !this.#env.host.addresses().includes(address));
   }
 
@@ -52,11 +56,12 @@ export class HungNodeTask implements Task<RepairSnapshot> {
     const isForbidden =
       this.#pass === undefined || !isAllowed(this.#pass.facts.situation, 'block-hung-noded');
     if (isForbidden || this.#env.clock.monotonic() < this.#refusedUntilMs) return false;
+
     this.#hung = this.#hung.filter((address) => this.#silent.includes(address));
     return this.#silent.length > 0;
   }
 
-  /** A refusal does not wait for a probe that is in progress. */
+  /** Returns the work that is due. A refusal is a subject of its own, so that it need not wait for a probe. */
   listSubjects(): readonly ('refusal' | 'probe')[] {
     if (this.#hung.length > 0 && (this.#queue.hasRecoveryJobs || this.#hasNodeJustFailed())) {
       return ['refusal'];
@@ -67,10 +72,13 @@ export class HungNodeTask implements Task<RepairSnapshot> {
   async run(subject: string): Promise<boolean> {
     const env = this.#env;
     const hung = this.#hung;
+
     if (subject === 'refusal' && this.#pass !== undefined) {
-      [this.#hung, this.#refusedUntilMs] = [[], env.clock.monotonic() + HUNG_SECONDS * 1_000 + LOAD_MS];
-      return await refuse(env, this.#pass.facts.situation, hung);
+      this.#hung = [];
+      this.#refusedUntilMs = env.clock.monotonic() + HUNG_SECONDS * 1_000 + LOAD_MS;
+      return await refuseCalls(env, this.#pass.facts.situation, hung);
     }
+
     this.#probeMs = env.clock.monotonic() + 2 * CONNECT_MS;
     const found = await findHung(env, this.#silent);
     this.#hung = env.clock.monotonic() < this.#refusedUntilMs ? [] : found;
@@ -78,11 +86,13 @@ export class HungNodeTask implements Task<RepairSnapshot> {
   }
 
   /**
-   * A node is lost some seconds before the job that marks it offline. A new ring alone is no recovery.
+   * Whether a node has just vanished, which happens some seconds before a job marks it offline. A change of
+   * Corosync's ring alone does not count.
    * Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
    */
   #hasNodeJustFailed(): boolean {
     if (this.#pass === undefined) return false;
+
     const { facts, membership } = this.#pass;
     const hasFailedNode = [...facts.nodes.values()].some(
       ({ name, state }) => state === 'unknown' && hasVanished(membership.states.get(name)?.state),
@@ -91,19 +101,24 @@ export class HungNodeTask implements Task<RepairSnapshot> {
   }
 }
 
+/** Returns the addresses at which a call to noded times out without any answer. */
 async function findHung(env: Env, addresses: readonly string[]): Promise<readonly string[]> {
   const probes = addresses.map(async (address) => {
     const answer = await callNoded({ env, address, timeoutMs: CONNECT_MS }, 'version');
-    return answer.kind === 'failed' && answer.code === 'ETIMEDOUT' && !isFromNoded(answer) ? [address] : [];
+    return answer.kind === 'failed' && answer.code === 'ETIMEDOUT' && !isFromNoded(answer);
   });
-  return (await Promise.all(probes)).flat();
+
+  const isHung = await Promise.all(probes);
+  return addresses.filter((_, index) => isHung[index]);
 }
 
-async function refuse(env: Env, situation: Situation, addresses: readonly string[]): Promise<boolean> {
-  const refused = await refuseNodedCalls(env, situation, addresses);
-  if (refused.kind === 'blocked') noteRefusedCalls(env, addresses, HUNG_SECONDS * 1_000);
-  const result =
-    refused.kind === 'blocked' ? `calls to it are refused for ${HUNG_SECONDS} s` : refused.reason;
-  env.log('warning', `noded at ${addresses.join(', ')} hangs during a recovery: ${result}`);
-  return refused.kind === 'blocked';
+/** Makes the firewall refuse calls to noded at these addresses, and returns whether that has worked. */
+async function refuseCalls(env: Env, situation: Situation, addresses: readonly string[]): Promise<boolean> {
+  const result = await refuseNodedCalls(env, situation, addresses);
+  const isBlocked = result.kind === 'blocked';
+  if (isBlocked) noteRefusedCalls(env, addresses, HUNG_SECONDS * 1_000);
+
+  const text = isBlocked ? `calls to it are refused for ${HUNG_SECONDS} s` : result.reason;
+  env.log('warning', `noded at ${addresses.join(', ')} hangs during a recovery: ${text}`);
+  return isBlocked;
 }

@@ -13,11 +13,12 @@ import { createNameExpander, type InstancesSnapshot } from '../instances/observe
 import { groupByInstance, isStandingBy } from '../instances/rules/jobs.ts';
 import { isReconcileSource } from '../instances/rules/reconnect.ts';
 import type { RepairJob, StepKind } from './facts.ts';
-import { findDeferral, wasWritten } from './rules/deferred.ts';
+import { type Deferral, findDeferral, wasWritten } from './rules/deferred.ts';
 import { readChosenNode, readRepairId } from './rules/jobs.ts';
 import { findRecentStart } from './rules/restart.ts';
 import { applyTagChange, readRepairTagState } from './tags.ts';
 
+/** Adds to a job what its reason trail and its opcodes say about a repair. */
 export function toRepairJob(job: InstanceJob): RepairJob {
   const { source, opcodes } = job;
   return {
@@ -25,7 +26,7 @@ export function toRepairJob(job: InstanceJob): RepairJob {
     repair: readRepairId(source),
     node: readChosenNode(job.reasons),
     isReconciling: isReconcileSource(source),
-    step: opcodes.flatMap((id) => STEP_BY_OPCODE[id] ?? [])[0],
+    step: opcodes.map((id) => STEP_BY_OPCODE[id]).find((step) => step !== undefined),
     isStandingBy: isStandingBy(job),
   };
 }
@@ -40,79 +41,128 @@ const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
   OP_INSTANCE_STARTUP: 'start',
 };
 
+/** The jobs that a repair plan depends on, and the tags that they have deferred. */
 export interface LoadedJobs {
-  /** Unfinished jobs, and all jobs of pending repairs. */
+  /** The unfinished jobs, and all jobs of pending repairs. */
   readonly jobs: readonly RepairJob[];
-  /** The tags that an instance will have when the deferred ones are written. Only for instances with such tags. */
+  /** For each instance with deferred tags, the complete tags that it will have once those are written. */
   readonly dueTags: ReadonlyMap<string, readonly string[]>;
 }
 
-/** `tagJobs`: see `RepairRequest`. Throws LuxiError. */
+interface JobsById {
+  readonly jobs: readonly RepairJob[];
+  /** The IDs of the jobs whose files Ganeti has deleted or lost. */
+  readonly gone: readonly number[];
+}
+
+type JobLoader = (ids: readonly number[]) => Promise<JobsById>;
+
+/**
+ * Loads the jobs that a repair plan depends on.
+ *
+ * @param tagJobs The tag jobs of the previous pass, whose changes may not be visible yet.
+ * @throws LuxiError
+ */
 export async function loadJobs(
   call: LuxiCall,
-  { clock }: Pick<Env, 'clock'>,
-  { cluster, jobs: running, askedMs, instances }: InstancesSnapshot,
+  env: Pick<Env, 'clock'>,
+  snapshot: InstancesSnapshot,
   tagJobs: readonly number[] = [],
 ): Promise<LoadedJobs> {
-  const expand = createNameExpander(cluster);
-  const load = async (ids: readonly number[]) => {
-    const { jobs, gone } = await queryInstanceJobsById(call, ids);
-    const counted = jobs.filter((job) => !isStalled(job, askedMs));
-    return {
-      jobs: counted.map((job) => toRepairJob(expand(hideRecentEnd(job, askedMs, clock.now())))),
-      gone,
-    };
-  };
+  const { cluster, askedMs, instances } = snapshot;
+  const load = createJobLoader(call, env, snapshot);
   const summaries = cluster.instances.length === 0 ? [] : await listJobSummaries(call);
-  const listIds = (wanted: readonly string[]): readonly number[] =>
-    summaries.flatMap(({ id, opcodes }) => (opcodes.some((opcode) => wanted.includes(opcode)) ? [id] : []));
-  const loadByInstance = async (ids: readonly number[]) => groupByInstance((await load(ids)).jobs);
-  const steps = await loadByInstance(listIds(STEP_OPCODES));
-  // Scenario: `the-next-master-writes-the-tags-that-failovers-have-deferred`.
-  const deferrals = cluster.instances.flatMap(({ name, tags }) => {
-    const deferral = findDeferral(tags, steps.get(name) ?? []);
-    return deferral ? { ...deferral, name, due: applyTagChange(tags, deferral.change) } : [];
-  });
-  const writers = await loadByInstance(
-    listIds(['OP_TAGS_SET']).filter((id) => deferrals.some(({ job }) => id > job)),
-  );
-  const unwritten = deferrals.filter((deferral) => !wasWritten(deferral, writers.get(deferral.name) ?? []));
-  const dueTags = new Map(unwritten.map(({ name, due }) => [name, due]));
-  const ids = new Set(tagJobs);
-  const ofRepairs: RepairJob[] = [];
+  const listIdsWith = (wanted: readonly string[]): readonly number[] =>
+    summaries.filter(({ opcodes }) => opcodes.some((opcode) => wanted.includes(opcode))).map(({ id }) => id);
+
+  const stepJobs = await load(listIdsWith(STEP_OPCODES));
+  const stepsByInstance = groupByInstance(stepJobs.jobs);
+  const dueTags = await loadDueTags(load, snapshot, stepsByInstance, listIdsWith(['OP_TAGS_SET']));
+
+  // A repair needs the step jobs of its instance, and every job that its tags list.
+  const listedIds = new Set(tagJobs);
+  const repairJobs: RepairJob[] = [];
   for (const { name, tags } of cluster.instances) {
     const records = readRepairTagState(dueTags.get(name) ?? tags);
     const { active, later } = records;
     const isDownAgain =
       instances.get(name)?.state.kind === 'down' && findRecentStart(records, askedMs) !== undefined;
-    if (active !== undefined || isDownAgain) ofRepairs.push(...(steps.get(name) ?? []));
-    for (const pending of [active, ...later]) for (const id of pending?.jobs ?? []) ids.add(id);
+    if (active !== undefined || isDownAgain) repairJobs.push(...(stepsByInstance.get(name) ?? []));
+
+    for (const pending of [active, ...later]) {
+      for (const id of pending?.jobs ?? []) listedIds.add(id);
+    }
   }
-  const named = await load([...ids]);
-  const all = [...ofRepairs, ...named.jobs, ...running.map(toRepairJob)];
-  const found = new Map(all.map((job) => [`${job.id} ${job.instances[0]}`, job]));
-  // Ganeti has deleted the files of these jobs, or lost them.
-  const lost = named.gone.filter((id) => !tagJobs.includes(id));
-  const gone = lost.map((id): RepairJob => ({ id, status: 'gone', instances: [], repair: undefined }));
-  return { jobs: [...found.values(), ...gone], dueTags };
+  const listed = await load([...listedIds]);
+
+  // The parts of a shared job have the same ID, so duplicates are recognized by ID and instance.
+  const all = [...repairJobs, ...listed.jobs, ...snapshot.jobs.map(toRepairJob)];
+  const unique = new Map(all.map((job) => [`${job.id} ${job.instances[0]}`, job]));
+  const gone = listed.gone
+    .filter((id) => !tagJobs.includes(id))
+    .map((id): RepairJob => ({ id, status: 'gone', instances: [], repair: undefined }));
+  return { jobs: [...unique.values(), ...gone], dueTags };
 }
 
-/** A job that ended further in the future than this was dated by another clock, or this clock was set. */
+/** Returns a function that loads jobs by ID, in the state that matches the snapshot. */
+function createJobLoader(
+  call: LuxiCall,
+  { clock }: Pick<Env, 'clock'>,
+  { cluster, askedMs }: InstancesSnapshot,
+): JobLoader {
+  const expandNames = createNameExpander(cluster);
+
+  return async (ids) => {
+    const answer = await queryInstanceJobsById(call, ids);
+    const jobs = answer.jobs
+      .filter((job) => !isStalled(job, askedMs))
+      .map((job) => hideRecentEnd(job, askedMs, clock.now()))
+      .map((job) => toRepairJob(expandNames(job)));
+    return { jobs, gone: answer.gone };
+  };
+}
+
+/**
+ * Finds the deferred tag changes that no job has written yet, and returns the resulting tags by instance.
+ * Scenario: `the-next-master-writes-the-tags-that-failovers-have-deferred`.
+ */
+async function loadDueTags(
+  load: JobLoader,
+  { cluster }: InstancesSnapshot,
+  stepsByInstance: ReadonlyMap<string, readonly RepairJob[]>,
+  tagJobIds: readonly number[],
+): Promise<LoadedJobs['dueTags']> {
+  const deferrals: (Deferral & { name: string; tags: readonly string[] })[] = [];
+  for (const { name, tags } of cluster.instances) {
+    const deferral = findDeferral(tags, stepsByInstance.get(name) ?? []);
+    if (deferral !== undefined) deferrals.push({ ...deferral, name, tags });
+  }
+
+  const laterTagJobs = await load(tagJobIds.filter((id) => deferrals.some(({ job }) => id > job)));
+  const writers = groupByInstance(laterTagJobs.jobs);
+
+  const unwritten = deferrals.filter((deferral) => !wasWritten(deferral, writers.get(deferral.name) ?? []));
+  return new Map(unwritten.map(({ name, tags, change }) => [name, applyTagChange(tags, change)]));
+}
+
+/** How far in the future a job's end may lie. A later time comes from another clock, or this clock was set. */
 const MAX_CLOCK_SKEW_MS = 1_000;
 
 /**
- * luxid rereads a changed configuration after at most a quarter of a second, and then parses it (ConfigReader.hs).
+ * The time that luxid needs to show a changed configuration. It rereads the file after at most a quarter of a
+ * second, and then parses it (ConfigReader.hs).
  */
 export const CONFIG_RELOAD_MS = 500;
 
 /**
- * Treats a job as unfinished if the loaded configuration may not show its result yet. That is a job that ended after
- * the query. A job that changed tags may also have ended shortly before it.
+ * Treats a job as unfinished if the loaded configuration may not show its result yet. This applies to a job that
+ * ended after the query, and to a tag job that ended shortly before it.
  */
 function hideRecentEnd(job: InstanceJob, askedMs: number, nowMs: number): InstanceJob {
   const { endedMs = 0, tagsOnly } = job;
-  if (endedMs < (tagsOnly ? askedMs - CONFIG_RELOAD_MS : askedMs) || endedMs > nowMs + MAX_CLOCK_SKEW_MS) {
-    return job;
-  }
+  const isResultVisible = endedMs < (tagsOnly ? askedMs - CONFIG_RELOAD_MS : askedMs);
+  const isFromOtherClock = endedMs > nowMs + MAX_CLOCK_SKEW_MS;
+  if (isResultVisible || isFromOtherClock) return job;
+
   return { ...job, status: 'unfinished', endedMs: undefined };
 }

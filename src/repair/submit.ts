@@ -1,4 +1,4 @@
-// Turns a repair plan into Ganeti jobs and submits them.
+// Turns a repair plan into Ganeti jobs and submits them. docs/internals/repair.md explains their order.
 
 import type { Env } from '../env/env.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
@@ -17,6 +17,7 @@ import { openEvacuations } from '../state/incident-tags.ts';
 import type {
   NotSubmitted,
   PolicySource,
+  RepairAction,
   RepairFacts,
   RepairInstance,
   RepairPlan,
@@ -27,55 +28,243 @@ import type { RepairSnapshot } from './load.ts';
 import { canDefer, formatDeferred, includeDeferred } from './rules/deferred.ts';
 import { addRecords } from './rules/departure.ts';
 import { formatChosenNode, formatJobSource, isUrgent } from './rules/jobs.ts';
-import { isRecovering, orderUrgentSteps, shareJobs } from './rules/order.ts';
+import { isRecovering, orderUrgentSteps, type PriorityClass, shareJobs } from './rules/order.ts';
 import { situationOfStep } from './rules/permission.ts';
-import { buildStepOpcodes, findChosenNode, type RepairAction } from './step-opcodes.ts';
+import { buildStepOpcodes, findChosenNode } from './step-opcodes.ts';
 
-/** A job to submit. */
+/** A job that is to be submitted, or one instance's part of a shared job. */
 export interface JobRequest {
+  /** The object that the job changes, and its repair step. */
   readonly of: Omit<Submitted, 'job'>;
   readonly situation: Situation;
-  /** Requests with the same value share one job. Their situations must be equal. */
+  /** The identity of a shared job. Requests with the same value become one job, and need equal situations. */
   readonly shares?: object;
   readonly writesTags?: boolean;
-  /** May throw OpcodeRefusedError. */
+  /**
+   * Builds the opcodes.
+   *
+   * @throws OpcodeRefusedError
+   */
   ops(): readonly Opcode[];
 }
 
+/** The result of one `JobRequest`: the ID of its job, or why there is none. */
+export type PassAttempt = Submitted | NotSubmitted;
+
+interface SubmitOptions {
+  /** The administrator's text for the reason trail. */
+  readonly reason: string | undefined;
+  /** Whether the daemon runs this pass. More passes then follow, and whatever starts no guest can wait. */
+  readonly isUnattended?: boolean;
+  /** The objects whose tags cannot be written now, each with the reason. The keys come from `toObjectKey`. */
+  readonly failing: ReadonlyMap<string, string>;
+}
+
+/** The state of one call of `submitPlan`. */
+interface PlanSubmission extends SubmitOptions {
+  readonly call: LuxiCall;
+  readonly env: Pick<Env, 'clock'>;
+  readonly facts: RepairFacts;
+  /** The results so far, to which `submitInBatches` appends. */
+  readonly results: PassAttempt[];
+}
+
+/** The most tag jobs that one pass submits. More would delay the repairs themselves. */
+const MAX_TAG_JOBS = 100;
+
 /**
- * Submits all jobs in one call. One rejected job does not stop the others. If luxid does not answer, all jobs are
- * returned as not confirmed. Does not throw LuxiError.
+ * The most jobs in one call to luxid, which copies all of them to the master candidates before it starts the
+ * first. That was observed to take 8 s for 39 jobs.
  */
-export async function submitAll(
+const JOBS_PER_CALL = 8;
+
+/**
+ * Submits the jobs of a plan, without waiting for them.
+ *
+ * Starts and failovers come first, because their instances are down. All other steps wait until those have
+ * ended, either for a later pass or in Ganeti's queue. An error of luxid is returned as a result, not thrown.
+ */
+export async function submitPlan(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
-  requests: readonly JobRequest[],
-  failing?: ExecuteOptions['failing'],
+  { facts, plan, tagging }: Pick<RepairSnapshot, 'facts' | 'plan' | 'tagging'>,
+  options: SubmitOptions,
 ): Promise<readonly PassAttempt[]> {
-  const valid = new Map<object, BuiltJob>();
-  const refused: PassAttempt[] = [];
-  for (const { of, situation, ops, writesTags, shares = of } of requests) {
-    const text = writesTags ? failing?.get(taggedKey(of.on)) : undefined;
-    try {
-      const { subjects = [], ops: earlier = [] } = valid.get(shares) ?? {};
-      if (text !== undefined) {
-        refused.push({ ...of, text, known: true });
-      } else {
-        valid.set(shares, { subjects: [...subjects, of], situation, ops: [...earlier, ...ops()] });
-      }
-    } catch (error) {
-      if (!(error instanceof OpcodeRefusedError)) throw error;
-      refused.push({ ...of, text: error.message, known: true });
-    }
+  const { isUnattended = false } = options;
+  const results: PassAttempt[] = [];
+  const submission = { ...options, call, env, facts, results };
+  const steps = listPlannedSteps(facts, plan, isUnattended);
+  const urgentSteps = steps.filter(({ action }) => isUrgent(action.step));
+
+  const stepsOfUpInstances = urgentSteps.filter(({ instance }) => instance.adminState === 'up');
+  const hasSubmittedUp = await submitUrgent(submission, stepsOfUpInstances);
+  if (!hasSubmittedUp) return results;
+
+  // While guests wait for their jobs, the daemon leaves everything else to a later pass.
+  // Scenario: `until-the-last-guest-runs-only-its-jobs-are-submitted`.
+  if (isUnattended && (listJobIds(results).length > 0 || isRecovering(facts))) return results;
+
+  const stepsOfStoppedInstances = urgentSteps.filter(({ instance }) => instance.adminState !== 'up');
+  const hasSubmittedStopped = await submitUrgent(submission, stepsOfStoppedInstances);
+  if (!hasSubmittedStopped) return results;
+
+  const earlierJobs = facts.jobs.filter(({ status, step }) => status === 'unfinished' && isUrgent(step));
+  const urgentJobIds = [...earlierJobs.map(({ id }) => id), ...listJobIds(results)];
+
+  const tagRequests = requestTagJobs(submission, plan, tagging).slice(0, MAX_TAG_JOBS);
+  const hasLuxidAnswered = await submitInBatches(submission, tagRequests);
+  if (!hasLuxidAnswered) return results;
+
+  const otherRequests = steps
+    .filter(({ action }) => !isUrgent(action.step))
+    .map((step) => requestStepJob(submission, step, urgentJobIds));
+  await submitInBatches(submission, otherRequests);
+  return results;
+}
+
+/**
+ * Submits starts and failovers, the highest priority first.
+ *
+ * @returns Whether all of them were sent to luxid and answered. If not, a later pass has to continue.
+ */
+async function submitUrgent(submission: PlanSubmission, steps: readonly PlannedStep[]): Promise<boolean> {
+  for (const priorityClass of orderUrgentSteps(steps, submission.facts)) {
+    const isComplete = await submitPriorityClass(submission, priorityClass);
+
+    // Lower priorities must not overtake the jobs that are left for the next pass.
+    if (!isComplete) return false;
   }
-  return [...(await submitValid(call, env, [...valid.values()])), ...refused];
+  return true;
+}
+
+/** Submits the starts and failovers of one priority, and returns whether none is left for a later pass. */
+async function submitPriorityClass(
+  submission: PlanSubmission,
+  { after, plain, inSteps, held }: PriorityClass<PlannedStep>,
+): Promise<boolean> {
+  const higherJobIds = [...after, ...listJobIds(submission.results)];
+
+  // The starts and plain failovers come first, because the followers need the job IDs of their leaders.
+  const plainRequests = plain
+    .map((step) => requestStepJob(submission, step, higherJobIds))
+    .flatMap((request) => splitIfContended(request, submission.facts));
+  const hasLuxidAnswered = await submitInBatches(submission, plainRequests);
+  if (!hasLuxidAnswered) return false;
+
+  const hasSubmittedFollowers = await submitFollowers(submission, inSteps, higherJobIds);
+  if (!hasSubmittedFollowers) return false;
+
+  // The daemon waits until the held failovers can run in steps. A command submits them as plain failovers.
+  if (submission.isUnattended && held.length > 0) return false;
+
+  const heldRequests = held.map((step) => requestStepJob(submission, step, higherJobIds));
+  return await submitInBatches(submission, heldRequests);
+}
+
+/** Submits the failovers in steps of one priority, and returns whether none is left for a later pass. */
+async function submitFollowers(
+  submission: PlanSubmission,
+  followers: PriorityClass<PlannedStep>['inSteps'],
+  higherJobIds: readonly number[],
+): Promise<boolean> {
+  const { facts, results, isUnattended } = submission;
+  const leaders = new Map(followers.map(({ step, leader }) => [step, leader]));
+  const requestFollower = (step: PlannedStep): JobRequest => {
+    const leader = leaders.get(step);
+    const leaderResults = leader ? results.filter(({ on }) => on.name === leader.instance.name) : [];
+    const after = [...higherJobIds, ...listJobIds(leaderResults)];
+    return requestStepJob(submission, { ...step, isInSteps: true }, after);
+  };
+
+  // Instances can share a job if they write no tags, leave the same node and need the same permission.
+  const jobs = shareJobs([...leaders.keys()], facts.limits, (step) => {
+    const { writesTags, situation } = requestFollower(step);
+    return writesTags ? undefined : JSON.stringify([step.instance.primary, situation]);
+  });
+
+  // Submitting all followers together with their leader would delay the first guest. Shared jobs keep the
+  // master so busy that a later pass may get no answers in time, so twice as many of them go at once.
+  // Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
+  const hasNewLeader = followers.some(({ leader }) => leader !== undefined);
+  const hasSharedJobs = jobs.length < followers.length;
+  const maxJobs = hasSharedJobs ? 2 * JOBS_PER_CALL : JOBS_PER_CALL;
+  const dueJobs = isUnattended && hasNewLeader ? jobs.slice(0, maxJobs) : jobs;
+
+  const requests = dueJobs.flatMap((job) => job.map((step) => ({ ...requestFollower(step), shares: job })));
+  const hasLuxidAnswered = await submitInBatches(submission, requests);
+  return hasLuxidAnswered && dueJobs.length === jobs.length;
+}
+
+/**
+ * Submits requests in calls of at most `JOBS_PER_CALL` jobs, and records their results in the submission.
+ *
+ * @returns Whether luxid answered each call. After a call without an answer, no further one is made.
+ */
+async function submitInBatches(
+  submission: PlanSubmission,
+  requests: readonly JobRequest[],
+): Promise<boolean> {
+  const { call, env, failing } = submission;
+  const jobs = [...Map.groupBy(requests, identifyJob).values()];
+
+  for (let first = 0; first < jobs.length; first += JOBS_PER_CALL) {
+    const batch = jobs.slice(first, first + JOBS_PER_CALL).flat();
+    const results = await submitAll(call, env, batch, failing);
+    submission.results.push(...results);
+
+    const hasLuxidAnswered = results.every((result) => 'job' in result || result.known);
+    if (!hasLuxidAnswered) return false;
+  }
+  return true;
+}
+
+/** Returns a value that is identical for all requests of one job. */
+function identifyJob(request: JobRequest): object {
+  return request.shares ?? request.of;
 }
 
 interface BuiltJob extends GuardedJob {
   readonly subjects: readonly JobRequest['of'][];
 }
 
-async function submitValid(
+/**
+ * Builds the requested jobs and submits them in one call. A rejected job does not stop the others.
+ *
+ * @returns One result for each request. If luxid does not answer, the jobs are returned as unconfirmed.
+ */
+export async function submitAll(
+  call: LuxiCall,
+  env: Pick<Env, 'clock'>,
+  requests: readonly JobRequest[],
+  failing?: SubmitOptions['failing'],
+): Promise<readonly PassAttempt[]> {
+  const jobs = new Map<object, BuiltJob>();
+  const refused: PassAttempt[] = [];
+
+  for (const request of requests) {
+    const subject = request.of;
+    const tagFailure = request.writesTags ? failing?.get(toObjectKey(subject.on)) : undefined;
+    if (tagFailure !== undefined) {
+      refused.push({ ...subject, text: tagFailure, known: true });
+      continue;
+    }
+
+    const key = identifyJob(request);
+    const earlier = jobs.get(key) ?? { subjects: [], ops: [] };
+    try {
+      const ops = [...earlier.ops, ...request.ops()];
+      jobs.set(key, { subjects: [...earlier.subjects, subject], situation: request.situation, ops });
+    } catch (error) {
+      if (!(error instanceof OpcodeRefusedError)) throw error;
+      refused.push({ ...subject, text: error.message, known: true });
+    }
+  }
+
+  const results = await submitBuiltJobs(call, env, [...jobs.values()]);
+  return [...results, ...refused];
+}
+
+async function submitBuiltJobs(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
   jobs: readonly BuiltJob[],
@@ -86,29 +275,200 @@ async function submitValid(
       const answer = answers[index];
       const result =
         answer?.kind === 'submitted' ? { job: answer.job } : { text: answer?.text ?? '', known: true };
-      return subjects.map((of) => ({ ...of, ...result }));
+      return subjects.map((subject) => ({ ...subject, ...result }));
     });
   } catch (error) {
     if (!(error instanceof LuxiError)) throw error;
-    const result = { text: error.message, known: error.reason === 'rejected' };
-    if (!result.known || jobs.length === 1) {
-      return jobs.flatMap(({ subjects }) => subjects.map((of) => ({ ...of, ...result })));
+
+    const isRejected = error.reason === 'rejected';
+    if (!isRejected || jobs.length === 1) {
+      const subjects = jobs.flatMap((job) => job.subjects);
+      return subjects.map(
+        (subject): NotSubmitted => ({ ...subject, text: error.message, known: isRejected }),
+      );
     }
   }
-  // luxid checks all jobs before it accepts any, so one bad job rejects all. One by one, the good jobs are accepted.
-  const attempts: PassAttempt[] = [];
-  for (const job of jobs) attempts.push(...(await submitValid(call, env, [job])));
-  return attempts;
+
+  // luxid rejects a whole call for one bad job. Submit the jobs one by one, so that it accepts the good ones.
+  const results: PassAttempt[] = [];
+  for (const job of jobs) {
+    const resultsOfJob = await submitBuiltJobs(call, env, [job]);
+    results.push(...resultsOfJob);
+  }
+  return results;
 }
 
-/** Finds the ID of the repair in a `pending`, `result` or `start` tag. */
+/** Returns the IDs of the jobs that luxid has accepted, each once. */
+function listJobIds(results: readonly PassAttempt[]): readonly number[] {
+  const ids = results.filter((result) => 'job' in result).map(({ job }) => job);
+  return [...new Set(ids)];
+}
+
+/**
+ * Splits a request into a tag job and a step job if somebody else's job competes for the instance's lock.
+ *
+ * A job that waits for nodes holds the lock of its instance, and releases it at least every 75 s (lib/mcpu.py).
+ * All our waiting jobs then go first, by their priority. Between two opcodes of one job, however, the other
+ * job would take the lock again.
+ * Scenario: `a-job-that-changes-data-and-waits-lets-a-crashed-guest-start`.
+ */
+function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly JobRequest[] {
+  const { on } = request.of;
+  const isContended = jobs.some(({ isStandingBy, instances }) => isStandingBy && instances.includes(on.name));
+  if (!isContended || !request.writesTags) return [request];
+
+  return [
+    { ...request, of: { on }, ops: () => splitOpcodes(request.ops()).tags },
+    { ...request, ops: () => splitOpcodes(request.ops()).step },
+  ];
+}
+
+/** Separates the leading tag opcodes of a job from its step. Both parts keep its dependencies and priority. */
+function splitOpcodes(ops: readonly Opcode[]): Record<'tags' | 'step', readonly Opcode[]> {
+  const stepIndex = ops.findIndex(({ OP_ID }) => !OP_ID.startsWith('OP_TAGS_'));
+  const scheduling = { depends: ops[0]?.depends, priority: ops[0]?.priority };
+  const step = ops.slice(stepIndex).map((op, index) => (index === 0 ? { ...op, ...scheduling } : op));
+  return { tags: ops.slice(0, stepIndex), step };
+}
+
+/** A repair step of the plan, together with its tag changes. */
+interface PlannedStep {
+  readonly instance: RepairInstance;
+  readonly action: RepairAction;
+  /** The change that the job writes before its step. */
+  readonly tags: TagChange;
+  /** The change that the job only names in its reason trail, and that a later job writes. */
+  readonly deferred: TagChange;
+  readonly because: string;
+  readonly isInSteps?: boolean;
+}
+
+const NO_CHANGE: TagChange = { set: [], remove: [] };
+
+function listPlannedSteps(
+  { nodes }: RepairFacts,
+  plan: RepairPlan,
+  mayDefer: boolean,
+): readonly PlannedStep[] {
+  const steps: PlannedStep[] = [];
+
+  for (const { subject: instance, action, because, tags } of plan.instances) {
+    if (action.kind !== 'repair') continue;
+
+    const changeWithRecords = addRecords(tags ?? NO_CHANGE, action.step, instance, nodes);
+    const change = includeDeferred(changeWithRecords, instance);
+    if (mayDefer && isUrgent(action.step) && canDefer(change, instance)) {
+      steps.push({ instance, action, because, tags: NO_CHANGE, deferred: change });
+    } else {
+      steps.push({ instance, action, because, tags: change, deferred: NO_CHANGE });
+    }
+  }
+  return steps;
+}
+
+/**
+ * Returns the request for the job of one repair step.
+ *
+ * @param after The jobs that must have ended first, with any result.
+ */
+function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: readonly number[]): JobRequest {
+  const { instance, action, tags, deferred, because, isInSteps = false } = step;
+  const { facts } = submission;
+  const on = { object: 'instance', name: instance.name } as const;
+  const why = toJobReason(submission, action.pending.id, because);
+  const nodes = [instance.primary, instance.secondary ?? '']
+    .map((name) => facts.nodes.get(name))
+    .filter((node) => node !== undefined);
+
+  // Ganeti refuses a failover from an online node that does not answer, so the offline job must succeed first.
+  const offlineJobIds = nodes.map(({ offlineBy }) => offlineBy).filter((id) => id !== undefined);
+
+  // Ganeti's design requires each job to name the incidents that make the instance leave its node.
+  const incidentIds = nodes.flatMap((node) => openEvacuations(node.tags)).map(({ uuid }) => uuid);
+
+  const buildOpcodes = (): readonly Opcode[] => {
+    const ops = [
+      ...changeTags(toTagTarget(on), tags, why),
+      ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps }),
+    ];
+
+    const reasons = [...incidentIds, ...formatDeferred(deferred)];
+    const chosenNode = findChosenNode(action, instance);
+    if (chosenNode !== undefined) reasons.push(formatChosenNode(chosenNode));
+
+    return withDependencies(reasons.reduce(withReasonElement, ops), { needs: offlineJobIds, after });
+  };
+
+  return {
+    of: { on, step: action.step },
+    situation: situationOfStep(instance, action.step, action.pending, facts),
+    writesTags: tags.set.length + tags.remove.length > 0,
+    ops: buildOpcodes,
+  };
+}
+
+/** Returns the requests for the jobs that only change tags: the records of repairs, then expired suspensions. */
+function requestTagJobs(
+  submission: PlanSubmission,
+  plan: RepairPlan,
+  tagging: ReadonlySet<string>,
+): readonly JobRequest[] {
+  const requests: JobRequest[] = [];
+
+  for (const { instance: name, subject, action, because } of plan.instances) {
+    if (action.kind !== 'tag') continue;
+    const change = includeDeferred(action, subject);
+    requests.push(requestTagJob(submission, { object: 'instance', name }, change, because));
+  }
+
+  // If a job already removes a tag, a second job that removes the same tag would fail.
+  const instancesBeingTagged = submission.facts.jobs
+    .filter((job) => job.tagsOnly && job.status === 'unfinished')
+    .flatMap((job) => job.instances);
+
+  // Each object gets one job, however many expired tags it has.
+  for (const [key, expired] of Map.groupBy(plan.expired, ({ on }) => toObjectKey(on))) {
+    const on = expired[0]?.on;
+    if (on === undefined || tagging.has(key) || instancesBeingTagged.includes(key)) continue;
+
+    const change = { set: [], remove: expired.map(({ tag }) => tag) };
+    requests.push(requestTagJob(submission, on, change, 'the suspension has expired'));
+  }
+  return requests;
+}
+
+/** The pattern that captures the ID of the repair in a `pending`, `result` or `start` tag. */
 const RECORD_ID = /repair:(?:(?:pending|result):[^:]+|start):([^:]+)/;
 
-/** Used in place of a repair ID, for tag changes that belong to no repair. */
+/** The placeholder for the repair ID of a tag change that belongs to no repair. */
 const NO_REPAIR = 'tags';
 
+function requestTagJob(
+  submission: PlanSubmission,
+  on: PolicySource,
+  change: TagChange,
+  because: string,
+): JobRequest {
+  const repairId = [...change.set, ...change.remove]
+    .map((tag) => RECORD_ID.exec(tag)?.[1])
+    .find((id) => id !== undefined);
+  const why = toJobReason(submission, repairId ?? NO_REPAIR, because);
+
+  return {
+    of: { on },
+    situation: submission.facts.situation,
+    writesTags: true,
+    ops: () => changeTags(toTagTarget(on), change, why),
+  };
+}
+
+function toJobReason({ facts, reason }: PlanSubmission, repairId: string, because: string): JobReason {
+  const text = reason === undefined ? because : `${reason}: ${because}`;
+  return { source: formatJobSource(repairId), text, nowMs: facts.nowMs };
+}
+
 /** Names an object in the same form as `instances` and `others` of `InstanceJob`. */
-function taggedKey(on: PolicySource): string {
+function toObjectKey(on: PolicySource): string {
   const target = toTagTarget(on);
   if (target.kind === 'cluster') return target.kind;
   return target.kind === 'instance' ? target.name : `${target.kind} ${target.name}`;
@@ -117,213 +477,4 @@ function taggedKey(on: PolicySource): string {
 function toTagTarget({ object, name }: PolicySource): TagTarget {
   if (object === 'cluster') return { kind: object };
   return { kind: object === 'group' ? 'nodegroup' : object, name };
-}
-
-export type PassAttempt = Submitted | NotSubmitted;
-
-interface ExecuteOptions {
-  /** The operator's text for the reason trail. */
-  readonly reason: string | undefined;
-  /** More passes will follow. So everything that starts no guest can wait for them. */
-  readonly isFollowed?: boolean;
-  /** Objects whose tags cannot be written now, and why. Key: `taggedKey`. */
-  readonly failing: ReadonlyMap<string, string>;
-}
-
-/** More tag jobs at once would delay the repairs themselves. The next pass submits the rest. */
-const MAX_TAG_JOBS = 100;
-
-/** luxid copies all jobs of a call to the master candidates before it starts one of them (run: 8 s for 39 jobs). */
-const JOBS_PER_CALL = 8;
-
-/**
- * Submits the jobs of a plan and waits for none. Failovers come first, because their instances are down. All other
- * steps wait until the failovers have ended: for a later pass, or else in Ganeti's queue. Does not throw LuxiError.
- */
-export async function submitPlan(
-  call: LuxiCall,
-  env: Pick<Env, 'clock'>,
-  { facts, plan, tagging }: Pick<RepairSnapshot, 'facts' | 'plan' | 'tagging'>,
-  options: ExecuteOptions,
-): Promise<readonly PassAttempt[]> {
-  const { failing, isFollowed = false } = options;
-  const attempts: PassAttempt[] = [];
-  const submit = async (requests: readonly JobRequest[]): Promise<boolean> => {
-    const jobs = [...Map.groupBy(requests, ({ of, shares = of }) => shares).values()];
-    for (let first = 0; first < jobs.length; first += JOBS_PER_CALL) {
-      const made = await submitAll(call, env, jobs.slice(first, first + JOBS_PER_CALL).flat(), failing);
-      attempts.push(...made);
-      if (!made.every((attempt) => 'job' in attempt || attempt.known)) return false;
-    }
-    return true;
-  };
-  const submission = { ...options, facts, attempts, submit };
-  const steps = stepsOf(facts, plan, isFollowed);
-  const listUrgent = (isUp: boolean): readonly PlannedStep[] =>
-    steps.filter(({ action, instance }) => isUrgent(action.step) && (instance.adminState === 'up') === isUp);
-  if (!(await submitUrgent(submission, listUrgent(true)))) return attempts;
-  // Scenario: `until-the-last-guest-runs-only-its-jobs-are-submitted`.
-  if (isFollowed && (listJobs(attempts).length > 0 || isRecovering(facts))) return attempts;
-  if (!(await submitUrgent(submission, listUrgent(false)))) return attempts;
-  const begun = listJobs(attempts);
-  if (!(await submit(requestTagJobs(submission, plan, tagging).slice(0, MAX_TAG_JOBS)))) return attempts;
-  const open = facts.jobs.filter(({ status, step }) => status === 'unfinished' && isUrgent(step));
-  const after = [...open.map(({ id }) => id), ...begun];
-  const others = steps.filter(({ action }) => !isUrgent(action.step));
-  await submit(others.map((step) => requestStepJob(submission, step, after)));
-  return attempts;
-}
-
-/** The jobs of one pass. */
-interface PassSubmission extends ExecuteOptions {
-  readonly facts: RepairFacts;
-  readonly attempts: readonly PassAttempt[];
-  /** Returns false if luxid did not answer. Then later requests would get no answer either. */
-  submit(requests: readonly JobRequest[]): Promise<boolean>;
-}
-
-/** Submits starts and failovers by their priority. Returns false if a later pass has to go on. */
-async function submitUrgent(submission: PassSubmission, steps: readonly PlannedStep[]): Promise<boolean> {
-  const { facts, attempts, submit, isFollowed } = submission;
-  const requestFor = (step: PlannedStep, after: readonly number[]) => requestStepJob(submission, step, after);
-  for (const { after: earlier, plain, inSteps, held } of orderUrgentSteps(steps, facts)) {
-    const higher = [...earlier, ...listJobs(attempts)];
-    const requests = plain.flatMap((step) => splitIfContended(requestFor(step, higher), facts));
-    if (!(await submit(requests))) return false;
-    const leaders = new Map(inSteps.map(({ step, leader }) => [step, leader]));
-    const requestFollower = (step: PlannedStep): JobRequest => {
-      const leader = leaders.get(step);
-      return requestFor({ ...step, isInSteps: true }, [
-        ...higher,
-        ...(leader ? listJobs(attempts, leader) : []),
-      ]);
-    };
-    const jobs = shareJobs([...leaders.keys()], facts.limits, (step) => {
-      const { writesTags, situation } = requestFollower(step);
-      return writesTags ? undefined : JSON.stringify([step.instance.primary, situation]);
-    });
-    // Submitting all would delay the first guest. Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
-    // Shared jobs keep the master so busy that a later pass may get no answers in time, so more of them go at once.
-    const first = JOBS_PER_CALL * (jobs.length < inSteps.length ? 2 : 1);
-    const now = isFollowed && inSteps.some(({ leader }) => leader) ? jobs.slice(0, first) : jobs;
-    const followers = now.flatMap((job) => job.map((step) => ({ ...requestFollower(step), shares: job })));
-    if (!(await submit(followers)) || now.length < jobs.length || (isFollowed && held.length > 0)) {
-      return false;
-    }
-    if (!(await submit(held.map((step) => requestFor(step, higher))))) return false;
-  }
-  return true;
-}
-
-/**
- * Somebody's job that waits for nodes holds the lock of its instance, and lets go of it every 75 s at the latest
- * (lib/mcpu.py). Then all our waiting jobs go first, by their priority. But between two opcodes of one job it would
- * take the lock again. So the tags get a job of their own.
- * Scenario: `a-job-that-changes-data-and-waits-lets-a-crashed-guest-start`.
- */
-function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly JobRequest[] {
-  const { on } = request.of;
-  const isContended = jobs.some(({ isStandingBy, instances }) => isStandingBy && instances.includes(on.name));
-  if (!isContended || !request.writesTags) return [request];
-  const split = (): { readonly tags: readonly Opcode[]; readonly step: readonly Opcode[] } => {
-    const ops = request.ops();
-    const first = ops.findIndex(({ OP_ID }) => !OP_ID.startsWith('OP_TAGS_'));
-    const order = { depends: ops[0]?.depends, priority: ops[0]?.priority };
-    const step = ops.slice(first).map((op, index) => (index === 0 ? { ...op, ...order } : op));
-    return { tags: ops.slice(0, first), step };
-  };
-  return [
-    { ...request, of: { on }, ops: () => split().tags },
-    { ...request, ops: () => split().step },
-  ];
-}
-
-/** The IDs of all submitted jobs, or of the one for this step. */
-function listJobs(attempts: readonly PassAttempt[], of?: PlannedStep): readonly number[] {
-  const chosen = of === undefined ? attempts : attempts.filter(({ on }) => on.name === of.instance.name);
-  return [...new Set(chosen.flatMap((attempt) => ('job' in attempt ? [attempt.job] : [])))];
-}
-
-interface PlannedStep {
-  readonly instance: RepairInstance;
-  readonly action: RepairAction;
-  /** The job writes `tags` before its step. It only names `deferred` in its reason. */
-  readonly tags: TagChange;
-  readonly deferred: TagChange;
-  readonly because: string;
-  readonly isInSteps?: boolean;
-}
-
-const NO_CHANGE: TagChange = { set: [], remove: [] };
-
-function stepsOf({ nodes }: RepairFacts, plan: RepairPlan, mayDefer: boolean): readonly PlannedStep[] {
-  return plan.instances.flatMap(({ subject: instance, action, because, tags = NO_CHANGE }) => {
-    if (action.kind !== 'repair') return [];
-    const change = includeDeferred(addRecords(tags, action.step, instance, nodes), instance);
-    const isDeferred = mayDefer && isUrgent(action.step) && canDefer(change, instance);
-    const [now, deferred] = isDeferred ? [NO_CHANGE, change] : [change, NO_CHANGE];
-    return [{ instance, action, tags: now, deferred, because }];
-  });
-}
-
-function toJobReason({ facts, reason }: PassSubmission, repair: string, because: string): JobReason {
-  const text = reason === undefined ? because : `${reason}: ${because}`;
-  return { source: formatJobSource(repair), text, nowMs: facts.nowMs };
-}
-
-/** `after`: the jobs that must have ended before. */
-function requestStepJob(
-  submission: PassSubmission,
-  { instance, action, tags, deferred, because, isInSteps = false }: PlannedStep,
-  after: readonly number[],
-): JobRequest {
-  const on = { object: 'instance', name: instance.name } as const;
-  const { facts } = submission;
-  const why = toJobReason(submission, action.pending.id, because);
-  const nodes = [instance.primary, instance.secondary ?? ''].flatMap((name) => facts.nodes.get(name) ?? []);
-  // Ganeti refuses a failover from a node that is online but does not answer. So the step waits for its offline job.
-  const needs = nodes.flatMap(({ offlineBy }) => offlineBy ?? []);
-  // Ganeti's design wants the IDs of the incidents that make the instance leave its node in the reason of each job.
-  const incidents = nodes.flatMap((node) => openEvacuations(node.tags));
-  return {
-    of: { on, step: action.step },
-    situation: situationOfStep(instance, action.step, action.pending, facts),
-    writesTags: tags.set.length + tags.remove.length > 0,
-    ops: () => {
-      const ops = [
-        ...changeTags(toTagTarget(on), tags, why),
-        ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps }),
-      ];
-      const node = findChosenNode(action, instance);
-      const chosen = node === undefined ? [] : [formatChosenNode(node)];
-      const texts = [...incidents.map(({ uuid }) => uuid), ...formatDeferred(deferred), ...chosen];
-      return withDependencies(texts.reduce(withReasonElement, ops), { needs, after });
-    },
-  };
-}
-
-function requestTagJobs(submission: PassSubmission, plan: RepairPlan, tagging: ReadonlySet<string>) {
-  const { jobs, situation } = submission.facts;
-  const request = (on: PolicySource, change: TagChange, because: string): JobRequest => {
-    const repair = [...change.set, ...change.remove].flatMap((tag) => RECORD_ID.exec(tag)?.[1] ?? [])[0];
-    const why = toJobReason(submission, repair ?? NO_REPAIR, because);
-    return { of: { on }, situation, writesTags: true, ops: () => changeTags(toTagTarget(on), change, why) };
-  };
-  const changes = plan.instances.flatMap(({ instance: name, subject, action, because }) =>
-    action.kind === 'tag'
-      ? request({ object: 'instance', name }, includeDeferred(action, subject), because)
-      : [],
-  );
-  // If a job already removes a tag, a second job that removes the same tag would fail.
-  const busy = jobs.flatMap((job) => (job.tagsOnly && job.status === 'unfinished' ? job.instances : []));
-  // One job for each object, however many tags somebody has given it.
-  const expired = [...Map.groupBy(plan.expired, ({ on }) => taggedKey(on))].flatMap(([key, group]) => {
-    if (group[0] === undefined || tagging.has(key) || busy.includes(key)) return [];
-    return request(
-      group[0].on,
-      { set: [], remove: group.map(({ tag }) => tag) },
-      'the suspension has expired',
-    );
-  });
-  return [...changes, ...expired];
 }

@@ -28,8 +28,9 @@ import {
 } from './rules/problems.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
-  const count = (state: string): number => instances.filter((line) => line.state === state).length;
+  const count = (state: string): number => instances.filter((plan) => plan.state === state).length;
   const blocked = instances.filter(({ diagnosis }) => diagnosis.kind === 'blocked');
+
   return {
     pending: instances.filter(isPending).length,
     failed: count('failed'),
@@ -41,20 +42,23 @@ function countProblems({ instances }: RepairPlan): RepairCounts {
   };
 }
 
-/** A blocked repair is counted as that, although its tag may say `pending`. */
+/** Whether a repair is due or under way. A blocked repair does not count, even if its tag says `pending`. */
 function isPending({ state, diagnosis }: InstancePlan): boolean {
   return (state === 'pending' || state === 'needs-repair') && diagnosis.kind !== 'blocked';
 }
 
+/** Returns the instances with an outdated DRBD copy, beginning with the copy that fell behind first. */
 function listOldCopies({ instances }: RepairFacts): RepairState['behind'] {
-  const behind = instances.flatMap(({ name, observed }) => {
+  const behind: { instance: string; sinceMs: number }[] = [];
+  for (const { name, observed } of instances) {
     const sinceMs = observed.badCopies?.find((copy) => copy.sinceMs !== undefined)?.sinceMs;
-    return sinceMs === undefined ? [] : [{ instance: name, sinceMs }];
-  });
+    if (sinceMs !== undefined) behind.push({ instance: name, sinceMs });
+  }
+
   return behind.toSorted((left, right) => left.sinceMs - right.sinceMs).slice(0, MAX_LISTED);
 }
 
-/** Most urgent first. */
+/** The reason codes that a repair pass reports, the most urgent first. */
 const CODES_BY_URGENCY = [
   Reason.instanceRunsTwice,
   Reason.repairNotSubmitted,
@@ -79,78 +83,96 @@ function collectReasons(
   waits: readonly WaitingInstance[],
   nowMs: number,
 ): readonly Problem[] {
-  const ofInstances = plan.instances.flatMap((line) => {
-    if (failures.some(({ on, known }) => known && on.name === line.instance)) {
-      return listInstanceProblems(line, facts).filter((problem) => !is('absence')(problem));
+  const ofInstances = plan.instances.flatMap((instancePlan) => {
+    const { instance, state } = instancePlan;
+
+    // A rejected job is reported by itself, and already explains why its guest is absent.
+    const hasRejectedJob = failures.some(({ on, known }) => known && on.name === instance);
+    if (hasRejectedJob) {
+      return listInstanceProblems(instancePlan, facts).filter((problem) => !is('absence')(problem));
     }
-    const wait = waits.find((waiting) => waiting.instance === line.instance);
-    // An instance that may not be repaired has nothing to wait for.
-    const isLeft = ['not-allowed', 'suspended'].includes(line.state) && findObservedCode(line) === undefined;
-    const isLate = wait !== undefined && (isLeft || isOverdue(wait, nowMs));
-    return listInstanceProblems(line, facts, isLate ? wait.sinceMs : undefined);
+
+    // An instance that may not be repaired has nothing to wait for, so it is reported at once.
+    const wait = waits.find((waiting) => waiting.instance === instance);
+    const isLeftAlone =
+      ['not-allowed', 'suspended'].includes(state) && findObservedCode(instancePlan) === undefined;
+    const isLate = wait !== undefined && (isLeftAlone || isOverdue(wait, nowMs));
+    return listInstanceProblems(instancePlan, facts, isLate ? wait.sinceMs : undefined);
   });
+
   const problems = groupByCause([
     ...failures.map(describeNotSubmitted),
     ...ofInstances.toSorted((left, right) => (left.sinceMs ?? nowMs) - (right.sinceMs ?? nowMs)),
     ...plan.warnings.slice(0, MAX_WARNINGS),
-    ...facts.instances.flatMap(findMissingRuntime),
+    ...facts.instances.filter(isRuntimeFileMissing).map(describeMissingRuntime),
   ]);
   const byCode = Map.groupBy(problems, ({ code }) => code);
   return CODES_BY_URGENCY.flatMap((code) => byCode.get(code)?.slice(0, MAX_LISTED) ?? []);
 }
 
-/** `gnt-ha status --all` lists all warnings. */
+/** The most warnings about tags that become problems. `gnt-ha status --all` lists all of them. */
 const MAX_WARNINGS = 3;
 
+/** Returns the problem for a job that luxid has rejected or not confirmed. */
 export function describeNotSubmitted({ on: { name }, text, known }: NotSubmitted): Problem {
   const what = known ? `its job was not submitted (${text})` : 'luxid did not confirm its job in time';
   const cause = known ? 'refused' : 'unconfirmed';
   return { code: Reason.repairNotSubmitted, cause, instances: [name], text: `${name}: ${what}` };
 }
 
-/** The file was lost with the source of a migration. Only a new start writes it again. */
-function findMissingRuntime({ name, observed: { state } }: RepairInstance): Problem | [] {
-  const text = `${name} runs, but Ganeti lists it as down and cannot migrate it`;
-  return state.kind === 'running' && !state.hasRuntime
-    ? { code: Reason.runtimeFileMissing, cause: 'migration', instances: [name], text }
-    : [];
+/** Whether a guest runs without its runtime file, lost with the source of a migration. Only a start writes it. */
+function isRuntimeFileMissing({ observed }: RepairInstance): boolean {
+  return observed.state.kind === 'running' && !observed.state.hasRuntime;
 }
 
-/** Returns who waits now. An instance keeps its time for as long as it waits in the same way. */
+function describeMissingRuntime({ name }: RepairInstance): Problem {
+  const text = `${name} runs, but Ganeti lists it as down and cannot migrate it`;
+  return { code: Reason.runtimeFileMissing, cause: 'migration', instances: [name], text };
+}
+
+/** Returns the instances that are absent or under repair, each with the time since it has waited in that way. */
 function listWaits(
   { facts, plan }: RepairPassReport,
   before: readonly WaitingInstance[],
   nowMs: number,
 ): readonly WaitingInstance[] {
   const pending = new Set(plan.instances.filter(isPending).map(({ instance }) => instance));
-  const known = new Map(before.map((wait) => [wait.instance, wait]));
-  const waits = facts.instances.flatMap(({ name: instance, adminState, observed }) => {
+  const previousWaits = new Map(before.map((wait) => [wait.instance, wait]));
+
+  const waits: WaitingInstance[] = [];
+  for (const { name: instance, adminState, observed } of facts.instances) {
     const wait = { instance, sinceMs: nowMs, isAbsent: adminState === 'up' && isAbsent(observed.state) };
-    const last = known.get(instance);
-    if (!wait.isAbsent && !pending.has(instance)) return [];
-    // After the clock was set back, the limit would be far away.
-    return [last?.isAbsent === wait.isAbsent && last.sinceMs <= nowMs ? last : wait];
-  });
+    if (!wait.isAbsent && !pending.has(instance)) continue;
+
+    // A wait begins anew if the clock was set back, because it would otherwise become overdue far too late.
+    const previous = previousWaits.get(instance);
+    const isSameWait = previous?.isAbsent === wait.isAbsent && previous.sinceMs <= nowMs;
+    waits.push(isSameWait ? previous : wait);
+  }
+
   const byUrgency = (left: WaitingInstance, right: WaitingInstance): number =>
     Number(right.isAbsent) - Number(left.isAbsent) || left.sinceMs - right.sinceMs;
   return waits.toSorted(byUrgency).slice(0, MAX_LISTED);
 }
 
-/** While repairs are open. A job that fails changes nothing that the daemon notices at once. */
+/** The time between passes while repairs are open. A failed job changes nothing that the daemon notices. */
 const OPEN_INTERVAL_MS = 5_000;
 
-/** A pass takes CPU time from the failovers, and a new job would wait behind them anyway. */
+/** The time between passes while failovers are queued. A pass takes their CPU time, and its jobs would wait. */
 const BUSY_INTERVAL_MS = 10_000;
 
-/** While repairs are paused or retried slowly, or a guest is not well. The end of a pause, or a QEMU that goes on, changes nothing either. */
+/**
+ * The time between passes while repairs are paused or retried slowly, or a guest is unhealthy. Neither the end of
+ * a pause nor a QEMU that resumes triggers a pass.
+ */
 const PAUSED_INTERVAL_MS = 20_000;
 
-/** While a repair waits for a node, or for free resources. Other repairs may free some. */
+/** The time between passes while a repair waits for a node, or for resources that other repairs may free. */
 const RESOURCES_INTERVAL_MS = 60_000;
 
 const MAX_INTERVAL_MS = 300_000;
 
-/** When the next pass is due even if nothing changes, in milliseconds after this one. */
+/** Returns the milliseconds after which the next pass is due even if nothing changes. */
 export function nextPassIn(
   state: Pick<RepairState, 'open' | 'waits' | 'atMs'>,
   pass: RepairPassReport | undefined,
@@ -158,38 +180,43 @@ export function nextPassIn(
   if (state.open) {
     return pass !== undefined && hasWaitingFailovers(pass) ? BUSY_INTERVAL_MS : OPEN_INTERVAL_MS;
   }
-  // Only a pass turns a wait into a problem.
-  const leftMs = state.waits.map((wait) => limitOf(wait) - state.atMs).filter((ms) => ms > 0);
-  const intervals = (pass?.plan.instances ?? []).flatMap(({ action, diagnosis }) => {
-    const wait = action.kind === 'wait' ? action.wait : undefined;
-    if (isBlockedByObservation(diagnosis) || wait === 'stopped' || wait === 'retry-later') {
-      return PAUSED_INTERVAL_MS;
-    }
-    return wait === 'no-resources' || wait === 'node-return' ? RESOURCES_INTERVAL_MS : [];
-  });
-  return Math.min(MAX_INTERVAL_MS, ...new Set(intervals), ...leftMs);
+
+  // Only a pass turns a wait into a problem, so one must run when a wait becomes overdue.
+  const untilOverdueMs = state.waits.map((wait) => limitOf(wait) - state.atMs).filter((ms) => ms > 0);
+  const intervalsMs = new Set(pass?.plan.instances.map(chooseIntervalMs));
+  return Math.min(MAX_INTERVAL_MS, ...intervalsMs, ...untilOverdueMs);
 }
 
-/** Whether Ganeti has the jobs of all guests that can start, and they are more than it may run at a time. */
+/** Returns how soon one instance needs another pass. */
+function chooseIntervalMs({ action, diagnosis }: InstancePlan): number {
+  const wait = action.kind === 'wait' ? action.wait : undefined;
+  if (isBlockedByObservation(diagnosis) || wait === 'stopped' || wait === 'retry-later') {
+    return PAUSED_INTERVAL_MS;
+  }
+  return wait === 'no-resources' || wait === 'node-return' ? RESOURCES_INTERVAL_MS : MAX_INTERVAL_MS;
+}
+
+/** Whether all due starts and failovers are submitted, and they are more than Ganeti may run at a time. */
 export function hasWaitingFailovers({ facts, plan, submitted }: RepairPassReport): boolean {
-  const open = facts.jobs.filter(isOpenRepairJob);
-  const done = new Set(submitted.map(({ on }) => on.name));
-  const isLeft = plan.instances.some(
+  const submittedNames = new Set(submitted.map(({ on }) => on.name));
+  const hasUnsubmittedStep = plan.instances.some(
     ({ instance, action }) =>
-      action.kind === 'repair' && isUrgent(action.step) && action.start && !done.has(instance),
+      action.kind === 'repair' && isUrgent(action.step) && action.start && !submittedNames.has(instance),
   );
-  const count = [...open, ...submitted].filter(({ step }) => isUrgent(step)).length;
-  return !isLeft && count > facts.limits.cluster;
+  if (hasUnsubmittedStep) return false;
+
+  const openJobs = [...facts.jobs.filter(isOpenRepairJob), ...submitted];
+  return openJobs.filter(({ step }) => isUrgent(step)).length > facts.limits.cluster;
 }
 
 /** What is known about the faults of the nodes after a pass. */
 export interface FaultSummary extends Pick<RepairState, 'incidents'> {
   readonly reasons: readonly Problem[];
-  /** A step waits for something that starts no pass by itself. */
+  /** Whether the reaction to a fault waits for something that triggers no pass by itself. */
   readonly isOpen?: boolean;
 }
 
-/** Combines a pass with the state before it. A refused pass learned nothing, so the last results stay valid. */
+/** Returns the repair state after a pass. A refused pass has learned nothing, so the last results stay valid. */
 export function summarizePass(
   last: RepairState,
   pass: RepairPassReport | PassRefusal,
@@ -199,6 +226,7 @@ export function summarizePass(
   const { incidents } = faults;
   const { open, reasons, ...results } =
     pass.kind === 'refused' ? keepResults(last, pass) : readResults(last, pass, atMs);
+
   return {
     ...results,
     atMs,
@@ -208,9 +236,14 @@ export function summarizePass(
   };
 }
 
-function readResults(last: RepairState, pass: RepairPassReport, nowMs: number) {
+type PassResults = Pick<RepairState, 'open' | 'counts' | 'behind' | 'waits'> & {
+  readonly reasons: readonly Problem[];
+};
+
+function readResults(last: RepairState, pass: RepairPassReport, nowMs: number): PassResults {
   const { facts, reconciled, plan, submitted, failures } = pass;
   const waits = listWaits(pass, last.waits, nowMs);
+
   return {
     open: plan.instances.some(isWaitShort) || reconciled.isOpen || submitted.length + failures.length > 0,
     counts: countProblems(plan),
@@ -220,23 +253,28 @@ function readResults(last: RepairState, pass: RepairPassReport, nowMs: number) {
   };
 }
 
-function keepResults({ counts, behind, waits, reasons }: RepairState, { kind: _, ...refusal }: PassRefusal) {
+/** Returns the last results, with the refusal in place of earlier problems of the passes themselves. */
+function keepResults(last: RepairState, { kind: _, ...refusal }: PassRefusal): PassResults {
   const text = 'luxid does not serve this master, so no instance is repaired';
   const problem: Problem =
     refusal.code === Reason.notMaster ? { code: Reason.repairsUnknown, text } : refusal;
-  const kept = reasons.filter((reason) => !is('of-passes')(reason));
+
+  const { counts, behind, waits } = last;
+  const kept = last.reasons.filter((reason) => !is('of-passes')(reason));
   return { open: true, counts, ...(behind && { behind }), waits, reasons: [problem, ...kept] };
 }
 
-/** Whether the repair of this instance goes on without a person. */
-export function isRepairProgressing(line: InstancePlan): boolean {
-  return findHoldup(line) === 'busy' || isWaitShort(line) || (isPending(line) && line.action.kind !== 'wait');
+/** Whether the repair of this instance continues without an administrator. */
+export function isRepairProgressing(plan: InstancePlan): boolean {
+  return findHoldup(plan) === 'busy' || isWaitShort(plan) || (isPending(plan) && plan.action.kind !== 'wait');
 }
 
-/** Whether the instance waits for something that ends soon or with a job. */
-function isWaitShort(line: InstancePlan): boolean {
-  if (isWaitingForSlowRetry(line)) return false;
-  if (line.action.kind === 'wait' && CODES[line.action.wait] === undefined) return true;
+/** Whether the instance waits for a job, or for something else that ends soon. */
+function isWaitShort(plan: InstancePlan): boolean {
+  if (isWaitingForSlowRetry(plan)) return false;
+  if (plan.action.kind === 'wait' && CODES[plan.action.wait] === undefined) return true;
+
   // A node in an unknown state is soon fenced, or answers again.
-  return findHoldup(line) === 'migration' || (isRepairRequested(line) && findHoldup(line) === 'node-unknown');
+  const holdup = findHoldup(plan);
+  return holdup === 'migration' || (isRepairRequested(plan) && holdup === 'node-unknown');
 }

@@ -15,7 +15,7 @@ import {
   type Wait,
 } from './facts.ts';
 
-/** On an instance, its group or the cluster: better run on a copy that is behind than stay down. */
+/** The tag, on an instance, group or cluster, that lets a guest run on an outdated copy rather than stay down. */
 export const PREFER_AVAILABILITY = SETTINGS['repairs.prefer-availability'].tag;
 
 /** Reads how many repairs may run at once. 0 is a valid limit. */
@@ -27,8 +27,8 @@ export function limitsFromTags(clusterTags: readonly string[]): RepairLimits {
 }
 
 /**
- * Ganeti limits the number of running jobs, whatever their priority. These slots stay free for jobs that mark nodes
- * offline.
+ * The number of job slots that stay free for marking nodes offline. Ganeti limits the number of running jobs,
+ * whatever their priority.
  */
 const FREE_SLOTS = 2;
 
@@ -37,12 +37,14 @@ const FREE_SLOTS = 2;
  * group gets half of the slots.
  */
 export function keepFreeSlots({ cluster, node }: RepairLimits, maxRunningJobs: number): RepairLimits {
-  return { cluster: Math.min(cluster, Math.max(1, Math.floor((maxRunningJobs - FREE_SLOTS) / 2))), node };
+  const slotsPerGroup = Math.max(1, Math.floor((maxRunningJobs - FREE_SLOTS) / 2));
+  return { cluster: Math.min(cluster, slotsPerGroup), node };
 }
 
-/** The tag prefix and syntax of harep (Ganeti's Tags/Constants.hs:86-100, Program/Harep.hs:114-143). */
+/** The prefix of harep's tags, whose syntax we share (Tags/Constants.hs:86-100, Program/Harep.hs:114-143). */
 export const AUTOREPAIR_PREFIX = SETTINGS['repairs.policy'].tag;
 
+/** The outcomes in a `result` tag. `enoperm` means that the policy did not allow the repair. */
 export const OUTCOMES = ['success', 'failure', 'enoperm'] as const;
 
 export type RepairOutcome = (typeof OUTCOMES)[number];
@@ -57,7 +59,7 @@ interface ResultTag extends Omit<PendingRepair, 'since'> {
 /** What a tag with the autorepair prefix means. */
 export type RepairTag =
   | { readonly kind: 'policy'; readonly type: RepairType; readonly tag: string }
-  /** `untilMs`: milliseconds since the epoch. Undefined: forever. */
+  /** A suspension that ends at `untilMs` (milliseconds since the epoch), or never if that is undefined. */
   | { readonly kind: 'suspend'; readonly untilMs: number | undefined; readonly tag: string }
   /** A suspension whose end cannot be read. It counts as forever, because somebody wanted to forbid repairs. */
   | ({ readonly kind: 'unreadable-suspend' } & UnclearTag)
@@ -67,22 +69,21 @@ export type RepairTag =
 
 type UnclearTag = { readonly tag: string; readonly because: string };
 
-/** A longer ID would leave too little space for the jobs, because a tag has at most 128 characters. A UUID has 36. */
+/** The longest repair ID, which leaves room for jobs in a tag of 128 characters. A UUID has 36. */
 export const MAX_ID_LENGTH = 40;
 
-/**
- * Ganeti allows more characters in a tag (VALID_TAG_RE). But the ID is also part of job reasons, which must be ASCII.
- */
+/** The form of a repair ID. Tags allow more (VALID_TAG_RE), but the ID is also in reasons, which must be ASCII. */
 const ID = /^[\w.+*/@-]+$/;
 
-/** Enough until the year 5138. A time in milliseconds has more digits, so it is rejected. */
+/** The form of a time in seconds, up to the year 5138. A time in milliseconds is too long, and is rejected. */
 const SECONDS = /^\d{1,11}$/;
 
 const JOBS = /^(?:\d{1,12}(?:\+\d{1,12})*)?$/;
 
-/** Returns undefined if the tag does not belong to autorepair. */
+/** Parses a tag with the autorepair prefix, and returns undefined for any other tag. */
 export function readTag(tag: string): RepairTag | undefined {
   if (!tag.startsWith(AUTOREPAIR_PREFIX)) return undefined;
+
   const [word = '', ...fields] = tag.slice(AUTOREPAIR_PREFIX.length).split(':');
   switch (word) {
     case 'suspend':
@@ -93,6 +94,7 @@ export function readTag(tag: string): RepairTag | undefined {
     default: {
       const type = fields.length === 0 ? REPAIR_TYPES.find((known) => known === word) : undefined;
       if (type !== undefined) return { kind: 'policy', type, tag };
+
       const because = 'it names no repair policy, such as failover, and is no suspension';
       return { kind: 'unclear', about: 'policy', tag, because };
     }
@@ -105,16 +107,19 @@ function readSuspend(tag: string, fields: readonly string[]): RepairTag {
   if (more.length === 0 && SECONDS.test(endText)) {
     return { kind: 'suspend', untilMs: Number(endText) * 1_000, tag };
   }
+
   const because = 'the text after suspend is not a time in seconds since 1970';
   return { kind: 'unreadable-suspend', tag, because };
 }
 
 const RECORD_FORMS = { pending: 'TYPE:ID:SECONDS:JOBS', result: 'TYPE:ID:SECONDS:RESULT:JOBS' } as const;
 
+/** Parses the fields of a `pending` or `result` tag. */
 function readRecord(tag: string, kind: keyof typeof RECORD_FORMS, fields: readonly string[]): RepairTag {
   const unclear = (because: string): RepairTag => ({ kind: 'unclear', about: 'record', tag, because });
   const form = RECORD_FORMS[kind];
   if (fields.length !== form.split(':').length) return unclear(`it needs ${form}`);
+
   const [word, id = '', seconds = '', result] = fields;
   const jobs = fields.at(-1) ?? '';
   const type = REPAIR_TYPES.find((known) => known === word);
@@ -124,8 +129,10 @@ function readRecord(tag: string, kind: keyof typeof RECORD_FORMS, fields: readon
   if (id.length > MAX_ID_LENGTH) return unclear(`its id has more than ${MAX_ID_LENGTH} characters`);
   if (!SECONDS.test(seconds)) return unclear('its time is not in seconds since 1970');
   if (!JOBS.test(jobs)) return unclear('its jobs are not job numbers joined by +');
+
   const record = { type, id, jobs: jobs === '' ? [] : jobs.split('+').map(Number), tag };
   if (kind === 'pending') return { kind, pending: { ...record, since: Number(seconds) } };
+
   const outcome = OUTCOMES.find((known) => known === result);
   if (outcome === undefined) return unclear(`its result is none of ${OUTCOMES.join(', ')}`);
   return { kind, result: { ...record, at: Number(seconds), outcome } };
@@ -141,20 +148,21 @@ export function formatResult({ type, id, at, outcome, jobs }: Omit<ResultTag, 't
   return appendJobs(`${AUTOREPAIR_PREFIX}result:${type}:${id}:${at}:${outcome}:`, jobs);
 }
 
-/** A tag of ganeti-ha, not of harep. The instance must run after this repair, whatever its admin state is then. */
+/** Returns the tag that makes an instance run after this repair, whatever its admin state. harep has none. */
 export function formatStartTag(id: string): string {
   return START_TAG_PREFIX + id;
 }
 
-/** Returns the ID of the repair, or undefined for any other tag. */
+/** Returns the repair ID in a start tag, or undefined for any other tag. */
 export function readStartTag(tag: string): string | undefined {
   return tag.startsWith(START_TAG_PREFIX) ? tag.slice(START_TAG_PREFIX.length) : undefined;
 }
 
-/** `jobs`: oldest first. If not all of them fit, the newest are kept, because they show how far the repair is. */
+/** Appends job IDs, oldest first, to a tag. If not all fit, it keeps the newest, which show the progress. */
 function appendJobs(start: string, jobs: readonly number[]): string {
   const kept: number[] = [];
   let freeBytes = MAX_TAG_LENGTH - start.length + '+'.length;
+
   for (const job of jobs.toReversed()) {
     freeBytes -= String(job).length + '+'.length;
     if (freeBytes < 0) break;
@@ -174,22 +182,32 @@ function mergeCopies(copies: readonly PendingRepair[]): PendingRepair[] {
 function mergeTwo(left: PendingRepair, right: PendingRepair): PendingRepair {
   const since = Math.min(left.since, right.since);
   const jobs = [...new Set([...left.jobs, ...right.jobs])].sort((first, second) => first - second);
+
   // If one of the tags is complete, it stays as it is.
   const complete = [left, right].find((copy) => copy.since === since && copy.jobs.length === jobs.length);
   const { type, id } = left;
   return complete ?? { type, id, since, jobs, tag: formatPending({ type, id, since, jobs }) };
 }
 
-/** Finds tags with the same ID but different types. It is not known which type was meant. */
+/** Finds `pending` tags with the same ID but different types, which leave open which type was meant. */
 function findContradictions(copies: readonly PendingRepair[]): UnclearTag[] {
-  return [...Map.groupBy(copies, ({ id }) => id).values()].flatMap(([first, ...others]) => {
+  const contradictions: UnclearTag[] = [];
+
+  for (const [first, ...others] of Map.groupBy(copies, ({ id }) => id).values()) {
     const differing = others.find(({ type }) => type !== first?.type);
-    if (first === undefined || differing === undefined) return [];
-    return [{ tag: differing.tag, because: `${first.tag} has the same id and another type` }];
-  });
+    if (first === undefined || differing === undefined) continue;
+    contradictions.push({ tag: differing.tag, because: `${first.tag} has the same id and another type` });
+  }
+  return contradictions;
 }
 
-/** `open`: the pending repairs without a result. A result makes the `pending` tag of its repair obsolete. */
+/**
+ * Returns the change that leaves one `pending` tag for each open repair, and no `pending` or start tag of others.
+ *
+ * @param copies All `pending` tags.
+ * @param open The `pending` tags whose repairs have no result.
+ * @param starts The repair IDs in the start tags.
+ */
 function planTagCleanup(
   copies: readonly PendingRepair[],
   open: readonly PendingRepair[],
@@ -198,6 +216,7 @@ function planTagCleanup(
   const kept = new Set(mergeCopies(open).map(({ tag }) => tag));
   const existing = new Set(copies.map(({ tag }) => tag));
   const ids = new Set(open.map(({ id }) => id));
+
   const set = [...kept].filter((tag) => !existing.has(tag));
   const remove = [
     ...[...existing].filter((tag) => !kept.has(tag)),
@@ -210,6 +229,7 @@ export function applyTagChange(tags: readonly string[], { set, remove }: TagChan
   return [...new Set([...tags.filter((tag) => !remove.includes(tag)), ...set])];
 }
 
+/** Returns the change that turns the tags `before` into the tags `after`. */
 export function compareTags(before: readonly string[], after: readonly string[]): TagChange {
   return {
     set: after.filter((tag) => !before.includes(tag)),
@@ -219,9 +239,9 @@ export function compareTags(before: readonly string[], after: readonly string[])
 
 /** The repair state of an instance, read from its tags. */
 export interface RepairTagState {
-  /** Tags that cannot be read, or that contradict each other. So the state of a repair is not known. */
+  /** The tags that cannot be read or contradict each other, and so leave the state of a repair unknown. */
   readonly unclear: readonly UnclearTag[];
-  /** Failed repairs, newest first. The instance is skipped while it has one of these tags: see `decideFailed`. */
+  /** The failed repairs, newest first. While there is one, `decideFailed` skips the instance. */
   readonly failures: readonly ResultTag[];
   /** The oldest pending repair. It is worked on first. */
   readonly active: PendingRepair | undefined;
@@ -233,7 +253,7 @@ export interface RepairTagState {
   readonly success: ResultTag | undefined;
   /** Result tags that need no attention. The next tag change removes them. */
   readonly finished: readonly string[];
-  /** Tag changes that are needed before anything else. Undefined if the tags are in order. */
+  /** The cleanup that is needed before anything else, or undefined if the tags are in order. */
   readonly tidy: TagChange | undefined;
   /** IDs of the repairs after which the instance must run. */
   readonly starts: ReadonlySet<string>;
@@ -242,23 +262,26 @@ export interface RepairTagState {
 }
 
 /**
- * Whoever may tag one instance must not hold up the repairs of the others. luxid has to search for each job that a
- * `pending` tag names. One repair needs one tag, and a second one while that is replaced.
+ * The most `pending` tags that are read on one instance. A repair needs one, and a second while it is replaced.
+ * luxid has to search for each job that they name, so without a limit one instance could hold up all repairs.
  */
 const MAX_PENDING_TAGS = 8;
 
 /** Reads the repair state from the tags of one instance. */
 export function readRepairTagState(tags: readonly string[]): RepairTagState {
   // Ganeti does not order tags. Sorting makes every pass see the same order.
-  const all = tags.toSorted().map(readTag);
-  const unclear: UnclearTag[] = all.flatMap((read) =>
-    read?.kind === 'unclear' && read.about === 'record' ? read : [],
-  );
-  const copies = all.flatMap((read) => (read?.kind === 'pending' ? read.pending : []));
-  const results = all.flatMap((read) => (read?.kind === 'result' ? read.result : []));
-  const starts = tags.flatMap((tag) => readStartTag(tag) ?? []).sort();
+  const parsed = tags.toSorted().map(readTag);
+  const unclear: UnclearTag[] = parsed
+    .filter((tag) => tag?.kind === 'unclear')
+    .filter(({ about }) => about === 'record');
+  const copies = parsed.filter((tag) => tag?.kind === 'pending').map(({ pending }) => pending);
+  const results = parsed.filter((tag) => tag?.kind === 'result').map(({ result }) => result);
+  const starts = tags.map(readStartTag).filter((id) => id !== undefined);
+  starts.sort();
   const hasRepairTags = unclear.length + copies.length + results.length + starts.length > 0;
-  const [excess] = copies.slice(MAX_PENDING_TAGS);
+
+  // With too many `pending` tags, none of them counts.
+  const excess = copies[MAX_PENDING_TAGS];
   if (excess !== undefined) {
     unclear.unshift({
       tag: excess.tag,
@@ -266,10 +289,13 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
     });
     copies.length = 0;
   }
+
+  // A result ends its repair even if the `pending` tag is still there.
   const ended = new Set(results.map(({ id }) => id));
   const open = copies.filter(({ id }) => !ended.has(id));
   unclear.push(...findContradictions(open));
   const [active, ...later] = mergeCopies(open).sort(oldestFirst);
+
   return {
     unclear,
     failures: results.filter(({ outcome }) => outcome === 'failure').sort(newestFirst),
@@ -284,7 +310,7 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
   };
 }
 
-/** Repairs of the same time are ordered by ID, so that every pass starts with the same one. */
+/** Orders repairs by age and then by ID, so that every pass begins with the same one. */
 function oldestFirst(left: PendingRepair, right: PendingRepair): number {
   return left.since - right.since || (left.id < right.id ? -1 : 1);
 }
@@ -296,8 +322,8 @@ function newestFirst(left: ResultTag, right: ResultTag): number {
 /** Counts the repairs that run at the same time, including those that this pass starts. */
 export class RunningRepairs {
   readonly #limits: RepairLimits;
-  #all = 0;
-  /** Has a node once for each repair that uses it. */
+  #count = 0;
+  /** The nodes under load, each listed once for each repair that uses it. */
   readonly #nodes: string[] = [];
 
   constructor(limits: RepairLimits) {
@@ -306,31 +332,36 @@ export class RunningRepairs {
 
   /** Counts one more repair, even if it exceeds the limits. */
   add(nodes: readonly string[]): void {
-    this.#all += 1;
+    this.#count += 1;
     this.#nodes.push(...nodes);
   }
 
-  /** With a limit of 0, nothing may start, not even a failover. Returns undefined for other limits. */
+  /** Returns a wait if one of the limits is 0, which forbids even a failover. */
   forbidden(): Wait | undefined {
     const { cluster, node } = this.#limits;
     if (cluster > 0 && node > 0) return undefined;
     return { wait: cluster > 0 ? 'limit-node' : 'limit-cluster', because: 'a tag sets the limit to 0' };
   }
 
-  /** Returns why one more repair would exceed a limit. Undefined if it may start. */
+  /** Returns a wait if one more repair on these nodes would exceed a limit. */
   full(nodes: readonly string[]): Wait | undefined {
     const { cluster, node } = this.#limits;
-    if (this.#all >= cluster) {
+    if (this.#count >= cluster) {
       return { wait: 'limit-cluster', because: `repairs.max-parallel allows ${cluster} at a time` };
     }
-    const busy = nodes.find((name) => this.#nodes.filter((used) => used === name).length >= node);
-    const because = `repairs.max-parallel-per-node allows ${node} at a time on ${busy}`;
-    return busy === undefined ? undefined : { wait: 'limit-node', because };
+
+    const busyNode = nodes.find((name) => this.#nodes.filter((used) => used === name).length >= node);
+    if (busyNode === undefined) return undefined;
+
+    const because = `repairs.max-parallel-per-node allows ${node} at a time on ${busyNode}`;
+    return { wait: 'limit-node', because };
   }
 }
 
+/** The cluster itself, as an object that carries tags. */
 export const CLUSTER: PolicySource = { object: 'cluster', name: 'cluster' };
 
+/** The objects whose tags affect repairs. */
 export type TagFacts = Pick<RepairFacts, 'clusterTags' | 'groups' | 'instances'>;
 
 interface TaggedObject {
@@ -338,7 +369,7 @@ interface TaggedObject {
   readonly tags: readonly string[];
 }
 
-/** All objects whose tags affect repairs, the cluster first. Objects without tags are left out. */
+/** Returns the cluster, the node groups and the instances, in this order, as far as they have tags. */
 export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts): readonly TaggedObject[] {
   const objects: readonly TaggedObject[] = [
     { on: CLUSTER, tags: clusterTags },
@@ -348,24 +379,26 @@ export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts):
   return objects.filter(({ tags }) => tags.length > 0);
 }
 
+/** The prefix of the tag that sets the priority of an instance's repairs. */
 export const PRIORITY = SETTINGS['repairs.priority'].tag;
 
-/** Undefined unless this is a priority tag with a whole number from 0 to 100. */
+/** Returns the number in a priority tag, or undefined unless that is a whole number from 0 to 100. */
 export function readPriority(tag: string): number | undefined {
   return readSetting([tag], 'repairs.priority');
 }
 
-/** The administrator knows that this instance would not come back after a failure of its node. */
+/** The tag with which an administrator accepts that an instance would not survive the failure of its node. */
 export const UNPROTECTED = 'ocf:repair:unprotected';
 
-/** A cluster tag. Then come the name of a storage provider, a colon, and `shared` or `local`. */
+/** The prefix of the cluster tags that end in `PROVIDER:shared` or `PROVIDER:local`. */
 const STORAGE_TAG = SETTINGS['repairs.storage'].tag;
 
-/** Reads what the site has declared about these providers. If two tags contradict each other, `local` counts. */
+/** Reads whether these storage providers are declared as shared. If two tags contradict, `local` wins. */
 export function readSharing(clusterTags: readonly string[], providers: readonly string[]): Sharing {
-  const isDeclared = (provider: string, scope: string) =>
+  const isDeclared = (provider: string, scope: string): boolean =>
     clusterTags.includes(`${STORAGE_TAG}${provider}:${scope}`);
   if (providers.some((provider) => isDeclared(provider, 'local'))) return { isDeclaredLocal: true };
+
   const undeclared = providers.find((provider) => !isDeclared(provider, 'shared'));
   return undeclared === undefined ? {} : { undeclared };
 }

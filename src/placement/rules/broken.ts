@@ -1,58 +1,71 @@
-// Which placement rules an instance would break on a node. `test/contract/hail.test.ts` compares them with `hail`.
+// Finds the placement rules that an instance would break on a node.
+// `test/contract/hail.test.ts` compares the results with `hail`.
 
 import { type BrokenRule, type NodeLoad, type Resident, SOFT_RULES, type SoftRule } from '../facts.ts';
 
-/** Where an instance comes from, and where it could go. The sums of the nodes are without this instance. */
+/** The node that an instance leaves, and the nodes that could take it. Their totals exclude the instance. */
 export interface Surroundings {
   readonly source: NodeLoad | undefined;
-  /** The nodes of its group that stay in service. */
+  /** The nodes of the instance's group that stay in service. */
   readonly group: readonly NodeLoad[];
 }
 
 /**
- * Returns a function that lists the rules that the instance breaks on a node, the most important first. `hail` cannot
- * be asked for that. It names only one rule for each node, and weighs location tags against the balance.
+ * Returns a function that lists the rules that the instance breaks on a node, the most important first.
+ *
+ * `hail` cannot answer this: it names only one rule for each node, and weighs location tags against the balance.
  */
 export function createAssessor(
-  resident: Resident,
+  instance: Resident,
   { source, group }: Surroundings,
 ): (node: NodeLoad) => readonly BrokenRule[] {
-  const rivals = group.filter((node) => findSharedTags(resident, node).length > 0);
+  const conflictingNodes = group.filter((node) => findSharedTags(instance, node).length > 0);
+
   return (node) => {
     const broken = [
-      ...checkCapacity(resident, node),
-      ...checkTags(resident, node, rivals),
-      ...checkPolicy(resident),
+      ...checkCapacity(instance, node),
+      ...checkTags(instance, node, conflictingNodes),
+      ...checkPolicy(instance),
     ];
-    const refused = source?.migrationTags.find((tag) => !node.acceptedMigrationTags.includes(tag));
-    if (refused) {
-      broken.push(breaks('migration-tag', `${node.name} does not accept the migration tag ${refused}`));
+
+    const refusedTag = source?.migrationTags.find((tag) => !node.acceptedMigrationTags.includes(tag));
+    if (refusedTag) {
+      broken.push(
+        toBrokenRule('migration-tag', `${node.name} does not accept the migration tag ${refusedTag}`),
+      );
     }
+
     return broken.sort((left, right) => SOFT_RULES.indexOf(left.rule) - SOFT_RULES.indexOf(right.rule));
   };
 }
 
-function breaks(rule: SoftRule, text: string, weight = 1): BrokenRule {
+function toBrokenRule(rule: SoftRule, text: string, weight = 1): BrokenRule {
   return { rule, weight, text };
 }
 
+/** Yields the rules about memory and CPUs that the instance breaks on this node. */
 function* checkCapacity({ adminState, memory, vcpus }: Resident, node: NodeLoad): Generator<BrokenRule> {
   const { name, capacity } = node;
   if (capacity === undefined) return;
-  const spare = capacity.memory - node.upMemory;
-  const left = spare - (adminState === 'up' ? memory : 0);
-  const forPeers = Math.max(0, ...node.peers.values());
+
+  const freeBefore = capacity.memory - node.upMemory;
+  const freeAfter = freeBefore - (adminState === 'up' ? memory : 0);
+  if (freeAfter <= 0) yield toBrokenRule('memory', `${name} keeps too little memory for itself`);
+
+  const failoverReserve = Math.max(0, ...node.peers.values());
+  if (failoverReserve > 0 && freeAfter <= failoverReserve) {
+    yield toBrokenRule('n+1', `${name} lacks memory for the DRBD instances of another node (N+1)`);
+  }
+
+  const freeIfAllRun = freeBefore - node.stoppedMemory - memory;
+  if (freeAfter > 0 && freeIfAllRun <= 0) {
+    yield toBrokenRule('stopped-instances', `${name} lacks memory for its stopped instances`);
+  }
+
   const { cpus, ownCpus, vcpuRatio } = capacity;
-  const ratio = (ownCpus + node.vcpus + (adminState === 'offline' ? 0 : vcpus)) / cpus;
-  if (left <= 0) yield breaks('memory', `${name} keeps too little memory for itself`);
-  if (forPeers > 0 && left <= forPeers) {
-    yield breaks('n+1', `${name} lacks memory for the DRBD instances of another node (N+1)`);
-  }
-  if (left > 0 && spare - node.stoppedMemory - memory <= 0) {
-    yield breaks('stopped-instances', `${name} lacks memory for its stopped instances`);
-  }
-  if (vcpuRatio >= 0 && ratio > vcpuRatio) {
-    yield breaks('vcpu-ratio', `${name} exceeds the vcpu ratio of its group`);
+  const usedVcpus = ownCpus + node.vcpus + (adminState === 'offline' ? 0 : vcpus);
+  if (vcpuRatio >= 0 && usedVcpus / cpus > vcpuRatio) {
+    yield toBrokenRule('vcpu-ratio', `${name} exceeds the vcpu ratio of its group`);
   }
 }
 
@@ -60,49 +73,75 @@ function findSharedTags({ exclusionTags }: Resident, node: NodeLoad): readonly s
   return exclusionTags.filter((tag) => (node.exclusionTags.get(tag) ?? 0) > 0);
 }
 
-/** `rivals`: the nodes that have an instance with one of its exclusion tags. */
-function* checkTags(resident: Resident, node: NodeLoad, rivals: readonly NodeLoad[]): Generator<BrokenRule> {
+/**
+ * Yields the rules about exclusion and location tags that the instance breaks on this node.
+ *
+ * @param conflictingNodes The nodes that have another instance with one of its exclusion tags.
+ */
+function* checkTags(
+  instance: Resident,
+  node: NodeLoad,
+  conflictingNodes: readonly NodeLoad[],
+): Generator<BrokenRule> {
   const { name, locations } = node;
-  const share = (rule: SoftRule, rival: NodeLoad, place: string): BrokenRule => {
-    const tags = findSharedTags(resident, rival);
-    const weight = tags.reduce((sum, tag) => sum + (rival.exclusionTags.get(tag) ?? 0), 0);
-    return breaks(rule, `${place} has another instance with the exclusion tag ${tags[0]}`, weight);
+  const describeConflict = (rule: SoftRule, other: NodeLoad, place: string): BrokenRule => {
+    const tags = findSharedTags(instance, other);
+    const weight = tags.reduce((sum, tag) => sum + (other.exclusionTags.get(tag) ?? 0), 0);
+    return toBrokenRule(rule, `${place} has another instance with the exclusion tag ${tags[0]}`, weight);
   };
-  if (findSharedTags(resident, node).length > 0) yield share('exclusion-tag', node, name);
+
+  if (findSharedTags(instance, node).length > 0) yield describeConflict('exclusion-tag', node, name);
+
   for (const location of locations) {
-    for (const rival of rivals.filter((other) => other !== node && other.locations.includes(location))) {
-      yield share('location-tag', rival, `the location ${location}`);
+    const neighbors = conflictingNodes.filter(
+      (other) => other !== node && other.locations.includes(location),
+    );
+    for (const neighbor of neighbors) {
+      yield describeConflict('location-tag', neighbor, `the location ${location}`);
     }
   }
-  const missing = resident.desiredLocations.filter((location) => !locations.includes(location));
+
+  const missing = instance.desiredLocations.filter((location) => !locations.includes(location));
   if (missing.length > 0) {
-    yield breaks('desired-location', `${name} is not in its desired location ${missing[0]}`, missing.length);
+    const text = `${name} is not in its desired location ${missing[0]}`;
+    yield toBrokenRule('desired-location', text, missing.length);
   }
 }
 
-/** Checks the instance policy. The result is the same for each node of the group. */
+/** Checks an instance against the instance policy. The result is the same for each node of its group. */
 export function checkPolicy({ policyViolation }: Resident): readonly BrokenRule[] {
   if (policyViolation === undefined) return [];
-  return [
-    breaks('instance-policy', `the instance policy of its group does not allow its ${policyViolation}`),
-  ];
+
+  const text = `the instance policy of its group does not allow its ${policyViolation}`;
+  return [toBrokenRule('instance-policy', text)];
 }
 
-/** Below 0 if `left` is the smaller evil. One rule weighs more than all rules after it. */
+/**
+ * Compares two lists of broken rules. Each rule outweighs all rules after it in `SOFT_RULES`.
+ *
+ * @returns A negative number if `left` is less severe, a positive one if `right` is, and otherwise 0.
+ */
 export function compareBroken(left: readonly BrokenRule[], right: readonly BrokenRule[]): number {
   if (left.length + right.length === 0) return 0;
-  const weigh = (broken: readonly BrokenRule[], wanted: SoftRule): number =>
-    broken.reduce((sum, { rule, weight }) => sum + (rule === wanted ? weight : 0), 0);
-  return SOFT_RULES.map((rule) => weigh(left, rule) - weigh(right, rule)).find((more) => more !== 0) ?? 0;
+
+  for (const rule of SOFT_RULES) {
+    const difference = sumWeights(left, rule) - sumWeights(right, rule);
+    if (difference !== 0) return difference;
+  }
+  return 0;
 }
 
-/** Returns a clause that names each broken rule once. Empty if there is none. */
+function sumWeights(broken: readonly BrokenRule[], wanted: SoftRule): number {
+  return broken.reduce((sum, { rule, weight }) => sum + (rule === wanted ? weight : 0), 0);
+}
+
+/** Returns a clause that names each broken rule once, or an empty string if there is none. */
 export function describeBroken(broken: readonly BrokenRule[]): string {
-  const first = broken.filter(({ rule }, index) => broken[index - 1]?.rule !== rule);
-  return first.map(({ text }) => text).join(', and ');
+  const firstOfEachRule = broken.filter(({ rule }, index) => broken[index - 1]?.rule !== rule);
+  return firstOfEachRule.map(({ text }) => text).join(', and ');
 }
 
-/** Ganeti then moves the instance only with `ignore_ipolicy`. */
+/** Whether the instance policy is among the broken rules, so that the job needs `ignore_ipolicy`. */
 export function breaksPolicy(broken: readonly BrokenRule[] = []): boolean {
   return broken.some(({ rule }) => rule === 'instance-policy');
 }

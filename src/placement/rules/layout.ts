@@ -5,60 +5,67 @@ import type { ConfiguredCluster, ConfiguredNode, InstanceJob } from '../../ganet
 import { resolveName } from '../../ganeti/names.ts';
 import type { Layout, NodeLoad, Resident } from '../facts.ts';
 
+/** The data from Ganeti out of which a `Layout` is built. */
 export interface LayoutSources {
   readonly cluster: Pick<ConfiguredCluster, 'tags' | 'nodes' | 'instances' | 'hypervisor'>;
   /** The jobs that have not ended. */
   readonly jobs: readonly Pick<InstanceJob, 'instances' | 'target' | 'opcodes'>[];
   readonly reports: ReadonlyMap<string, NodeResources>;
-  /** Key: UUID of the node group. */
+  /** The instance policies, by the UUID of their node group. */
   readonly policies: ReadonlyMap<string, InstancePolicy>;
   readonly specs: readonly InstanceSpec[];
 }
 
+/** Sums up the instances of each node, as they will be placed when the unfinished jobs have ended. */
 export function buildLayout(sources: LayoutSources): Layout {
   const { cluster, jobs } = sources;
-  const residents = new Map(listResidents(sources).map((resident) => [resident.name, resident]));
-  const byPrimary = Map.groupBy(residents.values(), ({ primary }) => primary);
+  const instances = new Map(listInstances(sources).map((instance) => [instance.name, instance]));
+  const byPrimary = Map.groupBy(instances.values(), ({ primary }) => primary);
   const nodes = new Map(
-    cluster.nodes.map((node) => [node.name, describeNode(node, byPrimary.get(node.name) ?? [], sources)]),
+    cluster.nodes.map((node) => [node.name, createEmptyLoad(node, byPrimary.get(node.name) ?? [], sources)]),
   );
-  // Count each instance on the node to which its job moves it. Otherwise the next pass would give that place to another
-  // instance.
+
+  // Count each instance on the target of its job, or the next pass would give that place to another instance.
   // Scenario: `instances-of-two-nodes-that-die-in-a-row-stay-apart`.
-  for (const { instances, target, opcodes } of jobs) {
-    const resident = residents.get(instances[0] ?? '');
-    const primary = target === undefined ? undefined : resolveName(target, [...nodes.keys()]);
-    if (resident === undefined || primary === undefined) continue;
-    const adminState = opcodes.includes('OP_INSTANCE_STARTUP') ? 'up' : resident.adminState;
-    residents.set(resident.name, { ...movedTo(resident, primary), adminState });
+  for (const job of jobs) {
+    const instance = instances.get(job.instances[0] ?? '');
+    const target = job.target === undefined ? undefined : resolveName(job.target, [...nodes.keys()]);
+    if (instance === undefined || target === undefined) continue;
+
+    const adminState = job.opcodes.includes('OP_INSTANCE_STARTUP') ? 'up' : instance.adminState;
+    instances.set(instance.name, { ...movedTo(instance, target), adminState });
   }
-  for (const resident of residents.values()) count(nodes, resident, 1);
-  return { clusterTags: cluster.tags, nodes, residents };
+
+  for (const instance of instances.values()) count(nodes, instance, 1);
+  return { clusterTags: cluster.tags, nodes, residents: instances };
 }
 
-function listResidents({ cluster, policies, specs }: LayoutSources): readonly Resident[] {
-  const exclusion = readPrefixes(cluster.tags, 'iextags');
-  const desired = readPrefixes(cluster.tags, 'desiredlocation');
-  const readTags = (tags: readonly string[]) => ({
-    exclusionTags: selectTags(tags, exclusion),
-    desiredLocations: selectTags(tags, desired),
-  });
+/** Returns the existing instances, and the forthcoming ones for which Ganeti reserves resources. */
+function listInstances({ cluster, policies, specs }: LayoutSources): readonly Resident[] {
+  const exclusionPrefixes = readPrefixes(cluster.tags, 'iextags');
+  const locationPrefixes = readPrefixes(cluster.tags, 'desiredlocation');
   const groups = new Map(cluster.nodes.map(({ name, group }) => [name, group]));
-  const violations = new Map(
-    specs.map((spec) => [spec.name, findPolicyViolation(spec, policies.get(groups.get(spec.pnode) ?? ''))]),
-  );
+
+  const violations = new Map<string, string | undefined>();
+  for (const spec of specs) {
+    const policy = policies.get(groups.get(spec.pnode) ?? '');
+    violations.set(spec.name, findPolicyViolation(spec, policy));
+  }
+
   const existing = cluster.instances.map(
-    ({ name, primary, secondaries, adminState, memory, maxMemory = memory, vcpus = 0, tags }): Resident => ({
-      name,
-      primary,
-      secondary: secondaries[0],
-      adminState,
-      memory: maxMemory,
-      vcpus,
-      ...readTags(tags),
-      policyViolation: violations.get(name),
+    (instance): Resident => ({
+      name: instance.name,
+      primary: instance.primary,
+      secondary: instance.secondaries[0],
+      adminState: instance.adminState,
+      memory: instance.maxMemory ?? instance.memory,
+      vcpus: instance.vcpus ?? 0,
+      exclusionTags: selectTags(instance.tags, exclusionPrefixes),
+      desiredLocations: selectTags(instance.tags, locationPrefixes),
+      policyViolation: violations.get(instance.name),
     }),
   );
+
   const forthcoming = specs
     .filter((spec) => spec.forthcoming)
     .map(
@@ -69,40 +76,46 @@ function listResidents({ cluster, policies, specs }: LayoutSources): readonly Re
         adminState: 'down',
         memory: spec['be/maxmem'],
         vcpus: spec['be/vcpus'],
-        ...readTags(spec.tags),
+        exclusionTags: selectTags(spec.tags, exclusionPrefixes),
+        desiredLocations: selectTags(spec.tags, locationPrefixes),
       }),
     );
   return [...existing, ...forthcoming];
 }
 
-/** Returns what follows `htools:KIND:` in the tags of the cluster. */
+/** Returns what follows `htools:KIND:` in the cluster tags. */
 function readPrefixes(clusterTags: readonly string[], kind: string): readonly string[] {
   const start = `htools:${kind}:`;
-  return clusterTags.flatMap((tag) =>
-    tag.startsWith(start) && tag !== start ? [tag.slice(start.length)] : [],
-  );
+  return clusterTags
+    .filter((tag) => tag.startsWith(start) && tag !== start)
+    .map((tag) => tag.slice(start.length));
 }
 
-/** htools wants a colon after the prefix of a node's tag, but not of an instance's. */
+/** Returns the tags that have one of the prefixes. htools requires a colon after the prefix only for nodes. */
 function selectTags(tags: readonly string[], prefixes: readonly string[], separator = ''): readonly string[] {
   return tags.filter((tag) => prefixes.some((prefix) => tag.startsWith(prefix + separator)));
 }
 
-function describeNode(
+/** Returns the tags and the capacity of a node, with totals of zero that `count` fills in. */
+function createEmptyLoad(
   { name, group, tags }: ConfiguredNode,
-  residents: readonly Resident[],
+  instances: readonly Resident[],
   { cluster, reports, policies }: LayoutSources,
 ): NodeLoad {
   const migrationTags = selectTags(tags, readPrefixes(cluster.tags, 'migration'), ':');
-  const allowed = readPrefixes(cluster.tags, 'allowmigration').flatMap((pair) => {
+  const allowed: string[] = [];
+  for (const pair of readPrefixes(cluster.tags, 'allowmigration')) {
     const [from = '', to = '', ...more] = pair.split('::');
-    return more.length === 0 && migrationTags.includes(to) ? [from] : [];
-  });
-  const { size, memory: free = 0 } = reports.get(name) ?? {};
-  const upMemory = residents.reduce(
-    (sum, { adminState, memory }) => sum + (adminState === 'up' ? memory : 0),
-    0,
-  );
+    if (more.length === 0 && migrationTags.includes(to)) allowed.push(from);
+  }
+
+  const report = reports.get(name);
+  const size = report?.size;
+  const free = report?.memory ?? 0;
+  const upMemory = instances
+    .filter(({ adminState }) => adminState === 'up')
+    .reduce((sum, { memory }) => sum + memory, 0);
+
   return {
     name,
     tags,
@@ -124,71 +137,95 @@ function describeNode(
   };
 }
 
-/** With KVM, a node cannot tell its own memory from that of its guests (man hail, --static-kvm-node-memory). */
+/**
+ * The memory that a KVM node is assumed to need for itself, in MiB. Such a node cannot tell its own memory from
+ * that of its guests (man hail, --static-kvm-node-memory).
+ */
 const KVM_NODE_MEMORY = 4_096;
 
-/** Free memory changes each second. Without rounding, the prediction of `gnt-ha check` would come true only by chance. */
+/**
+ * The unit to which a node's own memory is rounded up, in MiB. Free memory changes every second, so without
+ * rounding the prediction of `gnt-ha check` would come true only by chance.
+ */
 const MEMORY_STEP = 1_024;
 
-/** The MiB that instances cannot have. `unexplained`: neither free nor used by them. */
+/**
+ * Returns the memory of a node that is not available to instances, in MiB.
+ *
+ * @param unexplained The memory that is neither free nor used by instances.
+ */
 function findOwnMemory(hypervisor: string | undefined, reported: number, unexplained: number): number {
-  const own = Math.max(hypervisor === 'kvm' ? KVM_NODE_MEMORY : reported, unexplained);
-  return Math.ceil(own / MEMORY_STEP) * MEMORY_STEP;
+  const ownMemory = Math.max(hypervisor === 'kvm' ? KVM_NODE_MEMORY : reported, unexplained);
+  return Math.ceil(ownMemory / MEMORY_STEP) * MEMORY_STEP;
 }
 
-/** Ganeti refuses to move such an instance, although it stays in its group (cmdlib, CheckTargetNodeIPolicy). */
+/**
+ * Names a property of an instance that the instance policy does not allow. Ganeti refuses to move such an
+ * instance even within its group (cmdlib, CheckTargetNodeIPolicy).
+ */
 function findPolicyViolation(spec: InstanceSpec, policy: InstancePolicy | undefined): string | undefined {
   if (policy === undefined) return undefined;
+
   const template = spec.disk_template;
   if (template !== 'diskless' && !policy['disk-templates'].includes(template)) {
     return `disk template ${template}`;
   }
-  const values: readonly (readonly [string, number])[] = [
+
+  const values: [string, number][] = [
     ['memory-size', spec['be/maxmem']],
     ['cpu-count', spec['be/vcpus']],
     ['nic-count', spec['nic.count']],
     ['spindle-use', spec['be/spindle_use']],
-    ...(template === 'diskless' ? [] : [['disk-count', spec['disk.sizes'].length] as const]),
-    ...spec['disk.sizes'].map((size) => ['disk-size', size] as const),
   ];
-  const outside = policy.minmax.map(({ min, max }) =>
+  if (template !== 'diskless') values.push(['disk-count', spec['disk.sizes'].length]);
+  for (const size of spec['disk.sizes']) values.push(['disk-size', size]);
+
+  // A policy may have several ranges, and the instance must fit one of them completely.
+  const violations = policy.minmax.map(({ min, max }) =>
     values.find(([key, value]) => value < (min[key] ?? value) || value > (max[key] ?? value)),
   );
-  return outside.includes(undefined) ? undefined : outside[0]?.join(' ');
+  const isWithinOneRange = violations.includes(undefined);
+  return isWithinOneRange ? undefined : violations[0]?.join(' ');
 }
 
-/** A DRBD instance swaps its nodes. */
-export function movedTo(resident: Resident, node: string): Resident {
-  const { primary, secondary } = resident;
-  return { ...resident, primary: node, secondary: secondary === node ? primary : secondary };
+/** Returns the instance with a new primary node. A DRBD instance that moves to its secondary swaps its nodes. */
+export function movedTo(instance: Resident, node: string): Resident {
+  const { primary, secondary } = instance;
+  return { ...instance, primary: node, secondary: secondary === node ? primary : secondary };
 }
 
-/** Adds an instance to the sums of its nodes, or takes it away. It replaces entries, so other copies of `nodes` stay. */
-export function count(nodes: Map<string, NodeLoad>, resident: Resident, sign: 1 | -1): void {
-  const { primary, secondary = '', adminState, exclusionTags } = resident;
-  const first = nodes.get(primary);
-  const second = nodes.get(secondary);
-  const memory = sign * resident.memory;
-  if (first !== undefined) {
+/**
+ * Adds an instance to the totals of its nodes, or subtracts it. The entries of `nodes` are replaced rather than
+ * modified, so copies of the map are not affected.
+ */
+export function count(nodes: Map<string, NodeLoad>, instance: Resident, sign: 1 | -1): void {
+  const { primary, secondary = '', adminState, exclusionTags } = instance;
+  const primaryLoad = nodes.get(primary);
+  const secondaryLoad = nodes.get(secondary);
+  const memory = sign * instance.memory;
+
+  if (primaryLoad !== undefined) {
     nodes.set(primary, {
-      ...first,
-      upMemory: first.upMemory + (adminState === 'up' ? memory : 0),
-      stoppedMemory: first.stoppedMemory + (adminState === 'up' ? 0 : memory),
-      vcpus: first.vcpus + (adminState === 'offline' ? 0 : sign * resident.vcpus),
-      exclusionTags: add(first.exclusionTags, exclusionTags, sign),
+      ...primaryLoad,
+      upMemory: primaryLoad.upMemory + (adminState === 'up' ? memory : 0),
+      stoppedMemory: primaryLoad.stoppedMemory + (adminState === 'up' ? 0 : memory),
+      vcpus: primaryLoad.vcpus + (adminState === 'offline' ? 0 : sign * instance.vcpus),
+      exclusionTags: addToSums(primaryLoad.exclusionTags, exclusionTags, sign),
     });
   }
-  if (second !== undefined && adminState !== 'offline') {
-    nodes.set(secondary, { ...second, peers: add(second.peers, [primary], memory) });
+
+  if (secondaryLoad !== undefined && adminState !== 'offline') {
+    nodes.set(secondary, { ...secondaryLoad, peers: addToSums(secondaryLoad.peers, [primary], memory) });
   }
 }
 
-function add(
+function addToSums(
   sums: ReadonlyMap<string, number>,
   keys: readonly string[],
   amount: number,
 ): ReadonlyMap<string, number> {
   if (keys.length === 0) return sums;
+
   const changed = new Map(sums);
   for (const key of keys) changed.set(key, (changed.get(key) ?? 0) + amount);
   return changed;

@@ -1,4 +1,5 @@
 // The state machine for one instance: when its repair starts, waits, is tried again, or ends.
+// docs/internals/repair.md has the diagram.
 
 import { formatTime } from '../../env/format.ts';
 import { isAbsent } from '../../instances/rules/health.ts';
@@ -14,6 +15,7 @@ import type {
   RepairInstance,
   RepairJob,
   RepairType,
+  StepKind,
   TagChange,
   Wait,
 } from '../facts.ts';
@@ -40,7 +42,7 @@ import { decideNextAttempt, mayHaveEmptyDisks, mayReinstall } from './retry.ts';
 /** Everything that is known about one instance before the decision. */
 export interface InstanceCase
   extends Pick<RepairFacts, 'nowMs' | 'reinstallDelayMs' | 'mirrorWaitMs' | 'nodes'> {
-  /** Why no new step may begin: the clause of a refusal. */
+  /** The clause that says why no new step may begin, or undefined if one may. */
   readonly stopped: string | undefined;
   /** Why the instance must not leave its primary node, even if it may be started there. */
   readonly noMove?: string | undefined;
@@ -51,7 +53,7 @@ export interface InstanceCase
   readonly jobs: JobIndex;
 }
 
-/** The pending repairs of an instance, oldest first. Only the first one is worked on. */
+/** Returns the pending repairs of an instance, oldest first. Only the first one is worked on. */
 export function listPendingRepairs({ active, later }: RepairTagState): readonly PendingRepair[] {
   return active === undefined ? [] : [active, ...later];
 }
@@ -59,7 +61,7 @@ export function listPendingRepairs({ active, later }: RepairTagState): readonly 
 /** The decision for one instance, without regard to other instances. */
 export type InstanceDecision = Pick<InstancePlan, 'state' | 'action' | 'because' | 'ended' | 'lack'>;
 
-/** The state that follows from tags, diagnosis and policy, before any change. */
+/** Returns the state that follows from the tags, the diagnosis and the policy, before any change. */
 function deriveHealthState({ records, diagnosis, policy }: InstanceCase): HealthState {
   if (records.active !== undefined) return 'pending';
   if (diagnosis.kind === 'healthy') return 'healthy';
@@ -71,6 +73,7 @@ function doNothing(state: HealthState, because: string): InstanceDecision {
   return { state, action: { kind: 'none' }, because };
 }
 
+/** Returns the decision to leave an instance alone until a later pass. */
 export function waitFor(state: HealthState, { wait, because }: Wait): InstanceDecision {
   return { state, action: { kind: 'wait', wait }, because };
 }
@@ -85,51 +88,68 @@ function changeTags(
 }
 
 /**
- * Whether the failure of a repair of this type no longer counts: the instance is healthy, or it needs a start or a
- * failover, and a less risky repair has failed. After a reinstallation only a person can tell whether the disks are
- * empty. Scenario: `a-failed-migration-forbids-no-failover-and-is-forgotten-when-a-person-has-mended-it`.
+ * Whether the failure of a repair of this type no longer counts.
+ *
+ * A failure is over if the instance is healthy, if it needs a start, or if it needs a failover and a less risky
+ * repair has failed. After a failed reinstallation, only an administrator can tell whether the disks are empty.
+ * Scenario: `a-failed-migration-forbids-no-failover-and-is-forgotten-when-a-person-has-mended-it`.
  */
 function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceCase): boolean {
   if (type === 'reinstall') return false;
   if (diagnosis.kind !== 'broken') return diagnosis.kind === 'healthy';
-  const isNeeded = diagnosis.step === 'start' || (diagnosis.step === 'failover' && type !== 'failover');
-  return isNeeded && mayStart(policy, diagnosis);
+
+  const isOtherUrgentStep =
+    diagnosis.step === 'start' || (diagnosis.step === 'failover' && type !== 'failover');
+  return isOtherUrgentStep && mayStart(policy, diagnosis);
 }
 
-/** An instance with a `failure` tag is skipped, as Ganeti's design wants it, until that failure is over. */
+/**
+ * Decides about an instance with a `failure` tag, and returns undefined for any other. As in Ganeti's design,
+ * such an instance is skipped, but only until the failure is over.
+ */
 function decideFailed(instanceCase: InstanceCase): InstanceDecision | undefined {
   const { diagnosis, records } = instanceCase;
   const [failure] = records.failures;
   if (failure === undefined) return undefined;
-  const tags = records.failures.map(({ tag }) => tag);
+
   const isOver = records.failures.every(({ type }) => isFailureOver(type, instanceCase));
   if (!isOver || decideSkipped(instanceCase) !== undefined) {
     const mayBeEmpty = records.failures.some(({ type }) => type === 'reinstall');
-    return doNothing('failed', `its repair has failed${mayBeEmpty ? ', and its disks may be empty' : ''}`);
+    const warning = mayBeEmpty ? ', and its disks may be empty' : '';
+    return doNothing('failed', `its repair has failed${warning}`);
   }
-  const busy = findRunningWork(instanceCase);
-  if (busy !== undefined) return waitFor('failed', busy);
-  // Without its result, a `pending` tag that was left over would count again.
-  const change = records.tidy ?? { set: [], remove: tags };
+
+  const jobWait = findRunningWork(instanceCase);
+  if (jobWait !== undefined) return waitFor('failed', jobWait);
+
+  // Clean up before removing the failures. Without its result, a leftover `pending` tag would count again.
+  const change = records.tidy ?? { set: [], remove: records.failures.map(({ tag }) => tag) };
   const because = `${diagnosis.because}; the failure of its repair ${failure.id} no longer counts`;
   const isFixed = diagnosis.kind === 'healthy' && records.tidy === undefined;
   return changeTags(deriveHealthState(instanceCase), change, because, isFixed ? 'success' : undefined);
 }
 
-/** Instances that are skipped completely. Even their repairs get no result. */
+/**
+ * Decides about an instance that is suspended or has an unreadable tag, and returns undefined for any other.
+ * Such an instance is skipped completely, so its pending repairs get no result either.
+ */
 function decideSkipped({ instance, policy, records }: InstanceCase): InstanceDecision | undefined {
   if (policy.kind === 'suspended') {
     const endText = policy.untilMs === undefined ? 'that tag is removed' : formatTime(policy.untilMs);
-    const on = describeSource(policy.from);
-    return doNothing('suspended', `repairs are suspended by ${policy.tag} on ${on}, until ${endText}`);
+    const source = describeSource(policy.from);
+    return doNothing('suspended', `repairs are suspended by ${policy.tag} on ${source}, until ${endText}`);
   }
-  const [unread] = records.unclear;
-  const unclear =
-    policy.kind === 'unclear'
-      ? `${policy.tag} on ${describeSource(policy.from)}`
-      : unread && `${unread.tag} on ${instance.name}`;
-  if (unclear === undefined) return undefined;
-  return doNothing('unclear', `the tag ${unclear} is not understood, so this instance is not repaired`);
+  if (policy.kind === 'unclear') return skipForUnclearTag(policy.tag, describeSource(policy.from));
+
+  const [unclearRecord] = records.unclear;
+  return unclearRecord && skipForUnclearTag(unclearRecord.tag, instance.name);
+}
+
+function skipForUnclearTag(tag: string, source: string): InstanceDecision {
+  return doNothing(
+    'unclear',
+    `the tag ${tag} on ${source} is not understood, so this instance is not repaired`,
+  );
 }
 
 function describeSource({ object, name }: PolicySource): string {
@@ -137,65 +157,76 @@ function describeSource({ object, name }: PolicySource): string {
   return object === 'group' ? `group ${name}` : name;
 }
 
-/** The jobs of one repair, found by its tag and by the reasons of the jobs. */
+/** The jobs of one repair. */
 interface RepairJobs {
-  /** Oldest first. Includes jobs that did not fit into the tag. */
+  /** The jobs that Ganeti has described, oldest first, including those that did not fit into the tag. */
   readonly known: readonly RepairJob[];
-  /**
-   * Jobs that are newer than the tag. A job writes the tag before its repair step, so the tag cannot name that job.
-   */
+  /** The IDs of the jobs that are newer than the tag. A tag cannot name the job that writes it. */
   readonly unlisted: readonly number[];
-  /** Jobs in the tag whose outcome is not known. */
+  /** The IDs in the tag whose jobs have an unknown outcome. */
   readonly unaccounted: readonly number[];
 }
 
-export function findRepairJobs(
-  { id, jobs: listed }: PendingRepair,
-  { instance, jobs }: InstanceCase,
-): RepairJobs {
+/** Finds the jobs of a pending repair, both by the IDs in its tag and by the reason trails of the jobs. */
+export function findRepairJobs(pending: PendingRepair, { instance, jobs }: InstanceCase): RepairJobs {
   const { byId, byRepair } = jobs;
-  // Somebody who sets `pending` tags by hand may use the same ID for several instances.
-  const isOwn = ({ instances }: RepairJob): boolean => instances.includes(instance.name);
-  const submitted = (byRepair.get(id) ?? []).filter(isOwn);
-  const named = listed.flatMap((number) => byId.get(number)?.find(isOwn) ?? byId.get(number)?.[0] ?? []);
-  const known = [...new Set([...submitted, ...named])].sort((left, right) => left.id - right.id);
-  const newest = Math.max(-1, ...listed);
+
+  // An administrator who sets `pending` tags by hand may use the same ID for several instances.
+  const isOnInstance = ({ instances }: RepairJob): boolean => instances.includes(instance.name);
+  const submitted = (byRepair.get(pending.id) ?? []).filter(isOnInstance);
+  const listed = pending.jobs
+    .map((id) => byId.get(id)?.find(isOnInstance) ?? byId.get(id)?.[0])
+    .filter((job) => job !== undefined);
+  const known = [...new Set([...submitted, ...listed])].sort((left, right) => left.id - right.id);
+
+  // Older jobs may be missing from the tag merely because its length is limited.
+  const newestListedId = Math.max(-1, ...pending.jobs);
   return {
     known,
-    // Older jobs may be missing in the tag only because the length of a tag is limited.
-    unlisted: known.map((job) => job.id).filter((number) => number > newest),
-    unaccounted: listed.filter((number) => !byId.has(number)),
+    unlisted: known.map((job) => job.id).filter((id) => id > newestListedId),
+    unaccounted: pending.jobs.filter((id) => !byId.has(id)),
   };
 }
 
-/** Finds a job that works on the instance, or whose outcome is not known. Nothing new starts before it has ended. */
+/**
+ * Returns the wait for a job that works on the instance or whose outcome is unknown, if there is such a job.
+ * Nothing new begins for the instance until that job has ended.
+ */
 export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
   const jobs = instanceCase.jobs.unfinished.get(instanceCase.instance.name) ?? [];
-  // Until such a job ends, the tags seen here are outdated.
-  const writing = jobs.find(({ tagsOnly, repair }) => tagsOnly && repair !== undefined);
-  if (writing !== undefined) return waitForJobs(`job ${writing.id} still has to write its tags`);
-  const [pending] = listPendingRepairs(instanceCase.records).flatMap(
-    (repair) => findPendingJob(repair, instanceCase) ?? [],
-  );
-  const { diagnosis, instance } = instanceCase;
-  const goesFirst =
-    diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && instance.observed.state.kind === 'down';
-  // If the failover of a person came first after all, ours would stop the guest again.
-  const job = jobs.find(
-    ({ isStandingBy, step }) =>
-      !(goesFirst && isStandingBy) || (step === 'failover' && diagnosis.step === 'failover'),
-  );
-  if (pending !== undefined || job === undefined) return pending;
+
+  // While one of our tag jobs is unfinished, the tags that this pass has read are outdated.
+  const tagJob = jobs.find(({ tagsOnly, repair }) => tagsOnly && repair !== undefined);
+  if (tagJob !== undefined) return waitForJobs(`job ${tagJob.id} still has to write its tags`);
+
+  for (const pending of listPendingRepairs(instanceCase.records)) {
+    const wait = findPendingJob(pending, instanceCase);
+    if (wait !== undefined) return wait;
+  }
+
+  const job = jobs.find((unfinished) => !mayOvertake(unfinished, instanceCase));
+  if (job === undefined) return undefined;
   if (job.isReconciling === true) return waitForJobs(`job ${job.id} of ganeti-ha works on it`);
-  return job.repair === undefined
-    ? { wait: 'other-job', because: `job ${job.id} works on it, and ganeti-ha did not submit that job` }
-    : waitForJobs(`job ${job.id} of its repair has not ended`);
+  if (job.repair !== undefined) return waitForJobs(`job ${job.id} of its repair has not ended`);
+  return { wait: 'other-job', because: `job ${job.id} works on it, and ganeti-ha did not submit that job` };
+}
+
+/** Whether the start or failover of a guest that is down may go ahead of somebody else's waiting job. */
+function mayOvertake(job: RepairJob, { diagnosis, instance }: InstanceCase): boolean {
+  const needsUrgentStep =
+    diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && instance.observed.state.kind === 'down';
+  if (!needsUrgentStep || !job.isStandingBy) return false;
+
+  // If an administrator's failover ran first after all, ours would stop the guest again.
+  const isSecondFailover = job.step === 'failover' && diagnosis.step === 'failover';
+  return !isSecondFailover;
 }
 
 function findPendingJob(pending: PendingRepair, instanceCase: InstanceCase): Wait | undefined {
   const { known, unaccounted } = findRepairJobs(pending, instanceCase);
   const unfinished = known.filter(({ status }) => status === 'unfinished').map(({ id }) => id);
   if (unfinished.length > 0) return waitForJobs(`job ${unfinished.join(', ')} of its repair has not ended`);
+
   if (unaccounted.length === 0) return undefined;
   return waitForJobs(`the result of job ${unaccounted.join(', ')} of its repair is not known yet`);
 }
@@ -205,7 +236,8 @@ function waitForJobs(because: string): Wait {
 }
 
 /**
- * Replaces `pending` tags by `result` tags in one job. It sets the new tags before it removes the old ones.
+ * Returns the change that replaces the `pending` tags of these repairs with `result` tags. Its job sets the new
+ * tags before it removes the old ones.
  * @replaceable
  */
 export function endRepairs(
@@ -219,26 +251,39 @@ export function endRepairs(
     const jobs = [...pending.jobs, ...findRepairJobs(pending, instanceCase).unlisted];
     return formatResult({ type: pending.type, id: pending.id, at: endedSeconds, outcome, jobs });
   });
-  const over = pendings.flatMap(({ tag, id }) => [tag, formatStartTag(id)]);
-  return { set, remove: [...over, ...records.finished].filter((tag) => instance.tags.includes(tag)) };
+
+  // Ganeti fails the whole job if it is to remove a tag that does not exist.
+  const obsolete = pendings.flatMap(({ tag, id }) => [tag, formatStartTag(id)]);
+  const remove = [...obsolete, ...records.finished].filter((tag) => instance.tags.includes(tag));
+  return { set, remove };
 }
 
-/** The result names the `type` of the step that has failed, because `isFailureOver` depends on it. */
+/**
+ * Ends a repair as failed.
+ *
+ * @param failed The repair, with the `type` of the step that has failed. `isFailureOver` depends on that type.
+ */
 function failRepair(instanceCase: InstanceCase, failed: PendingRepair, why: string): InstanceDecision {
   const change = endRepairs(instanceCase, [failed], 'failure');
   return changeTags('failed', change, `its repair has failed: ${why}`, 'failure');
 }
 
-/** The instance is healthy and no job works on it. Its pending repairs are over, no matter who repaired it. @replaceable */
+/**
+ * Decides about a healthy instance on which no job works. Its pending repairs end, no matter who repaired it.
+ * @replaceable
+ */
 export function decideHealthy(instanceCase: InstanceCase): InstanceDecision {
   const { diagnosis, records } = instanceCase;
   const pendings = listPendingRepairs(records);
   if (pendings.length === 0) return doNothing('healthy', diagnosis.because);
+
   for (const pending of pendings) {
     const doubt = findDoubt(pending, instanceCase);
     if (doubt !== undefined) return failRepair(instanceCase, { ...pending, type: 'reinstall' }, doubt);
   }
-  const because = `${diagnosis.because}; ${pendings.length === 1 ? 'its repair is' : 'its repairs are'} done`;
+
+  const repairsAre = pendings.length === 1 ? 'its repair is' : 'its repairs are';
+  const because = `${diagnosis.because}; ${repairsAre} done`;
   return changeTags('healthy', endRepairs(instanceCase, pendings, 'success'), because, 'success');
 }
 
@@ -253,6 +298,7 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string |
   if (last !== undefined && mayHaveEmptyDisks(last, pending.type)) {
     return `${describeJobOutcome(last)}, and its disks may be empty`;
   }
+
   // Without a reinstallation, the instance is down because the administrator stopped it.
   const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
   const isStopped = wasReinstallTried && instance.adminState !== 'up' && records.starts.has(pending.id);
@@ -262,32 +308,42 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string |
 /** Decides about an instance that is not healthy and has no pending repair. */
 function decideNewRepair(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
   const { diagnosis, instance, policy, records, nowMs, stopped } = instanceCase;
-  const allowed = policy.kind === 'allowed' ? policy.type : undefined;
   if (diagnosis.kind !== 'broken') return doNothing(deriveHealthState(instanceCase), diagnosis.because);
-  const { step, type, because } = diagnosis;
-  if (allowed === undefined) {
+  if (policy.kind !== 'allowed') {
     return doNothing('not-allowed', describeForbidden(diagnosis, 'no repair policy is set'));
   }
-  if (!permits(allowed, stepType(diagnosis))) {
-    const why = describeForbidden(diagnosis, `its repair policy only allows ${allowed}`);
-    if (records.enoperm.some((result) => result.type === type)) return doNothing('not-allowed', why);
-    const endedSeconds = Math.floor(nowMs / 1_000);
-    const result = formatResult({ type, id: newId(), at: endedSeconds, outcome: 'enoperm', jobs: [] });
+
+  const { step, type, because } = diagnosis;
+  const nowSeconds = Math.floor(nowMs / 1_000);
+  if (!permits(policy.type, stepType(diagnosis))) {
+    const why = describeForbidden(diagnosis, `its repair policy only allows ${policy.type}`);
+    const isRecorded = records.enoperm.some((result) => result.type === type);
+    if (isRecorded) return doNothing('not-allowed', why);
+
+    const result = formatResult({ type, id: newId(), at: nowSeconds, outcome: 'enoperm', jobs: [] });
     return changeTags('not-allowed', { set: [result], remove: records.finished }, why, 'not-allowed');
   }
+
   if (stopped !== undefined) return waitUntilAllowed('needs-repair', because, stopped);
-  const id = (step === 'start' ? findRecentStart(records, nowMs) : undefined) ?? newId();
-  // Policy may allow the first step but not the last. Then the repair ends early, but the data is safer than before.
-  const highest = permits(allowed, type) ? type : allowed;
-  const pending = formatPending({ type: highest, id, since: Math.floor(nowMs / 1_000), jobs: [] });
-  // A reinstallation stops the instance first. So a tag records now that the instance was up.
-  const mark = step === 'reinstall' && instance.adminState === 'up' ? [formatStartTag(id)] : [];
-  const rest = highest === type ? '' : `; its policy does not allow the step after that (${type})`;
-  const change = { set: [pending, ...mark], remove: records.finished };
-  return changeTags('needs-repair', change, because + rest);
+
+  const resumedId = step === 'start' ? findRecentStart(records, nowMs) : undefined;
+  const id = resumedId ?? newId();
+
+  // A policy may allow the first step but not the last. The repair then ends early, with safer data than before.
+  const allowedType = permits(policy.type, type) ? type : policy.type;
+  const set = [formatPending({ type: allowedType, id, since: nowSeconds, jobs: [] })];
+
+  // A reinstallation stops the instance first, so a tag has to record now that the instance was up.
+  if (step === 'reinstall' && instance.adminState === 'up') set.push(formatStartTag(id));
+
+  const caveat = allowedType === type ? '' : `; its policy does not allow the step after that (${type})`;
+  return changeTags('needs-repair', { set, remove: records.finished }, because + caveat);
 }
 
-/** A reinstallation is never shown as merely lacking a permission, because the data comes back with the node. */
+/**
+ * Says why a broken instance is not repaired. A reinstallation is never shown as merely lacking a permission,
+ * because the data comes back with the node.
+ */
 function describeForbidden({ step, because }: BrokenDiagnosis, limit: string): string {
   return step === 'reinstall' ? because : `${because}, and ${limit}`;
 }
@@ -298,36 +354,56 @@ function waitUntilAllowed(state: HealthState, because: string, stopped: string):
 
 /** Decides about an instance that is not healthy and has a pending repair, but no running job. */
 function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair): InstanceDecision {
-  const { diagnosis, instance, records, nowMs, stopped, reinstallDelayMs = 0 } = instanceCase;
+  const { diagnosis, instance, records, stopped } = instanceCase;
   if (diagnosis.kind !== 'broken') return doNothing('pending', diagnosis.because);
+
   const { known } = findRepairJobs(pending, instanceCase);
   const next = decideNextAttempt(known, pending, diagnosis, instanceCase);
   const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
-  const type = wasReinstallTried ? 'reinstall' : stepType(diagnosis);
-  if (next.kind === 'failure') return failRepair(instanceCase, { ...pending, type }, next.because);
+  if (next.kind === 'failure') {
+    const type = wasReinstallTried ? 'reinstall' : stepType(diagnosis);
+    return failRepair(instanceCase, { ...pending, type }, next.because);
+  }
   if (!permits(pending.type, stepType(diagnosis))) return endTooWeakRepair(instanceCase, pending, diagnosis);
   if (next.kind === 'wait') return waitFor('pending', next);
+
   const { step, because } = next.instead ?? diagnosis;
-  if (step === 'reinstall' && known.length === 0 && nowMs - pending.since * 1_000 < reinstallDelayMs) {
-    const delayText = `it starts ${reinstallDelayMs / 1_000} s after the repair began, because the node may come back with the data`;
-    return waitFor('pending', { wait: 'retry-later', because: `${because}; ${delayText}` });
-  }
-  const mirrorWait = step === 'replace-secondary' ? findMirrorWait(instance, instanceCase) : undefined;
-  if (mirrorWait !== undefined) return waitFor('pending', mirrorWait);
+  const nodeWait = findNodeReturnWait({ step, because }, pending, known, instanceCase);
+  if (nodeWait !== undefined) return waitFor('pending', nodeWait);
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
+
+  // The start tag must match the admin state, unless an earlier reinstallation has stopped the instance.
   const hasStartTag = records.starts.has(pending.id);
   const isUp = instance.adminState === 'up';
-  if (step === 'reinstall' && isUp !== hasStartTag && (isUp || !wasReinstallTried)) {
-    return saveAdminState(pending, isUp, because);
-  }
+  const isStartTagWrong = isUp ? !hasStartTag : hasStartTag && !wasReinstallTried;
+  if (step === 'reinstall' && isStartTagWrong) return saveAdminState(pending, isUp, because);
+
   const action = { kind: 'repair', step, pending, start: isUp || hasStartTag, target: undefined } as const;
   const retry = next.retry && { retry: next.retry };
   return { state: 'pending', action: { ...action, ...retry }, because };
 }
 
+/** Returns the wait of a new mirror or a first reinstallation for a node that may come back with its data. */
+function findNodeReturnWait(
+  { step, because }: Pick<BrokenDiagnosis, 'step' | 'because'>,
+  pending: PendingRepair,
+  jobs: readonly RepairJob[],
+  instanceCase: InstanceCase,
+): Wait | undefined {
+  const { instance, nowMs, reinstallDelayMs = 0 } = instanceCase;
+  if (step === 'replace-secondary') return findMirrorWait(instance, instanceCase);
+
+  const isFirstReinstall = step === 'reinstall' && jobs.length === 0;
+  const ageMs = nowMs - pending.since * 1_000;
+  if (!isFirstReinstall || ageMs >= reinstallDelayMs) return undefined;
+
+  const delayText = `it starts ${reinstallDelayMs / 1_000} s after the repair began, because the node may come back with the data`;
+  return { wait: 'retry-later', because: `${because}; ${delayText}` };
+}
+
 /**
- * Ends a repair whose type does not allow the step that is needed now. If the policy allows a failover, that is no
- * result to report: the new repair follows in the same job, see `planAhead`.
+ * Ends a repair whose type does not allow the step that is needed now. If the policy allows a start or failover,
+ * no result is reported, because `planAhead` begins a new repair in the same job.
  * Scenario: `failed-starts-do-not-delay-a-failover`.
  */
 function endTooWeakRepair(
@@ -339,93 +415,108 @@ function endTooWeakRepair(
   const why = describeForbidden(diagnosis, `its pending repair only allows ${pending.type}`);
   const state = deriveHealthState({ ...instanceCase, records: { ...records, active: records.later[0] } });
   const change = endRepairs(instanceCase, [pending], 'enoperm');
+
   const isReplaced = isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
   return changeTags(state, change, why, isReplaced ? undefined : 'not-allowed');
 }
 
 /**
- * Returns why the guest counts as not repaired so far, or undefined. That stays so while the next attempt runs, so the
- * problem does not come and go.
+ * Describes the failed attempts to bring the guest up, once they are worth reporting. The description remains
+ * while the next attempt runs, so that the problem does not come and go.
  */
 function findWhySlow(instanceCase: InstanceCase): string | undefined {
-  const { diagnosis, records, instance } = instanceCase;
-  const isBusy =
-    diagnosis.kind === 'blocked' && diagnosis.rule === 'busy' && isAbsent(instance.observed.state);
-  const step = diagnosis.kind === 'broken' ? diagnosis.step : isBusy ? 'start' : undefined;
+  const { diagnosis, records } = instanceCase;
+  const step = findNeededStep(instanceCase);
   if (records.active === undefined || (step !== 'start' && step !== 'failover')) return undefined;
-  const ended = findRepairJobs(records.active, instanceCase).known.filter(
-    ({ status }) => status !== 'unfinished',
-  );
+
+  const { known } = findRepairJobs(records.active, instanceCase);
+  const endedJobs = known.filter(({ status }) => status !== 'unfinished');
   const whyNoMove =
     diagnosis.kind === 'broken' ? explainNoMove(diagnosis, records.active.type, instanceCase) : undefined;
-  return describeFailures(listFailures(ended, step, instanceCase), whyNoMove);
+  return describeFailures(listFailures(endedJobs, step, instanceCase), whyNoMove);
+}
+
+/** Returns the step that the instance needs. An absent guest on which a job works still needs its start. */
+function findNeededStep({ diagnosis, instance }: InstanceCase): StepKind | undefined {
+  if (diagnosis.kind === 'broken') return diagnosis.step;
+
+  const isBusy = diagnosis.kind === 'blocked' && diagnosis.rule === 'busy';
+  return isBusy && isAbsent(instance.observed.state) ? 'start' : undefined;
 }
 
 /**
- * Saves in a tag whether the instance is up. A reinstallation stops it first. After that, the admin state no longer
- * shows what the administrator wants.
+ * Records in a tag whether the instance is up. A reinstallation stops it first, after which the admin state no
+ * longer shows what the administrator wants.
  */
 function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): InstanceDecision {
-  const mark = [formatStartTag(id)];
-  const change = isUp ? { set: mark, remove: [] } : { set: [], remove: mark };
+  const startTag = formatStartTag(id);
+  const change = isUp ? { set: [startTag], remove: [] } : { set: [], remove: [startTag] };
   const adminState = isUp ? 'up' : 'down';
   return changeTags('pending', change, `${because}; first its tags record that it is ${adminState} now`);
 }
 
-/**
- * The state machine: decides what this pass does with one instance. The plan checks free resources and limits later.
- */
+/** Decides what this pass does with one instance. The plan checks free resources and limits afterwards. */
 export function decideInstance(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
   const settled = decideFailed(instanceCase) ?? decideSkipped(instanceCase);
   if (settled !== undefined) return writeDeferred(settled, instanceCase);
+
   const decision = decideByRepairs(instanceCase, newId);
   const whySlow = decision.state === 'pending' ? findWhySlow(instanceCase) : undefined;
-  // A pause is the better reason: no retry follows during it.
+
+  // During a pause no retry follows, so the pause is reported rather than the failed attempts.
   const isStopped = decision.action.kind === 'wait' && decision.action.wait === 'stopped';
   if (whySlow === undefined || isStopped) return decision;
+
   return { ...decision, state: 'failed', because: `its repair has failed so far: ${whySlow}` };
 }
 
 /**
- * A skipped instance still gets the tags that its job has deferred, because they say where it came from.
+ * Gives a skipped instance a tag job if it has deferred tags, because they record which node it came from.
  * Scenario: `an-instance-that-is-suspended-during-its-failover-can-be-brought-back`.
  */
 function writeDeferred(settled: InstanceDecision, instanceCase: InstanceCase): InstanceDecision {
   const isDue = instanceCase.instance.writtenTags !== undefined && settled.action.kind === 'none';
   if (!isDue || findRunningWork(instanceCase) !== undefined) return settled;
+
+  // The change can be empty, because every tag job also writes the deferred tags.
   return { ...settled, action: { kind: 'tag', set: [], remove: [] } };
 }
 
+/** Decides about an instance that is not skipped. While a job works on it, any action becomes a wait. */
 function decideByRepairs(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
-  const busy = findRunningWork(instanceCase);
-  const bookkeeping = busy === undefined ? correctTags(instanceCase) : undefined;
-  if (bookkeeping !== undefined) return bookkeeping;
-  const { active } = instanceCase.records;
-  if (busy !== undefined && active !== undefined) return waitFor('pending', busy);
-  const wanted =
-    instanceCase.diagnosis.kind === 'healthy'
-      ? decideHealthy(instanceCase)
-      : active === undefined
-        ? decideNewRepair(instanceCase, newId)
-        : decidePendingRepair(instanceCase, active);
-  if (busy === undefined || wanted.action.kind === 'none') return wanted;
-  return waitFor(wanted.state, busy);
+  const jobWait = findRunningWork(instanceCase);
+  if (jobWait === undefined) return correctTags(instanceCase) ?? decideByDiagnosis(instanceCase, newId);
+  if (instanceCase.records.active !== undefined) return waitFor('pending', jobWait);
+
+  const wanted = decideByDiagnosis(instanceCase, newId);
+  return wanted.action.kind === 'none' ? wanted : waitFor(wanted.state, jobWait);
+}
+
+/** Decides whether a repair ends, begins or continues, as if no job worked on the instance. */
+function decideByDiagnosis(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
+  const { diagnosis, records } = instanceCase;
+  if (diagnosis.kind === 'healthy') return decideHealthy(instanceCase);
+  if (records.active === undefined) return decideNewRepair(instanceCase, newId);
+  return decidePendingRepair(instanceCase, records.active);
 }
 
 /**
- * Cleans up outdated tags. Adds ended jobs of the oldest pending repair to its tag. A job cannot do that itself,
- * because the tag is written before its ID is known.
+ * Cleans up outdated tags, or adds the ended jobs of the oldest pending repair to its tag. A job cannot add
+ * itself, because its ID is not known when it is built.
  */
 function correctTags(instanceCase: InstanceCase): InstanceDecision | undefined {
   const { active, tidy } = instanceCase.records;
   if (tidy !== undefined) {
     return changeTags(deriveHealthState(instanceCase), tidy, 'first its outdated tags are cleaned up');
   }
-  // For a healthy instance, the `result` tag lists the jobs anyway.
+
+  // A healthy instance is about to get a `result` tag, which lists the jobs anyway.
   if (active === undefined || instanceCase.diagnosis.kind === 'healthy') return undefined;
+
   const { unlisted } = findRepairJobs(active, instanceCase);
   const tag = formatPending({ ...active, jobs: [...active.jobs, ...unlisted] });
   if (unlisted.length === 0 || tag === active.tag) return undefined;
+
   const because = `job ${unlisted.join(', ')} belongs to its repair ${active.id}, and is added to its tag`;
   return changeTags('pending', { set: [tag], remove: [active.tag] }, because);
 }

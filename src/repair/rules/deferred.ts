@@ -1,4 +1,5 @@
-// Guests first: a job that starts a guest writes no tags. Its reason says which tags are due, and a later job writes them.
+// The rules for deferred tags. To save time, a job that starts a guest writes no tags. Its reason trail names
+// the tags that are due, and a later job writes them.
 
 import { isDepartureTag, KEEP_VOLUMES } from '../../state/departure-tags.ts';
 import type { PendingRepair, RepairInstance, RepairJob, TagChange } from '../facts.ts';
@@ -7,12 +8,12 @@ import { applyTagChange, compareTags, readRepairTagState, readTag } from '../tag
 const SET = 'set-later:';
 const REMOVE = 'remove-later:';
 
-/** The elements of the reason trail for a change. Ganeti copies each job to all master candidates. */
+/** Encodes a tag change as elements of a reason trail, which Ganeti copies to all master candidates. */
 export function formatDeferred({ set, remove }: TagChange): readonly string[] {
   return [...set.map((tag) => SET + tag), ...remove.map((tag) => REMOVE + tag)];
 }
 
-/** Others can write reasons, too. So only records of repairs are accepted, and no tag that allows something. */
+/** Whether a tag is a mere record of a repair. Anyone can write a reason trail, so no other tag is accepted. */
 function isDeferrable(tag: string): boolean {
   const kind = readTag(tag)?.kind;
   return kind === 'pending' || kind === 'result' || (isDepartureTag(tag) && tag !== KEEP_VOLUMES);
@@ -23,55 +24,67 @@ function findPending({ set }: TagChange): PendingRepair | undefined {
 }
 
 /**
- * Whether the job may leave this change to a later one. It must begin a repair, because that repair's tags show later
- * whether the change was written. A tag that protects data is never deferred.
+ * Whether a job may leave this change to a later job.
+ *
+ * The change must begin a repair, because the tags of that repair later show whether it was written. A tag that
+ * protects data is never deferred.
  */
-export function canDefer(change: TagChange, { tags, writtenTags = tags }: RepairInstance): boolean {
-  const isFirst = readRepairTagState(writtenTags).active === undefined && findPending(change) !== undefined;
-  return isFirst && [...change.set, ...change.remove].every(isDeferrable);
+export function canDefer(change: TagChange, instance: RepairInstance): boolean {
+  const written = readRepairTagState(instance.writtenTags ?? instance.tags);
+  const isNewRepair = written.active === undefined && findPending(change) !== undefined;
+  return isNewRepair && [...change.set, ...change.remove].every(isDeferrable);
 }
 
-/** `change` is meant for the tags of the plan. Returns what a job must do to the tags that Ganeti has. */
+/** Combines a planned change with the deferred one, so that it applies to the tags that Ganeti really has. */
 export function includeDeferred(change: TagChange, { tags, writtenTags }: RepairInstance): TagChange {
   return writtenTags === undefined ? change : compareTags(writtenTags, applyTagChange(tags, change));
 }
 
-/** A job that ended before it began leaves no trace, and counts as no attempt. Perhaps the offline job before it failed. */
-function isRecord({ repair, status, untouched }: RepairJob): boolean {
+/**
+ * Whether a job counts as an attempt of a repair. A job that ended before it began does not, for example if the
+ * offline job on which it depended has failed.
+ */
+function isRepairAttempt({ repair, status, untouched }: RepairJob): boolean {
   return repair !== undefined && (status === 'unfinished' || untouched !== true);
 }
 
+/** A tag change, and the ID of the job that has deferred it. */
 export interface Deferral {
   readonly job: number;
   readonly change: TagChange;
 }
 
 /**
- * Returns the change that the newest job of an instance has deferred, unless its tags show that it was written.
- * `oldestFirst`: the jobs on this instance.
+ * Returns the change that an instance's newest repair job has deferred, unless the tags show that it was written.
+ *
+ * @param jobs The jobs on this instance, oldest first.
  */
-export function findDeferral(
-  tags: readonly string[],
-  oldestFirst: readonly RepairJob[],
-): Deferral | undefined {
-  const { id: job, reasons = [] } = oldestFirst.findLast(isRecord) ?? {};
-  const list = (prefix: string): readonly string[] =>
-    reasons
-      .flatMap((text) => (text.startsWith(prefix) ? [text.slice(prefix.length)] : []))
-      .filter(isDeferrable);
-  const change = { set: list(SET), remove: list(REMOVE) };
+export function findDeferral(tags: readonly string[], jobs: readonly RepairJob[]): Deferral | undefined {
+  const job = jobs.findLast(isRepairAttempt);
+  if (job === undefined) return undefined;
+
+  const change = { set: readDeferredTags(job, SET), remove: readDeferredTags(job, REMOVE) };
   const pending = findPending(change);
-  if (job === undefined || pending === undefined) return undefined;
-  const isWritten = tags.map(readTag).some((read) => {
-    if (read?.kind === 'pending') return read.pending.id === pending.id;
-    // The repair of a guest that crashes again has the ID of the last one.
-    return read?.kind === 'result' && read.result.id === pending.id && read.result.at >= pending.since;
+  if (pending === undefined) return undefined;
+
+  const isWritten = tags.map(readTag).some((tag) => {
+    if (tag?.kind === 'pending') return tag.pending.id === pending.id;
+
+    // A guest that crashes again reuses the ID of its last repair, so an older result does not count.
+    return tag?.kind === 'result' && tag.result.id === pending.id && tag.result.at >= pending.since;
   });
-  return isWritten ? undefined : { job, change };
+  return isWritten ? undefined : { job: job.id, change };
+}
+
+function readDeferredTags({ reasons = [] }: RepairJob, prefix: string): readonly string[] {
+  return reasons
+    .filter((text) => text.startsWith(prefix))
+    .map((text) => text.slice(prefix.length))
+    .filter(isDeferrable);
 }
 
 /**
- * Whether a later job has written the tags. Then they are missing because somebody has removed them.
+ * Whether a later job has written the deferred tags. If they are missing nevertheless, somebody has removed them.
  * Scenario: `a-removed-result-tag-does-not-come-back`.
  */
 export function wasWritten({ job }: Deferral, tagJobs: readonly RepairJob[]): boolean {

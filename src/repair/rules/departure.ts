@@ -1,4 +1,4 @@
-// What a repair step leaves behind on a node. Tags record it, so that `gnt-ha readmit` can undo or remove it.
+// The tags that record what a repair step leaves behind on a node, so that `gnt-ha readmit` can undo it.
 
 import type { BadCopy } from '../../instances/facts.ts';
 import { findBadCopy, isOnlyOld } from '../../instances/rules/mirror.ts';
@@ -6,16 +6,20 @@ import { KEEP_VOLUMES, recordDeparture, replacedTag } from '../../state/departur
 import { findEvacuation } from '../../state/incident-tags.ts';
 import type { RepairFacts, RepairInstance, StepKind, TagChange } from '../facts.ts';
 
-/** Returns the old copy that a step makes the valid one. Such a step is planned only with consent. */
+/** Returns the outdated copy that a step makes the valid one. Such a step is planned only with consent. */
 export function findAcceptedCopy(step: StepKind, instance: RepairInstance): BadCopy | undefined {
   const { observed, primary, secondary } = instance;
-  const bad = findBadCopy(observed, step === 'failover' || step === 'migrate' ? secondary : primary);
-  return bad !== undefined && isOnlyOld(bad) && step !== 'reinstall' && observed.mirror !== 'syncing'
-    ? bad
-    : undefined;
+  if (step === 'reinstall' || observed.mirror === 'syncing') return undefined;
+
+  const nodeAfterStep = step === 'failover' || step === 'migrate' ? secondary : primary;
+  const copy = findBadCopy(observed, nodeAfterStep);
+  return copy !== undefined && isOnlyOld(copy) ? copy : undefined;
 }
 
-/** Adds the records of a step to the tags that its job writes first. So they cost no opcode, and no step is without them. */
+/**
+ * Adds the tags that record what a step leaves behind to the tag change of its job. They then need no opcode of
+ * their own, and no step runs without them.
+ */
 export function addRecords(
   change: TagChange,
   step: StepKind,
@@ -24,21 +28,23 @@ export function addRecords(
 ): TagChange {
   const { tags, primary, secondary = '' } = instance;
   const source = nodes.get(primary);
-  // An administrator who drains a node wants it empty.
-  const hasFailed = source?.state === 'dead' || findEvacuation(source?.tags) !== undefined;
-  const isTaken = hasFailed && (step === 'failover' || step === 'migrate');
-  const { set, remove } = isTaken ? recordDeparture(tags, primary) : { set: [], remove: [] };
-  const isReplaced = step === 'replace-secondary' && nodes.get(secondary)?.state === 'dead';
+
+  // Record only the departure from a failed node. An administrator who drains a node wants it to stay empty.
+  const hasSourceFailed = source?.state === 'dead' || findEvacuation(source?.tags) !== undefined;
+  const isDisplaced = hasSourceFailed && (step === 'failover' || step === 'migrate');
+  const departure = isDisplaced ? recordDeparture(tags, primary) : { set: [], remove: [] };
+  const records: string[] = [...departure.set];
+
+  const isDeadMirrorReplaced = step === 'replace-secondary' && nodes.get(secondary)?.state === 'dead';
+  if (isDeadMirrorReplaced) records.push(replacedTag(secondary));
+
+  // Volumes with data that the instance gives up must survive the readmission of their node.
   const hasOwnDisks = instance.template === 'drbd' || instance.template === 'plain';
   const hasLostWrites = (findAcceptedCopy(step, instance) ?? instance.observed.givenUp) !== undefined;
-  const givesUp = hasOwnDisks && (step === 'reinstall' || hasLostWrites);
-  const records = [
-    ...set,
-    ...(isReplaced ? [replacedTag(secondary)] : []),
-    ...(givesUp ? [KEEP_VOLUMES] : []),
-  ];
+  if (hasOwnDisks && (step === 'reinstall' || hasLostWrites)) records.push(KEEP_VOLUMES);
+
   return {
     set: [...change.set, ...records.filter((tag) => !tags.includes(tag))],
-    remove: [...change.remove, ...remove],
+    remove: [...change.remove, ...departure.remove],
   };
 }

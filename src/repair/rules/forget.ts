@@ -4,16 +4,18 @@ import type { TagChange } from '../facts.ts';
 import { applyTagChange, compareTags, readRepairTagState } from '../tags.ts';
 
 /**
- * Returns the change after which no record keeps a new repair from the instance: neither that of a failure, nor one that
- * cannot be read. It is empty if there is no such record.
+ * Returns the change that removes the records which prevent a new repair: failures, and unreadable records.
+ * The change is empty if the instance has none.
  */
 export function planForgettingFailures(tags: readonly string[]): TagChange {
-  let left = tags;
+  let remaining = tags;
+
   for (;;) {
-    const { unclear, tidy, failures } = readRepairTagState(left);
-    if (unclear.length + failures.length === 0) return compareTags(tags, left);
-    // The failures go last. Without its result, a `pending` tag that was left over would count again.
+    const { unclear, tidy, failures } = readRepairTagState(remaining);
+    if (unclear.length + failures.length === 0) return compareTags(tags, remaining);
+
+    // Remove the failures last. Without its result, a leftover `pending` tag would count again.
     const next = unclear.length > 0 ? unclear : failures;
-    left = applyTagChange(left, tidy ?? { set: [], remove: next.map(({ tag }) => tag) });
+    remaining = applyTagChange(remaining, tidy ?? { set: [], remove: next.map(({ tag }) => tag) });
   }
 }

@@ -11,19 +11,20 @@ import type { RepairNode } from '../facts.ts';
 
 /** What is known about whether a node runs. */
 interface NodeEvidence {
-  /** The node state by Pacemaker. */
+  /** The node's state according to Pacemaker. */
   readonly state: ClusterNode | undefined;
-  /** Pacemaker fences lost nodes, and only confirmed fencing proves that a node is down. */
+  /** Whether only a confirmed fencing proves that a node is down, because Pacemaker fences lost nodes. */
   readonly needsFencingProof: boolean;
-  /** The node's own answer on the network. Undefined if it was not asked, see `isNodeQueryNeeded`. */
+  /** The node's own answer on the network, or undefined if it was not asked (see `isNodeQueryNeeded`). */
   readonly answer: NetworkAnswer | undefined;
   readonly isOfflineSinceProof?: boolean;
 }
 
-/** Combines Ganeti's flags, the node state by Pacemaker, and the node's answer on the network. */
+/** Determines a node's state for repairs from Ganeti's flags, Pacemaker, and the node's own answer. */
 export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): RepairNode {
   const { name, group, tags } = node;
   const judged = node.offline ? judgeOffline(evidence) : judgeOnline(node, evidence);
+
   return {
     name,
     group,
@@ -34,47 +35,55 @@ export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): Repa
   };
 }
 
-type Judged = Pick<RepairNode, 'state' | 'isFenced' | 'isRetired'>;
+type NodeVerdict = Pick<RepairNode, 'state' | 'isFenced' | 'isRetired'>;
 
-/** Without the offline flag, a node that is not running is `unknown`: it may still be marked offline. */
-function judgeOnline({ drained, vmCapable }: ConfiguredNode, { state }: NodeEvidence): Judged {
+/** Judges a node without the offline flag. If it does not run, it is `unknown` until it is marked offline. */
+function judgeOnline({ drained, vmCapable }: ConfiguredNode, { state }: NodeEvidence): NodeVerdict {
   if (state?.state === 'fenced') return { state: 'unknown', isFenced: true };
   if (isMemberMissing(state)) return { state: 'unknown' };
-  return { state: drained ? 'drained' : vmCapable ? 'online' : 'not-vm-capable' };
+  if (drained) return { state: 'drained' };
+  return { state: vmCapable ? 'online' : 'not-vm-capable' };
 }
 
-/** The offline flag alone does not prove that a node is down. It counts only if `isDead` says so. */
-function judgeOffline({ answer, ...proof }: NodeEvidence): Judged {
+/** Judges a node with the offline flag. The flag alone does not prove that the node is down. */
+function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
   const { state } = proof;
   if (state?.state === 'member') return { state: 'offline-running' };
   if (state?.state === 'fenced' && answer?.answers !== true) return { state: 'dead' };
   if (answer?.answers === undefined) return { state: 'unknown' };
-  // An answer without the cluster's certificate counts too. Without proof that the node is down, it may be the node
-  // itself, which hangs.
+
+  // Without proof of fencing, even an answer that lacks the cluster's certificate may come from the hung node.
   if (answer.answers !== false) return { state: 'offline-running' };
   if (isDead({ ...proof, isOffline: true })) return { state: 'dead' };
-  return { state: 'unknown', ...(state !== undefined && !isUnproven(state) && { isRetired: true }) };
+
+  const isRetired = state !== undefined && !isUnproven(state);
+  return isRetired ? { state: 'unknown', isRetired } : { state: 'unknown' };
 }
 
 /**
- * Whether an offline node must be asked over the network. It may have been marked offline by hand and still run its
- * instances. It may also have rejoined after fencing, with the only copy of their data. Pacemaker's `left` only means
- * that Pacemaker was stopped cleanly there.
+ * Whether an offline node must be asked over the network.
+ *
+ * The node may have been marked offline by hand and still run its instances, or it may have booted after fencing
+ * with the only copy of their data. The state `left` only means that Pacemaker was stopped cleanly there.
  */
 export function isNodeQueryNeeded({ offline }: ConfiguredNode, state: ClusterNode | undefined): boolean {
   return offline && state?.state !== 'member';
 }
 
-/** Returns why an instance that is down must not be started on this node now. Undefined if it may. */
+/** Returns why no instance may be started on this node now, or undefined if one may. */
 export function findStartObstacle(
   { name, tags, drained }: ConfiguredNode,
   isMember: boolean,
   isWatcherPaused: boolean,
 ): RepairNode['noStart'] {
   if (isWatcherPaused) return { kind: 'watcher-paused', because: 'ganeti-watcher is paused' };
-  // After a plain reboot its own guests must not wait until all others have migrated back.
-  const isBack = tags.includes(shutdownTag) && !drained;
-  if (isInMaintenance(tags) && !isBack) return { kind: 'maintenance', because: `${name} is in maintenance` };
+
+  // After a plain reboot, the guests that stayed on the node must not wait until all others have migrated back.
+  const isBackFromReboot = tags.includes(shutdownTag) && !drained;
+  if (isInMaintenance(tags) && !isBackFromReboot) {
+    return { kind: 'maintenance', because: `${name} is in maintenance` };
+  }
+
   // A node that shuts down leaves Pacemaker first, and then stops its guests.
   return isMember ? undefined : { kind: 'not-member', because: `${name} is not a member of the cluster` };
 }
@@ -85,6 +94,7 @@ export function findStartObstacle(
  */
 function isMemberMissing(state: ClusterNode | undefined): boolean {
   if (state?.state !== 'unknown') return state?.state === 'lost';
-  // If Pacemaker does not know the node as one of its own, only Ganeti's flags are left.
+
+  // A node that Pacemaker does not manage is judged by Ganeti's flags alone.
   return state.pacemaker?.type === 'member' || state.pacemaker?.type === 'remote';
 }

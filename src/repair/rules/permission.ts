@@ -1,4 +1,4 @@
-// Which row of the table of permissions a repair step needs, and because of which node it is due.
+// Maps a repair step to its row in the permissions table, and to the node whose failure has caused it.
 
 import {
   causedBy,
@@ -9,12 +9,16 @@ import {
 } from '../../permissions/rules/table.ts';
 import type { Diagnosis, PendingRepair, RepairFacts, RepairInstance, StepKind } from '../facts.ts';
 
-/** A failover may move an instance, and then fail to start it. For so long its starts belong to the recovery. */
+/** How long starts count as part of a failover, which may have moved the instance and failed to start it. */
 const STARTS_MS = 600_000;
 
 type StepFacts = Pick<RepairFacts, 'situation' | 'nowMs'>;
 
-/** Narrows the situation to one step of an instance. `active`: its pending repair. */
+/**
+ * Narrows the situation to one repair step of an instance.
+ *
+ * @param active The instance's pending repair.
+ */
 export function situationOfStep(
   { primary, secondary }: RepairInstance,
   step: StepKind,
@@ -23,6 +27,7 @@ export function situationOfStep(
 ): Situation {
   const hasJustMoved = active?.type === 'failover' && Math.abs(nowMs - active.since * 1_000) < STARTS_MS;
   if (step === 'start' && hasJustMoved) return forAnyRecovery(situation);
+
   return causedBy(situation, step === 'replace-secondary' ? secondary : primary);
 }
 

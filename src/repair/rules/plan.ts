@@ -6,6 +6,7 @@ import { describeBroken } from '../../placement/rules/broken.ts';
 import { placeAll } from '../../placement/rules/place.ts';
 import type {
   InstancePlan,
+  RepairAction,
   RepairFacts,
   RepairInstance,
   RepairPlan,
@@ -37,7 +38,7 @@ import {
 import { keepPlace, listOwnNodes, requestPlace, toPlacementFacts } from './requests.ts';
 import { countTrailing } from './restart.ts';
 
-/** The nodes that a step puts under load, as far as they are known before it. A dead node has no load. */
+/** Returns the instance's own nodes that a step puts under load, which are those that are not dead. */
 function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes']): readonly string[] {
   return listOwnNodes(instance).filter((name) => nodes.get(name)?.state !== 'dead');
 }
@@ -46,134 +47,182 @@ interface DecidedCase extends InstanceCase {
   readonly decided: InstanceDecision;
 }
 
-/** Checks free resources, placement rules and limits for each decision. `cases`: most important first. */
+/**
+ * Checks each decision against the free resources, the placement rules and the limits.
+ *
+ * @param cases The decided instances, the most important first.
+ */
 function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): readonly InstanceDecision[] {
   const placements = placeAll(toPlacementFacts(facts), listRequests(cases, facts));
-  const underWay = countRunning(cases, facts);
+  const running = countRunning(cases, facts);
   const interrupted = cases.filter(({ instance }) => instance.observed.state.kind === 'interrupted');
+
   return cases.map(({ instance, decided }) => {
     const placed = applyPlacement(decided, instance, placements.get(instance.name));
     const { action, state } = placed;
     if (action.kind !== 'repair') return placed;
-    const target =
-      action.step === 'replace-secondary' || action.step === 'reinstall' ? [] : (action.target ?? []);
-    const nodes = [findNodesUnderLoad(instance, facts.nodes), target].flat();
-    // All failovers and starts are submitted at once, so that Ganeti can start the next one without another pass. Ganeti itself
-    // enforces their limits.
+
+    const nodes = [...findNodesUnderLoad(instance, facts.nodes)];
+    if (action.target !== undefined && !createsDisks(action.step)) nodes.push(action.target);
+
+    // All failovers and starts are submitted at once, so that Ganeti can begin the next one without another
+    // pass. Ganeti itself enforces their limits.
     const limitWait = isUrgent(action.step)
-      ? underWay.forbidden()
-      : (findCleanup(interrupted, nodes) ?? underWay.full(nodes));
+      ? running.forbidden()
+      : (findCleanup(interrupted, nodes) ?? running.full(nodes));
     if (limitWait !== undefined) {
       return waitFor(state, { ...limitWait, because: `${decided.because}; it waits: ${limitWait.because}` });
     }
-    if (!isUrgent(action.step)) underWay.add(nodes);
+
+    if (!isUrgent(action.step)) running.add(nodes);
     return placed;
   });
 }
 
-/** Gives a step its nodes. Without a node that may be tried now, the instance waits or is started where it is. */
+/** Whether a step creates disks on nodes that Ganeti's allocator normally chooses. */
+function createsDisks(step: StepKind): boolean {
+  return step === 'replace-secondary' || step === 'reinstall';
+}
+
+/** Gives a step its nodes. If no node may be tried now, the instance waits or is started where it is. */
 function applyPlacement(
   decided: InstanceDecision,
   instance: RepairInstance,
-  fit: Placement | undefined,
+  placement: Placement | undefined,
 ): InstanceDecision {
-  const { action, state, because } = decided;
-  const lack = fit?.kind === 'no-place' && fit.isLacking ? { lack: fit.because } : {};
-  if (fit?.kind === 'no-place' && isAnnounced(decided)) {
-    return { ...decided, ...lack, because: `${because}, and ${fit.because}` };
+  const { action, state } = decided;
+  if (placement === undefined) return decided;
+
+  const fallback = decideRetryFallback(decided, placement);
+  if (fallback !== undefined) return fallback;
+
+  if (placement.kind !== 'no-place') {
+    return action.kind === 'repair' ? assignNodes(decided, action, instance, placement) : decided;
   }
-  if (fit === undefined || action.kind !== 'repair') return decided;
-  const { otherwise, resting = [] } = action.retry ?? {};
-  if (otherwise !== undefined && (fit.kind === 'no-place' || resting.includes(fit.node ?? ''))) {
-    if (otherwise === 'start') return { ...decided, action: { ...action, step: 'start', retry: undefined } };
-    return waitFor(state, state === 'failed' ? { ...otherwise, because } : otherwise);
-  }
-  if (fit.kind === 'no-place') {
-    return {
-      ...waitFor(state, { wait: 'no-resources', because: `${because}, and ${fit.because}` }),
-      ...lack,
-    };
-  }
-  const [target, mirror] = listChosenNodes(action.step, instance, fit);
-  const placed = {
-    ...action,
-    target,
-    ...(mirror && { mirror }),
-    ...(fit.memoryLimit && { memoryLimit: fit.memoryLimit }),
-  };
-  // Nothing can tell Ganeti to reinstall against the instance policy.
-  const broken = action.step === 'reinstall' ? [] : fit.broken;
-  if (broken.length === 0) return { ...decided, action: placed };
-  const told = `${because}; nothing fits better, although ${describeBroken(broken)}`;
-  return { ...decided, because: told, action: { ...placed, broken } };
+
+  const because = `${decided.because}, and ${placement.because}`;
+  const lack = placement.isLacking ? { lack: placement.because } : {};
+  if (isAnnounced(decided)) return { ...decided, ...lack, because };
+  if (action.kind !== 'repair') return decided;
+  return { ...waitFor(state, { wait: 'no-resources', because }), ...lack };
 }
 
-/** The cleanup of an interrupted migration needs the locks of its nodes. Another migration would keep them for minutes. */
+/** Returns the fallback of a retry for which no node is available now, or undefined if none is needed. */
+function decideRetryFallback(decided: InstanceDecision, placement: Placement): InstanceDecision | undefined {
+  const { action, state, because } = decided;
+  if (action.kind !== 'repair' || action.retry?.otherwise === undefined) return undefined;
+
+  const { otherwise, resting = [] } = action.retry;
+  const hasAvailableNode = placement.kind !== 'no-place' && !resting.includes(placement.node ?? '');
+  if (hasAvailableNode) return undefined;
+
+  if (otherwise === 'start') return { ...decided, action: { ...action, step: 'start', retry: undefined } };
+  return waitFor(state, state === 'failed' ? { ...otherwise, because } : otherwise);
+}
+
+/** Adds the chosen nodes to a step, together with the placement rules that the choice breaks. */
+function assignNodes(
+  decided: InstanceDecision,
+  action: RepairAction,
+  instance: RepairInstance,
+  fit: Fit,
+): InstanceDecision {
+  const [target, mirror] = listChosenNodes(action.step, instance, fit);
+  const placed = { ...action, target };
+  if (mirror) placed.mirror = mirror;
+  if (fit.memoryLimit) placed.memoryLimit = fit.memoryLimit;
+
+  // Ganeti has no option to reinstall against the instance policy.
+  const broken = action.step === 'reinstall' ? [] : fit.broken;
+  if (broken.length === 0) return { ...decided, action: placed };
+
+  const because = `${decided.because}; nothing fits better, although ${describeBroken(broken)}`;
+  return { ...decided, because, action: { ...placed, broken } };
+}
+
+/**
+ * Returns the wait for the cleanup of an interrupted migration on one of these nodes. The cleanup needs their
+ * locks, which another migration would keep for minutes.
+ */
 function findCleanup(interrupted: readonly InstanceCase[], nodes: readonly string[]): Wait | undefined {
   const first = interrupted.find(({ instance }) =>
     listOwnNodes(instance).some((node) => nodes.includes(node)),
   );
-  return (
-    first && { wait: 'limit-node', because: `first the migration of ${first.instance.name} is cleaned up` }
-  );
+  if (first === undefined) return undefined;
+
+  return { wait: 'limit-node', because: `first the migration of ${first.instance.name} is cleaned up` };
 }
 
-/** This pass only announces the repair. */
+/** Whether the decision only writes the tags for a new repair, without a step. */
 function isAnnounced({ state, action }: Pick<InstanceDecision, 'state' | 'action'>): boolean {
   return state === 'needs-repair' && action.kind === 'tag';
 }
 
 /**
- * A repair also needs its place if it starts later. So does one whose job does not show in the free resources yet.
- * Otherwise less important instances would take it.
+ * Returns the placement requests of the steps that are due, and reservations for the repairs that begin later or
+ * whose jobs do not show in the free resources yet. Less important instances would otherwise take their places.
  */
 function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readonly PlacementRequest[] {
-  return cases.flatMap((instanceCase) => {
+  const requests: PlacementRequest[] = [];
+
+  for (const instanceCase of cases) {
     const { instance, diagnosis, decided } = instanceCase;
     const { action } = decided;
-    if (diagnosis.kind !== 'broken') return [];
+    if (diagnosis.kind !== 'broken') continue;
+
     if (action.kind === 'repair') {
-      return [requestPlace(facts, instance, action.step, action.start, action.retry)];
+      requests.push(requestPlace(facts, instance, action.step, action.start, action.retry));
+    } else if (isReservationNeeded(instanceCase, decided)) {
+      const request = requestPlace(facts, instance, diagnosis.step, isRunningAfter(instanceCase));
+      requests.push(keepPlace(facts, request));
     }
-    if (!isReservationNeeded(instanceCase, decided)) return [];
-    return [keepPlace(facts, requestPlace(facts, instance, diagnosis.step, isRunningAfter(instanceCase)))];
-  });
+  }
+  return requests;
 }
 
-/** What `hail` is asked for this plan. Empty unless a step waits for the answer. */
+/** Returns the placement requests about which `hail` is asked, or none if the plan would submit no job. */
 export function listOpenRequests(facts: RepairFacts): readonly PlacementRequest[] {
   const cases = decideCases(facts, () => 'request');
-  const isOpen = cases.some(
+  const hasJobToSubmit = cases.some(
     ({ decided }) => decided.action.kind === 'repair' || decided.action.kind === 'tag',
   );
-  return isOpen ? listRequests(cases, facts) : [];
+  return hasJobToSubmit ? listRequests(cases, facts) : [];
 }
 
 function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedCase[] {
-  return buildCases(facts).map((known) => ({ ...known, decided: decideInstance(known, newId) }));
+  return buildCases(facts).map((instanceCase) => ({
+    ...instanceCase,
+    decided: decideInstance(instanceCase, newId),
+  }));
 }
 
 /**
- * Returns the nodes that the job names. DRBD uses its secondary. For new disks, Ganeti's allocator knows more than the
- * free resources, so it chooses if it can.
+ * Returns the nodes that the job names. A DRBD instance needs none, because it moves to its secondary. For new
+ * disks Ganeti's allocator chooses whenever it can, since it knows more than the free resources.
  */
-function listChosenNodes(step: StepKind, instance: RepairInstance, { node, named = [] }: Fit) {
-  if (step === 'replace-secondary' || step === 'reinstall') return named;
-  return step === 'move' || storageOf(instance) === 'shared' ? [node] : [];
+function listChosenNodes(
+  step: StepKind,
+  instance: RepairInstance,
+  fit: Fit,
+): readonly (string | undefined)[] {
+  if (createsDisks(step)) return fit.named ?? [];
+  return step === 'move' || storageOf(instance) === 'shared' ? [fit.node] : [];
 }
 
-/** Whether a repair runs, or will start as soon as possible. */
+/** Whether a repair keeps its resources because it runs, or will begin as soon as possible. */
 function isReservationNeeded(instanceCase: InstanceCase, { state, action }: InstanceDecision): boolean {
   const { active } = instanceCase.records;
-  const lacksRoom = active !== undefined && action.kind === 'wait' && action.wait === 'no-resources';
-  const jobs = lacksRoom ? findRepairJobs(active, instanceCase).known : [];
-  if (countTrailing(jobs, ({ noResources }) => noResources) >= MAX_REFUSALS) return false;
+  if (active !== undefined && action.kind === 'wait' && action.wait === 'no-resources') {
+    const { known } = findRepairJobs(active, instanceCase);
+    if (countTrailing(known, ({ noResources }) => noResources) >= MAX_REFUSALS) return false;
+  }
+
   return (state === 'pending' || state === 'needs-repair') && action.kind !== 'none';
 }
 
 /**
- * After this many refusals in a row, Ganeti must see a limit other than memory or disk. Then the instance reserves
- * nothing, so that others that fit need not wait.
+ * The number of refusals in a row after which an instance reserves nothing, so that others need not wait. Ganeti
+ * must then be seeing a limit other than memory or disk space.
  */
 const MAX_REFUSALS = 3;
 
@@ -183,70 +232,68 @@ function isRunningAfter({ instance, records: { active, starts } }: InstanceCase)
 }
 
 /**
- * Counts running repairs, except the urgent ones. Repairs by harep or a script count if a `pending` tag lists their jobs.
+ * Counts the running repairs, except starts and failovers. Repairs by harep or a script count if a `pending` tag
+ * lists their jobs.
  */
 function countRunning(
   cases: readonly DecidedCase[],
   { nodes, limits, jobs, instances }: RepairFacts,
 ): RunningRepairs {
-  const own = jobs.filter((job) => isOpenRepairJob(job) && !job.tagsOnly && !isUrgent(job.step));
-  const running = new Set(own.flatMap((job) => job.instances));
+  const ownJobs = jobs.filter((job) => isOpenRepairJob(job) && !job.tagsOnly && !isUrgent(job.step));
+  const busyInstances = new Set(ownJobs.flatMap((job) => job.instances));
+
   for (const instanceCase of cases) {
     const known = listPendingRepairs(instanceCase.records).flatMap(
       (pending) => findRepairJobs(pending, instanceCase).known,
     );
     if (known.some(({ status, step }) => status === 'unfinished' && !isUrgent(step))) {
-      running.add(instanceCase.instance.name);
+      busyInstances.add(instanceCase.instance.name);
     }
   }
-  const underWay = new RunningRepairs(limits);
+
+  const running = new RunningRepairs(limits);
   for (const instance of instances) {
-    if (running.has(instance.name)) underWay.add(findNodesUnderLoad(instance, nodes));
+    if (busyInstances.has(instance.name)) running.add(findNodesUnderLoad(instance, nodes));
   }
-  return underWay;
+  return running;
 }
 
-/** Makes one plan for the whole cluster. Pure: the same facts and the same IDs give the same plan. */
+/** Makes one plan for the whole cluster. The same facts and the same IDs always give the same plan. */
 export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
   const cases = decideCases(facts, newId);
   const scheduled = scheduleRepairs(cases, facts);
   const instances = cases.map(({ instance, policy, diagnosis, decided }, index): InstancePlan => {
-    return {
-      instance: instance.name,
-      subject: instance,
-      policy,
-      diagnosis,
-      ...(scheduled[index] ?? decided),
-    };
+    const decision = scheduled[index] ?? decided;
+    return { instance: instance.name, subject: instance, policy, diagnosis, ...decision };
   });
+
   return {
     instances,
     healthy: facts.instances.length - instances.length,
-    // These tags are not ours.
+    // Suspensions are the administrator's tags, so removing them needs a permission of its own.
     expired: isAllowed(facts.situation, 'housekeeping') ? findExpiredSuspensions(facts) : [],
     warnings: tagWarnings(facts),
   };
 }
 
-/**
- * Whether a plan depends on free resources. The first plan is made without them, so nodes are queried only if needed.
- */
+/** Whether a plan depends on free resources. The first plan is made without them, to spare the nodes a query. */
 export function needsFreeResources({ instances }: RepairPlan): boolean {
-  return instances.some(
-    ({ action, diagnosis, state }) =>
-      action.kind === 'repair' ||
-      (diagnosis.kind === 'broken' &&
-        ((action.kind === 'wait' && action.wait === 'no-resources') || isAnnounced({ state, action }))),
-  );
+  return instances.some(({ action, diagnosis, state }) => {
+    if (action.kind === 'repair') return true;
+
+    const isWaitingForRoom = action.kind === 'wait' && action.wait === 'no-resources';
+    return diagnosis.kind === 'broken' && (isWaitingForRoom || isAnnounced({ state, action }));
+  });
 }
 
-/** Most important first. Healthy instances without repair tags are left out. */
+/** Returns a case for each instance that is unhealthy or has repair tags, the most important first. */
 function buildCases(facts: RepairFacts): readonly InstanceCase[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createImportanceLookup(facts);
   const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
   const onlineNodes = groupOnlineNodes(nodes);
   const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes };
+
   const cases: (InstanceCase & { readonly importance: Importance })[] = [];
   for (const instance of facts.instances) {
     const primary = nodes.get(instance.primary);
@@ -255,6 +302,7 @@ function buildCases(facts: RepairFacts): readonly InstanceCase[] {
     const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode });
     const records = readRepairTagState(instance.tags);
     if (diagnosis.kind === 'healthy' && !records.hasRepairTags) continue;
+
     const importance = importanceOf(instance, records.active?.since);
     const stopped = findStepRefusal(instance, diagnosis, records.active, facts)?.text;
     const noMove = findRefusal(causedBy(facts.situation, instance.primary), 'move-instance')?.text;
@@ -262,65 +310,83 @@ function buildCases(facts: RepairFacts): readonly InstanceCase[] {
     cases.push({ ...shared, instance, diagnosis, records, stopped, noMove, policy, importance });
   }
   cases.sort((left, right) => moreImportantFirst(left.importance, right.importance));
-  return cases.some(needsAllocator) ? cases.map((waiting) => ({ ...waiting, mirrorWaitMs: 0 })) : cases;
+
+  // Ganeti's allocator finds no node for a reinstallation while any mirror has an offline node (GlobalN1.hs),
+  // so new mirrors must not wait then.
+  // Scenario: `no-new-mirror-waits-while-an-instance-needs-a-reinstallation`.
+  if (!cases.some(isReinstallDue)) return cases;
+  return cases.map((instanceCase) => ({ ...instanceCase, mirrorWaitMs: 0 }));
 }
 
-/**
- * Ganeti's allocator finds no node for a reinstallation while a mirror has an offline node (GlobalN1.hs). So no new
- * mirror waits then. Scenario: `no-new-mirror-waits-while-an-instance-needs-a-reinstallation`.
- */
-function needsAllocator({ diagnosis, policy }: InstanceCase): boolean {
+function isReinstallDue({ diagnosis, policy }: InstanceCase): boolean {
   return diagnosis.kind === 'broken' && diagnosis.step === 'reinstall' && mayStart(policy, diagnosis);
 }
 
-/**
- * An instance may need several tag changes before its step: old tags are cleaned up, then the repair is announced.
- */
+/** The most tag changes that are planned ahead of a step, such as a cleanup and then a new `pending` tag. */
 const MAX_TAG_ROUNDS = 4;
 
 /**
- * Plans as if the tag changes of the plan were already written, until each instance has its step. So one job writes
- * the tags and does the step, and no instance waits only for its tags. Pure.
+ * Makes a plan in which one job both writes an instance's tags and carries out its step, so that no instance
+ * waits only for its tags. To find the step, it plans again as if the tag changes were already written.
  */
 export function planAhead(facts: RepairFacts, newId: () => string): RepairPlan {
   const current = planPass(facts, newId);
-  let last = current;
+
+  let ahead = current;
   let instances = facts.instances;
   for (let round = 0; round < MAX_TAG_ROUNDS; round++) {
-    const changes = new Map(last.instances.flatMap(tagChangeOf));
+    const changes = collectTagChanges(ahead);
     if (changes.size === 0) break;
+
     instances = instances.map((instance) => {
       const change = changes.get(instance.name);
       return change === undefined ? instance : { ...instance, tags: applyTagChange(instance.tags, change) };
     });
-    last = planPass({ ...facts, instances }, newId);
+    ahead = planPass({ ...facts, instances }, newId);
   }
-  const final = new Map(last.instances.map((line) => [line.instance, line]));
-  const lines = current.instances.map((line): InstancePlan => {
-    const { subject, state } = line;
-    const ahead = final.get(line.instance);
-    if (ahead?.action.kind !== 'repair') {
-      return ahead === undefined || tagChangeOf(line).length > 0 ? line : { ...ahead, subject };
-    }
-    if (ahead.action.step === 'reinstall') return deferReinstallation(line, facts);
-    const tags = compareTags(subject.tags, ahead.subject.tags);
-    return { ...ahead, subject, state, ...(tags.set.length + tags.remove.length > 0 ? { tags } : {}) };
-  });
-  return { ...current, instances: lines };
+
+  const aheadByName = new Map(ahead.instances.map((plan) => [plan.instance, plan]));
+  const merged = current.instances.map((plan) => mergePlans(plan, aheadByName.get(plan.instance), facts));
+  return { ...current, instances: merged };
 }
 
-/**
- * A reinstallation gives up the data, so it is never planned ahead. Its tags must be written and its nodes offline
- * first. By the next pass, a node may have rejoined with the data.
- */
-function deferReinstallation(line: InstancePlan, { nodes }: RepairFacts): InstancePlan {
-  const isOffline = listOwnNodes(line.subject).every((name) => nodes.get(name)?.offlineBy === undefined);
-  if (line.action.kind !== 'repair' || isOffline) return line;
-  const because = `${line.diagnosis.because}; first its node must be marked offline`;
-  return { ...line, action: { kind: 'wait', wait: 'jobs-running' }, because };
+/** Combines the plan for an instance as it is now with the plan that follows once its tags are written. */
+function mergePlans(
+  current: InstancePlan,
+  ahead: InstancePlan | undefined,
+  facts: RepairFacts,
+): InstancePlan {
+  const { subject, state } = current;
+  if (ahead === undefined) return current;
+  if (ahead.action.kind !== 'repair') return findInterimChange(current) ? current : { ...ahead, subject };
+
+  // A reinstallation gives up the data, so it is never planned ahead. By the next pass, the node may be back.
+  if (ahead.action.step === 'reinstall') return deferReinstallation(current, facts);
+
+  const merged = { ...ahead, subject, state };
+  const tags = compareTags(subject.tags, ahead.subject.tags);
+  return tags.set.length + tags.remove.length > 0 ? { ...merged, tags } : merged;
 }
 
-/** A tag change that ends a repair is not included. What follows from it is planned after it is written. */
-function tagChangeOf({ instance, action, ended }: InstancePlan): readonly (readonly [string, TagChange])[] {
-  return action.kind === 'tag' && ended === undefined ? [[instance, action]] : [];
+/** Turns a reinstallation into a wait until the jobs that mark the instance's nodes offline have ended. */
+function deferReinstallation(plan: InstancePlan, { nodes }: RepairFacts): InstancePlan {
+  const hasOfflineJob = listOwnNodes(plan.subject).some((name) => nodes.get(name)?.offlineBy !== undefined);
+  if (plan.action.kind !== 'repair' || !hasOfflineJob) return plan;
+
+  const because = `${plan.diagnosis.because}; first its node must be marked offline`;
+  return { ...plan, action: { kind: 'wait', wait: 'jobs-running' }, because };
+}
+
+function collectTagChanges({ instances }: RepairPlan): ReadonlyMap<string, TagChange> {
+  const changes = new Map<string, TagChange>();
+  for (const plan of instances) {
+    const change = findInterimChange(plan);
+    if (change !== undefined) changes.set(plan.instance, change);
+  }
+  return changes;
+}
+
+/** Returns the planned tag change, unless it ends a repair. What follows a result is planned once it is written. */
+function findInterimChange({ action, ended }: InstancePlan): TagChange | undefined {
+  return action.kind === 'tag' && ended === undefined ? action : undefined;
 }

@@ -1,4 +1,4 @@
-// What follows when a guest is still down after jobs that were to start it: which node is tried next, and when.
+// Decides which node is tried next, and when, if a guest is still down after the jobs that were to start it.
 
 import type {
   BrokenDiagnosis,
@@ -13,15 +13,15 @@ import type {
 import type { RepairTagState } from '../tags.ts';
 import { permits } from './policy.ts';
 
-/** After so many starts that did not keep a guest running, its node counts as one on which it fails. */
+/** The number of starts that did not keep a guest running after which the guest counts as failing on its node. */
 const MAX_STARTS = 3;
 
-/** A start has failed, too, if the instance is down again within this time. */
+/** How long a guest must keep running for its start to count as a success. */
 const MIN_UPTIME_MS = 60_000;
 
 /**
- * Returns the ID of the repair that has just started this instance. If it is down again, that repair goes on. With a
- * new one each time, a guest that crashes at its boot would be started every few seconds, and never move.
+ * Returns the ID of the repair that has just started this instance, and which continues if it is down again.
+ * With a new repair each time, a guest that crashes at boot would be started every few seconds and never move.
  * Scenario: `a-guest-that-crashes-after-each-start-tries-each-node-once`.
  */
 export function findRecentStart({ success }: RepairTagState, nowMs: number): string | undefined {
@@ -29,57 +29,75 @@ export function findRecentStart({ success }: RepairTagState, nowMs: number): str
   return isRecent ? success.id : undefined;
 }
 
-/** If no job was needed for this long after a success, the instance has run. */
+/** The time without a further job after which a successful job counts as having made the guest run. */
 const QUIET_MS = 3_600_000;
 
 /**
- * Returns the jobs that have failed to bring the guest up since it last ran. `jobs`: the ended jobs of one repair, oldest
- * first. They are in Ganeti's queue, so each master counts the same. `step`: what the guest needs now.
+ * Returns the jobs that have failed to bring the guest up since it last ran. The jobs are in Ganeti's queue, so
+ * every master counts the same failures.
+ *
+ * @param jobs The ended jobs of one repair, oldest first.
+ * @param step The step that the guest needs now.
  */
 export function listFailures(
   jobs: readonly RepairJob[],
   step: 'start' | 'failover',
   { nowMs, instance }: Pick<AttemptFacts, 'nowMs' | 'instance'>,
-) {
+): readonly RepairJob[] {
   // A repair may stay open for days, for example without a node for a new mirror. Its crashes must not add up.
-  const ran = jobs.findLastIndex(
-    ({ status, step: done, endedMs = nowMs }, index) =>
-      status === 'success' &&
-      (done === 'replace-secondary' ||
-        done === 'reinstall' ||
-        (jobs[index + 1]?.endedMs ?? nowMs) - endedMs > QUIET_MS),
-  );
-  // What has failed before its node died must not delay the failover. Scenario: `failed-starts-do-not-delay-a-failover`.
-  const arrived = step === 'failover' ? jobs.findLastIndex(({ node }) => node === instance.primary) : -1;
-  const counted: readonly unknown[] = step === 'start' ? ['start', 'failover', 'move'] : ['failover'];
-  // Nobody knows what a job did that is gone.
+  const lastRunIndex = jobs.findLastIndex((job, index) => hasRunAfter(job, jobs[index + 1], nowMs));
+
+  // Failures from before the death of the primary node must not delay the failover.
+  // Scenario: `failed-starts-do-not-delay-a-failover`.
+  const lastOnPrimaryIndex =
+    step === 'failover' ? jobs.findLastIndex(({ node }) => node === instance.primary) : -1;
+
+  // A job that is gone from the queue has no known step, and counts as an attempt.
+  const countedSteps: readonly StepKind[] = step === 'start' ? ['start', 'failover', 'move'] : ['failover'];
   const attempts = jobs
-    .slice(Math.max(ran, arrived) + 1)
-    .filter((job) => job.step === undefined || counted.includes(job.step));
-  const inVain = attempts.filter((job) => job.status === 'success' && job.step === step);
-  if (inVain.length >= MAX_STARTS) return attempts;
+    .slice(Math.max(lastRunIndex, lastOnPrimaryIndex) + 1)
+    .filter((job) => job.step === undefined || countedSteps.includes(job.step));
+
+  // A successful job resets the count, unless the guest keeps going down after such jobs.
+  const futileSuccesses = attempts.filter((job) => job.status === 'success' && job.step === step);
+  if (futileSuccesses.length >= MAX_STARTS) return attempts;
   return attempts.slice(attempts.findLastIndex(({ status }) => status === 'success') + 1);
 }
 
+/** Whether the guest has evidently run between a job and the next job of its repair. */
+function hasRunAfter(job: RepairJob, next: RepairJob | undefined, nowMs: number): boolean {
+  if (job.status !== 'success') return false;
+  if (job.step === 'replace-secondary' || job.step === 'reinstall') return true;
+
+  const quietMs = (next?.endedMs ?? nowMs) - (job.endedMs ?? nowMs);
+  return quietMs > QUIET_MS;
+}
+
+/** The input of the rules for the next attempt, apart from the earlier jobs. */
 export interface AttemptFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
   readonly instance: { readonly primary: string };
   readonly policy: Policy;
+  /** Why the instance must not leave its primary node, or undefined if it may. */
   readonly noMove?: string | undefined;
 }
 
+/** Whether the next attempt of a repair begins now, or has to wait. */
 export type NextAttempt =
   | {
       readonly kind: 'go';
-      /** Another step than that of the diagnosis. */
+      /** The step to take in place of the diagnosed one. */
       readonly instead?: { readonly step: StepKind; readonly because: string };
       readonly retry?: Retry;
     }
   | ({ readonly kind: 'wait' } & Wait);
 
 /**
- * Decides the next attempt for a guest that is down. A node on which it has failed rests for a while, and each other
- * node is tried at once. `failures`: see `listFailures`. `type`: of its pending repair.
+ * Decides the next attempt for a guest that is down. A node on which it has failed is tried again only after a
+ * backoff, while every other node is tried at once.
  * Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
+ *
+ * @param failures The result of `listFailures`.
+ * @param type The type of the pending repair.
  */
 export function decideRestart(
   failures: readonly RepairJob[],
@@ -87,145 +105,186 @@ export function decideRestart(
   diagnosis: BrokenDiagnosis,
   facts: AttemptFacts,
 ): NextAttempt {
-  const { nowMs, instance } = facts;
+  const { primary } = facts.instance;
   const last = failures.at(-1);
   if (last === undefined) return { kind: 'go' };
-  const restMs = measureRest(failures);
-  const wait: Wait = {
-    wait: last.noResources ? 'no-resources' : 'retry-later',
-    because: `${describeLastAttempt(last)}; the next attempt starts within ${Math.ceil(restMs / 1_000)} s`,
-  };
-  const isAnywhere = findFailingNode(last, instance.primary) === undefined && !isWithdrawn(failures);
-  if (isAnywhere && hasEndedWithin(last, restMs, nowMs)) return { kind: 'wait', ...wait };
-  const retry = sortNodes(failures, diagnosis.step, restMs, facts);
-  const { escape: move, because } = diagnosis;
+
+  const backoffMs = computeBackoffMs(failures);
+  const wait = describeBackoff(last, backoffMs);
+
+  // A failure that cannot be blamed on one node delays the attempts on all nodes.
+  const isGeneralFailure = findFailingNode(last, primary) === undefined && !isWithdrawn(failures);
+  if (isGeneralFailure && hasEndedWithin(last, backoffMs, facts.nowMs)) return { kind: 'wait', ...wait };
+
+  // Only a start has an escape. A failover tries another node, and waits if only resting nodes are left.
+  const retry = planRetry(failures, diagnosis.step, backoffMs, facts);
+  const move = diagnosis.escape;
   if (move === undefined) {
-    return { kind: 'go', retry: { ...retry, otherwise: retry.resting.length > 0 ? wait : undefined } };
+    const otherwise = retry.resting.length > 0 ? wait : undefined;
+    return { kind: 'go', retry: { ...retry, otherwise } };
   }
-  if (!retry.tried.includes(instance.primary)) return { kind: 'go' };
-  const isResting = retry.resting.includes(instance.primary);
-  const isAllowed = move.kind === 'possible' && explainNoMove(diagnosis, type, facts) === undefined;
-  if (!isAllowed || (move.step === 'move' && !isWorthCopying(failures, instance.primary))) {
-    return isResting ? { kind: 'wait', ...wait } : { kind: 'go' };
-  }
-  const instead = { step: move.step, because: `${because}; ${describeLastAttempt(last)}` };
-  return { kind: 'go', instead, retry: { ...retry, otherwise: isResting ? wait : 'start' } };
+
+  // A guest that needs a start leaves its primary node only after it has failed there.
+  if (!retry.tried.includes(primary)) return { kind: 'go' };
+
+  const isPrimaryResting = retry.resting.includes(primary);
+  const mayMove =
+    move.kind === 'possible' &&
+    explainNoMove(diagnosis, type, facts) === undefined &&
+    (move.step !== 'move' || isWorthCopying(failures, primary));
+  if (!mayMove) return isPrimaryResting ? { kind: 'wait', ...wait } : { kind: 'go' };
+
+  const instead = { step: move.step, because: `${diagnosis.because}; ${describeLastAttempt(last)}` };
+  return { kind: 'go', instead, retry: { ...retry, otherwise: isPrimaryResting ? wait : 'start' } };
 }
 
-/** Within these limits a node rests for as long as the attempts have failed, so each pause is about twice the last. */
-const REST_MS = { min: 20_000, max: 240_000 } as const;
+function describeBackoff(last: RepairJob, backoffMs: number): Wait {
+  const seconds = Math.ceil(backoffMs / 1_000);
+  return {
+    wait: last.noResources ? 'no-resources' : 'retry-later',
+    because: `${describeLastAttempt(last)}; the next attempt starts within ${seconds} s`,
+  };
+}
 
-/** After this time a guest gets only as many attempts as if it had one node. More would fill Ganeti's queue. */
+/** The bounds of the backoff. It lasts as long as the attempts have been failing, so it roughly doubles. */
+const BACKOFF_MS = { min: 20_000, max: 240_000 } as const;
+
+/** The time after which a guest gets only as many attempts as with one node. More would fill Ganeti's queue. */
 const PATIENCE_MS = 3_600_000;
 
-function measureRest(failures: readonly RepairJob[]): number {
-  const failingMs = measureFailing(failures);
-  const nodes = failingMs > PATIENCE_MS ? new Set(failures.map(({ node }) => node)).size : 1;
-  return nodes * Math.min(REST_MS.max, Math.max(REST_MS.min, failingMs));
+function computeBackoffMs(failures: readonly RepairJob[]): number {
+  const failingMs = measureFailingMs(failures);
+  const factor = failingMs > PATIENCE_MS ? new Set(failures.map(({ node }) => node)).size : 1;
+  return factor * Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.min, failingMs));
 }
 
-function measureFailing(failures: readonly RepairJob[]): number {
-  const times = failures.flatMap(({ endedMs }) => endedMs ?? []);
+/** Returns the time from the first failure to the last. */
+function measureFailingMs(failures: readonly RepairJob[]): number {
+  const times = failures.map(({ endedMs }) => endedMs).filter((endedMs) => endedMs !== undefined);
   return (times.at(-1) ?? 0) - (times[0] ?? 0);
 }
 
-/** Undefined if the job says nothing about a node, because it never got there or its node is not known. */
+/** Returns the node on which a job has failed, or undefined if the job never reached one or it is unknown. */
 function findFailingNode(job: RepairJob, primary: string): string | undefined {
   if (job.untouched === true || job.hasDied === true) return undefined;
   return isStuck(job) ? primary : job.node;
 }
 
-/** Ganeti gives these errors before it changes the primary node (instance_migration.py, _ExecFailover). */
+/** The errors that a failover gives before it changes the primary node (instance_migration.py, _ExecFailover). */
+const SOURCE_NODE_ERROR =
+  /Cannot close instance disks|Can't shut down the instance's disks|Could not shutdown instance .*\[Errno /;
+
+/** Whether a failover has failed because the primary node could not release the instance. */
 function isStuck({ error = '' }: RepairJob): boolean {
-  return /Cannot close instance disks|Can't shut down the instance's disks|Could not shutdown instance .*\[Errno /.test(
-    error,
-  );
+  return SOURCE_NODE_ERROR.test(error);
 }
 
 /**
- * Whether the last failover was cancelled before it began, for example to choose a node that is not locked, or has died
- * with its master. The next one follows at once, unless that keeps happening.
+ * Whether the last failover has died with its master, or was cancelled before it began, for example to avoid a
+ * locked node. The next attempt then follows at once, unless this keeps happening.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
  */
 function isWithdrawn(failures: readonly RepairJob[]): boolean {
+  if (failures.at(-1)?.step !== 'failover') return false;
+
   const cancels = countTrailing(
     failures,
     ({ status, untouched }) => status === 'canceled' && untouched === true,
   );
   const deaths = countTrailing(failures, ({ hasDied }) => hasDied === true);
-  return failures.at(-1)?.step === 'failover' && ((cancels > 0 && cancels <= MAX_STARTS) || deaths === 1);
+  return (cancels > 0 && cancels <= MAX_STARTS) || deaths === 1;
 }
 
-/** Sorts the nodes on which the guest has failed: those that are due again first, and the latest failure last. */
-function sortNodes(failures: readonly RepairJob[], step: StepKind, restMs: number, facts: AttemptFacts) {
-  const { nowMs, instance } = facts;
-  const latest = new Map<string, RepairJob>();
+/** Orders the nodes on which the guest has failed: first those whose backoff is over, the latest failure last. */
+function planRetry(
+  failures: readonly RepairJob[],
+  step: StepKind,
+  backoffMs: number,
+  { nowMs, instance }: AttemptFacts,
+): Required<Omit<Retry, 'otherwise'>> {
+  const lastFailureByNode = new Map<string, RepairJob>();
   for (const job of failures) {
     const node = findFailingNode(job, instance.primary);
-    if (node !== undefined) latest.set(node, job);
+    if (node !== undefined) lastFailureByNode.set(node, job);
   }
-  const nodes = [...latest].sort(([, left], [, right]) => left.id - right.id);
-  // A node on which the guest has booted and crashed is not at fault, so the guest does not return there.
-  const resting = nodes.flatMap(([node, job]) =>
-    hasEndedWithin(job, restMs, nowMs) ||
-    (job.status === 'success' && step === 'start' && node !== instance.primary)
-      ? [node]
-      : [],
-  );
-  const due = nodes.flatMap(([node]) => (resting.includes(node) ? [] : [node]));
+
+  const due: string[] = [];
+  const resting: string[] = [];
+  const oldestFirst = [...lastFailureByNode].sort(([, left], [, right]) => left.id - right.id);
+  for (const [node, job] of oldestFirst) {
+    // A node on which the guest has booted and then crashed is not at fault, so moving back would not help.
+    const hasCrashedThere = job.status === 'success' && step === 'start' && node !== instance.primary;
+    if (hasCrashedThere || hasEndedWithin(job, backoffMs, nowMs)) {
+      resting.push(node);
+    } else {
+      due.push(node);
+    }
+  }
+
   const givesWay = failures.length >= MAX_STARTS;
   return { tried: [...due, ...resting], resting, givesWay, isStuck: failures.some(isStuck) };
 }
 
-/** A copy of local disks may take hours. It follows only after several starts, and the disks are copied only once. */
+/** Whether to copy local disks to another node. A copy may take hours, so it is made once, after several starts. */
 function isWorthCopying(failures: readonly RepairJob[], primary: string): boolean {
   const moves = failures.filter(({ step }) => step === 'move');
-  return (
-    failures.length >= MAX_STARTS && moves.length < MAX_STARTS && moves.every(({ node }) => node !== primary)
-  );
+  const hasBeenCopied = moves.some(({ node }) => node === primary);
+  return failures.length >= MAX_STARTS && moves.length < MAX_STARTS && !hasBeenCopied;
 }
 
-/** Says why an instance that needs a start may not move to another node. Undefined if it may, or needs no start. */
-export function explainNoMove({ escape: move }: BrokenDiagnosis, type: RepairType, facts: AttemptFacts) {
-  const { policy, noMove } = facts;
+/** Returns why an instance that needs a start may not leave its node, or undefined if it may or needs no start. */
+export function explainNoMove(
+  { escape: move }: BrokenDiagnosis,
+  type: RepairType,
+  { policy, noMove }: AttemptFacts,
+): string | undefined {
   if (move === undefined) return undefined;
-  const isAllowed =
+
+  const mayFailOver =
     permits(type, 'failover') || (policy.kind === 'allowed' && permits(policy.type, 'failover'));
-  if (!isAllowed) return 'its repair policy allows no failover';
+  if (!mayFailOver) return 'its repair policy allows no failover';
+
   return move.kind === 'impossible' ? move.because : noMove;
 }
 
-/** A node may need this long to mount its storage after a boot. */
+/** How long attempts must fail before they are reported. A node may need this long to mount its storage. */
 const REPORT_AFTER_MS = 120_000;
 
-/** Returns a clause about the failures once they are worth a problem. A lack of free resources has a problem of its own. */
-export function describeFailures(failures: readonly RepairJob[], whyNoMove: string | undefined) {
+/** Returns a clause about failed attempts once they are worth reporting. A lack of resources is reported apart. */
+export function describeFailures(
+  failures: readonly RepairJob[],
+  whyNoMove: string | undefined,
+): string | undefined {
   const counted = failures.filter(({ noResources }) => !noResources);
   const last = counted.at(-1);
-  if (last === undefined || counted.length < MAX_STARTS || measureFailing(counted) < REPORT_AFTER_MS) {
+  if (last === undefined || counted.length < MAX_STARTS || measureFailingMs(counted) < REPORT_AFTER_MS) {
     return undefined;
   }
-  const failed = [`${counted.length} attempts did not keep it running`, whyNoMove ?? []]
-    .flat()
-    .join(', and ');
-  return `${failed}; ${describeLastAttempt(last)}`;
+
+  const noMoveText = whyNoMove === undefined ? '' : `, and ${whyNoMove}`;
+  return `${counted.length} attempts did not keep it running${noMoveText}; ${describeLastAttempt(last)}`;
 }
 
 function describeLastAttempt(job: RepairJob): string {
   return job.status === 'success' ? `it went down after job ${job.id}` : describeJobOutcome(job);
 }
 
+/** Returns a clause that says how an unsuccessful job has ended. */
 export function describeJobOutcome({ id, status, error, noResources }: RepairJob): string {
   if (status === 'gone') return `job ${id} is no longer in Ganeti's queue`;
   if (status === 'canceled') return `job ${id} was cancelled`;
-  return `job ${id} ${noResources ? 'found no node with enough free resources' : 'failed'}${error === undefined ? '' : ` (${error})`}`;
+
+  const outcome = noResources ? 'found no node with enough free resources' : 'failed';
+  const detail = error === undefined ? '' : ` (${error})`;
+  return `job ${id} ${outcome}${detail}`;
 }
 
-/** Also true if the job ended slightly in the future. The clock was set, or another node's clock is ahead. */
+/** Whether a job ended within this time of now. Its end may lie in the future if clocks differ or were set. */
 export function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs: number): boolean {
   return endedMs !== undefined && Math.abs(nowMs - endedMs) < durationMs;
 }
 
+/** Counts the consecutive jobs at the end of the list that match. */
 export function countTrailing(jobs: readonly RepairJob[], matches: (job: RepairJob) => unknown): number {
   const lastMismatch = jobs.findLastIndex((job) => !matches(job));
   return jobs.length - 1 - lastMismatch;

@@ -1,4 +1,5 @@
-// A resync may take hours. When a new one waits for a node, and which jobs that wait for one are ended.
+// The rules for DRBD resyncs, which may take hours: when a new mirror waits for its old node, and which jobs
+// that wait for a resync are ended.
 
 import { timeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
@@ -9,7 +10,7 @@ import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
 
 /**
- * Returns why the instance gets no new mirror yet. A node that comes back needs only the writes that it has missed.
+ * Returns why the instance gets no new mirror yet. A node that comes back needs only the writes it has missed.
  * Scenarios: `a-node-that-only-reboots-keeps-its-mirrors`, `a-new-mirror-is-made-when-its-node-stays-away`.
  */
 export function findMirrorWait(
@@ -17,19 +18,29 @@ export function findMirrorWait(
   { nodes, nowMs, mirrorWaitMs = 0 }: Pick<RepairFacts, 'nodes' | 'nowMs' | 'mirrorWaitMs'>,
 ): Wait | undefined {
   const { state, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
-  if ((state !== 'dead' && state !== 'offline-running') || changedMs === undefined) return undefined;
-  // A drained primary node may be about to fail. A node with a fault, or a copy whose writes were given up, is of no use.
-  const isUseless = findEvacuation(nodeTags) !== undefined || observed.givenUp !== undefined;
-  if (nodes.get(primary)?.state !== 'online' || isUseless) return undefined;
-  // The distance is used: a clock that was set back must not make the wait longer.
+  const isSecondaryOffline = state === 'dead' || state === 'offline-running';
+  if (!isSecondaryOffline || changedMs === undefined) return undefined;
+
+  // A drained primary node may be about to fail, so its instances need their second copy now.
+  if (nodes.get(primary)?.state !== 'online') return undefined;
+
+  // A faulty node, or a copy whose writes were given up, is not worth waiting for.
+  const isCopyUseless = findEvacuation(nodeTags) !== undefined || observed.givenUp !== undefined;
+  if (isCopyUseless) return undefined;
+
+  // Use the absolute difference, so that a clock that was set back does not prolong the wait.
   if (Math.abs(nowMs - changedMs) >= mirrorWaitMs) return undefined;
-  const because = `it has only one copy, and a new mirror waits until ${timeOfDay(changedMs + mirrorWaitMs)} for that node to return`;
+
+  const endTime = timeOfDay(changedMs + mirrorWaitMs);
+  const because = `it has only one copy, and a new mirror waits until ${endTime} for that node to return`;
   return { wait: 'node-return', because };
 }
 
 /**
- * Returns why a job that only waits for the resync of this instance is of no use any more, or keeps its own guest down.
- * `isDead`: whether a node is proven to be down. Ganeti asks a dead primary node for a minute, and keeps its locks.
+ * Returns why a job that only waits for this instance's resync should be ended: one of its nodes is dead, or the
+ * job keeps the guest down. Ganeti would poll a dead primary node for a minute while holding the job's locks.
+ *
+ * @param isDead Whether a node is proven to be down.
  */
 export function explainBlockingResync(
   { primary, secondary = '' }: RepairInstance,
@@ -39,13 +50,14 @@ export function explainBlockingResync(
   const dead = [primary, secondary].find(isDead);
   if (dead !== undefined) return `${dead} is dead`;
   if (plan?.diagnosis.kind !== 'broken') return undefined;
+
   const isDue = isUrgent(plan.diagnosis.step) && mayStart(plan.policy, plan.diagnosis);
   return isDue ? 'its guest has to be started' : undefined;
 }
 
 /**
- * Returns the jobs that change disks of a dead primary node. If such a job waits for a resync, it fails after a minute
- * and cleans nothing up. So to end it now leaves the same behind.
+ * Returns other people's jobs that change disks on a dead primary node. If such a job waits for a resync, it
+ * fails after a minute without cleaning up, so ending it now leaves the same state behind.
  */
 export function listDoomedJobs(
   jobs: readonly InstanceJob[],

@@ -1,4 +1,4 @@
-// What the ended jobs of a repair mean for its next step: it goes on, waits, or has failed.
+// Decides from the ended jobs of a repair whether it continues, waits, or has failed.
 
 import type { BrokenDiagnosis, PendingRepair, RepairJob, RepairType, StepKind, Wait } from '../facts.ts';
 import {
@@ -14,31 +14,32 @@ import {
 /** What the earlier jobs of a repair mean for its next step. */
 type RetryDecision =
   | NextAttempt
-  /** No safe step is left. */
+  /** The repair has failed, because no safe step is left. */
   | { readonly kind: 'failure'; readonly because: string };
 
-/** Delay after the first and after the second failure. After the third one the repair has failed. */
+/** The delays after the first and the second failure. After the third one, the repair has failed. */
 const RETRY_AFTER_MS = [60_000, 300_000] as const;
 
 /**
- * Waiting for free resources never ends a repair. The first retries come soon. While a DRBD secondary is offline,
- * Ganeti's allocator finds no free resources for any instance (GlobalN1.hs). Other repairs solve that.
+ * The delays after Ganeti has found no free resources, which never ends a repair. The first retries come soon,
+ * because the allocator refuses every instance while a DRBD secondary is offline (GlobalN1.hs), and other repairs
+ * resolve that.
  */
 const RESOURCES_RETRY_MS = { soon: 60_000, later: 300_000 } as const;
 
-/** After more refusals in a row than this, the shortage is not temporary. Then retries become less frequent. */
+/** The number of refusals in a row up to which a shortage counts as temporary, and retries come soon. */
 const MAX_SOON_RETRIES = 3;
 
 /**
- * A repair ends if the same step succeeded this often in a row without making the instance healthy. Otherwise jobs
- * that change nothing would repeat forever. A repair would need so many only if each new secondary failed at once.
+ * How often in a row a step may succeed without making the instance healthy before its repair fails. This keeps
+ * ineffective jobs from repeating forever. A real repair needs so many only if each new secondary fails at once.
  */
 const MAX_SAME_STEPS = 4;
 
-/** luxid shows a changed configuration after some tenths of a second. A large configuration takes longer. */
+/** The time allowed for luxid to show a job's result. It needs tenths of a second, or more in a large cluster. */
 const CONFIG_VISIBLE_AFTER_MS = 5_000;
 
-/** For the steps that bring back no guest. They are given up after a few failures. */
+/** Decides the next attempt of a step that brings back no guest. Such a step is given up after a few failures. */
 function decideRetry(
   jobs: readonly RepairJob[],
   type: RepairType,
@@ -47,52 +48,71 @@ function decideRetry(
 ): RetryDecision {
   const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };
+
   // An administrator who cancels a reinstallation wants to keep the data.
   if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeJobOutcome(last));
-  if (last.status !== 'success') return afterFailure(jobs, last, type, nowMs);
-  const same = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
-  if (same >= MAX_SAME_STEPS) {
+  if (last.status !== 'success') return decideAfterFailure(jobs, last, type, nowMs);
+
+  const repetitions = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
+  if (repetitions >= MAX_SAME_STEPS) {
     return giveUp(`its last ${MAX_SAME_STEPS} jobs succeeded, but it is still not healthy`);
   }
-  return last.step === undefined || same === 0 ? { kind: 'go' } : afterSuccess(last, nowMs);
+
+  const isRepetition = last.step !== undefined && repetitions > 0;
+  return isRepetition && isResultFresh(last, nowMs) ? waitForResult(last) : { kind: 'go' };
 }
 
-function afterSuccess(last: RepairJob, nowMs: number): RetryDecision {
-  if (!hasEndedWithin(last, CONFIG_VISIBLE_AFTER_MS, nowMs)) return { kind: 'go' };
-  const because = `job ${last.id} has just done this, and Ganeti may not show the result yet`;
+/** Whether a job has ended so recently that luxid may not show its result yet. */
+function isResultFresh(job: RepairJob, nowMs: number): boolean {
+  return hasEndedWithin(job, CONFIG_VISIBLE_AFTER_MS, nowMs);
+}
+
+function waitForResult({ id }: RepairJob): RetryDecision {
+  const because = `job ${id} has just done this, and Ganeti may not show the result yet`;
   return { kind: 'wait', wait: 'retry-later', because };
 }
 
-/** An instance that is down is migrated with the failover opcode, so both count as the same step. */
-function isSameStep({ step: done }: RepairJob, step: StepKind): boolean {
-  if (done === undefined || done === step) return true;
-  return (done === 'failover' || done === 'migrate') && (step === 'failover' || step === 'migrate');
+/** Whether a job may have done this step. A failover counts as a migration, as it moves stopped instances. */
+function isSameStep(job: RepairJob, step: StepKind): boolean {
+  if (job.step === undefined || job.step === step) return true;
+  return [job.step, step].every((kind) => kind === 'failover' || kind === 'migrate');
 }
 
-function afterFailure(jobs: readonly RepairJob[], last: RepairJob, type: RepairType, nowMs: number) {
+function decideAfterFailure(
+  jobs: readonly RepairJob[],
+  last: RepairJob,
+  type: RepairType,
+  nowMs: number,
+): RetryDecision {
   const outcomeText = describeJobOutcome(last);
   const retryAfter = (delayMs: number, wait: Wait['wait']): RetryDecision => {
     const because = `${outcomeText}; the next attempt starts ${delayMs / 1_000} s after that`;
     return hasEndedWithin(last, delayMs, nowMs) ? { kind: 'wait', wait, because } : { kind: 'go' };
   };
+
   if (last.noResources) {
     const refusals = countTrailing(jobs, ({ noResources }) => noResources);
     const { soon, later } = RESOURCES_RETRY_MS;
     return retryAfter(refusals <= MAX_SOON_RETRIES ? soon : later, 'no-resources');
   }
+
   if (mayHaveEmptyDisks(last, type)) return giveUp(`${outcomeText}, and its disks may be empty`);
+
   // A lack of free resources does not show whether the step itself works.
-  const tried = jobs.filter(({ noResources }) => !noResources);
-  const failures = countTrailing(tried, ({ status }) => status !== 'success');
+  const attempts = jobs.filter(({ noResources }) => !noResources);
+  const failures = countTrailing(attempts, ({ status }) => status !== 'success');
   const retryMs = RETRY_AFTER_MS[failures - 1];
   if (retryMs === undefined) return giveUp(`${outcomeText}, after ${failures - 1} other failures`);
   return retryAfter(retryMs, 'retry-later');
 }
 
 /**
- * Decides whether a repair continues, waits or has failed. `jobs`: all jobs of this repair, oldest first. All ended.
- * A start or a failover is never given up: the instance is down, the cause may pass, and another attempt harms no data.
+ * Decides whether a repair continues, waits or has failed.
+ *
+ * A start or a failover is never given up: the instance is down, the cause may pass, and a retry harms no data.
  * Scenarios: `storage-that-is-away-for-two-minutes-leaves-nothing-behind`, `a-failover-that-fails-is-never-given-up`.
+ *
+ * @param jobs All jobs of this repair, oldest first. All must have ended.
  */
 export function decideNextAttempt(
   jobs: readonly RepairJob[],
@@ -103,13 +123,16 @@ export function decideNextAttempt(
   const { step } = diagnosis;
   const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };
-  if ((step === 'start' || step === 'failover') && (last.noResources || !mayHaveEmptyDisks(last, type))) {
-    const isDone = last.status === 'success' && (step === 'start' || (last.step && isSameStep(last, step)));
-    const next = isDone ? afterSuccess(last, facts.nowMs) : undefined;
-    return next?.kind === 'wait'
-      ? next
-      : decideRestart(listFailures(jobs, step, facts), type, diagnosis, facts);
+
+  const hasIntactDisks = last.noResources || !mayHaveEmptyDisks(last, type);
+  if ((step === 'start' || step === 'failover') && hasIntactDisks) {
+    const mayHaveDoneStep = step === 'start' || (last.step !== undefined && isSameStep(last, step));
+    if (last.status === 'success' && mayHaveDoneStep && isResultFresh(last, facts.nowMs)) {
+      return waitForResult(last);
+    }
+    return decideRestart(listFailures(jobs, step, facts), type, diagnosis, facts);
   }
+
   // Failed starts say nothing about the next step.
   const counted = jobs.slice(jobs.findLastIndex((job) => job.step === 'start') + 1);
   const next = decideRetry(counted, type, step, facts.nowMs);
@@ -118,19 +141,27 @@ export function decideNextAttempt(
 }
 
 /**
- * Returns the nodes on which the last jobs have failed, the latest last. If Ganeti's allocator has chosen a node, only
- * the error names it. Scenario: `a-new-mirror-that-has-failed-on-one-node-tries-another`.
+ * Returns the nodes on which the jobs since the last success have failed, the latest last.
+ * Scenario: `a-new-mirror-that-has-failed-on-one-node-tries-another`.
  */
 function listTriedNodes(jobs: readonly RepairJob[], nodes: AttemptFacts['nodes']): readonly string[] {
   const failed = jobs.slice(jobs.findLastIndex(({ status }) => status === 'success') + 1);
-  const named = failed.flatMap(
-    ({ node, error = '', noResources }) =>
-      node ?? (noResources ? [] : error.split(/[^\w.-]+/).filter((word) => nodes.has(word))),
-  );
-  return named.filter((node, index) => named.lastIndexOf(node) === index);
+
+  const tried: string[] = [];
+  for (const { node, error = '', noResources } of failed) {
+    if (node !== undefined) {
+      tried.push(node);
+    } else if (!noResources) {
+      // If Ganeti's allocator has chosen the node, only the error message names it.
+      const words = error.split(/[^\w.-]+/);
+      tried.push(...words.filter((word) => nodes.has(word)));
+    }
+  }
+
+  return tried.filter((node, index) => tried.lastIndexOf(node) === index);
 }
 
-/** If it is not known what a job did, assume the worst that its repair allows. */
+/** Whether a job may be a reinstallation. An unknown job is assumed to do the worst that its repair allows. */
 export function mayReinstall({ reinstalls }: RepairJob, type: RepairType): boolean {
   return reinstalls ?? type === 'reinstall';
 }

@@ -2,24 +2,27 @@
 
 import type { RepairNodeState, RepairType, StepKind } from '../facts.ts';
 
-/** Where the data of an instance is. This decides how the instance can be repaired. */
+/** Where the data of an instance is, which decides how the instance can be repaired. */
 export type Storage =
-  /** On both of its nodes (DRBD). */
+  /** The data is on both of the instance's nodes (DRBD). */
   | 'mirrored'
-  /** On storage that all nodes can use, or there is no disk. */
+  /** The data is on storage that all nodes can use, or the instance has no disk. */
   | 'shared'
-  /** Only on its primary node. */
+  /** The data is only on the primary node. */
   | 'local';
 
-/** The states that have rows and columns in the table. */
+/** The node states that have rows and columns in the decision table. */
 export type TableState = Exclude<RepairNodeState, 'not-vm-capable'>;
 
-/** A node that is not vm_capable is like a drained one: it runs and its copies are good, but no instance may stay. */
+/**
+ * Maps a node state to its row or column. A node that is not vm_capable counts as drained: it runs and its copies
+ * are good, but no instance may stay.
+ */
 export function toTableState(state: RepairNodeState): TableState {
   return state === 'not-vm-capable' ? 'drained' : state;
 }
 
-/** A cell of the decision table. `type`: the riskiest kind of repair that is needed until the instance is healthy. */
+/** A cell of the decision table. `type` is the riskiest repair that is needed until the instance is healthy. */
 export type TableOutcome =
   | { readonly kind: 'healthy' }
   | { readonly kind: 'broken'; readonly step: StepKind; readonly type: RepairType }
@@ -29,28 +32,28 @@ const HEALTHY: TableOutcome = { kind: 'healthy' };
 
 const UNKNOWN: TableOutcome = { kind: 'blocked', rule: 'node-unknown' };
 
-/** The instance may still run on a node that is up, or its newest data may be there. */
+/** The outcome if an offline node is up, so that it may still run the instance or have its newest data. */
 const RUNS: TableOutcome = { kind: 'blocked', rule: 'node-running' };
 
-/** The only good copy is on the secondary node, and Ganeti refuses a failover to that node. */
+/** The outcome if the only good copy is on a drained secondary node, to which Ganeti refuses a failover. */
 const LAST_COPY: TableOutcome = { kind: 'blocked', rule: 'last-copy' };
 
 const REPLACE: TableOutcome = { kind: 'broken', step: 'replace-secondary', type: 'fix-storage' };
 
-/** The instance cannot move to its secondary node, so it first gets a new one. */
+/** The outcome if the instance cannot move to its secondary node, and needs a new one first. */
 const REPLACE_THEN_MIGRATE: TableOutcome = { kind: 'broken', step: 'replace-secondary', type: 'migrate' };
 
 const MIGRATE: TableOutcome = { kind: 'broken', step: 'migrate', type: 'migrate' };
 
 const FAILOVER: TableOutcome = { kind: 'broken', step: 'failover', type: 'failover' };
 
-/** The instance is stopped while its disks are copied. */
+/** The outcome for local disks on a drained node. The instance is stopped while they are copied. */
 const MOVE: TableOutcome = { kind: 'broken', step: 'move', type: 'failover' };
 
-/** No copy of the data can be reached. */
+/** The outcome if no copy of the data can be reached. */
 const REINSTALL: TableOutcome = { kind: 'broken', step: 'reinstall', type: 'reinstall' };
 
-/** By the state of the primary. For instances with their data on one node, or on shared storage. */
+/** The decision table for local and shared storage, by the state of the primary node. */
 export const ON_ONE_NODE: Readonly<
   Record<Exclude<Storage, 'mirrored'>, Readonly<Record<TableState, TableOutcome>>>
 > = {
@@ -58,7 +61,7 @@ export const ON_ONE_NODE: Readonly<
   local: { online: HEALTHY, drained: MOVE, dead: REINSTALL, 'offline-running': RUNS, unknown: UNKNOWN },
 };
 
-/** By the state of the primary, then of the secondary. */
+/** The decision table for DRBD, by the state of the primary node and then of the secondary node. */
 export const MIRRORED: Readonly<Record<TableState, Readonly<Record<TableState, TableOutcome>>>> = {
   online: { online: HEALTHY, drained: REPLACE, dead: REPLACE, 'offline-running': REPLACE, unknown: UNKNOWN },
   drained: {

@@ -31,7 +31,7 @@ interface Sent {
 /** Submits the plan for these facts to a simulated luxid, which numbers the jobs from 101. */
 async function submitted(
   facts: RepairFacts,
-  { dies = false, isFollowed = false } = {},
+  { dies = false, isUnattended = false } = {},
 ): Promise<readonly Sent[]> {
   const sent: Sent[] = [];
   const call: LuxiCall = async (_, [jobs]) => {
@@ -46,7 +46,7 @@ async function submitted(
     });
   };
   const plan = planned(facts, planAhead);
-  const options = { reason: undefined, failing: new Map(), isFollowed };
+  const options = { reason: undefined, failing: new Map(), isUnattended };
   await submitPlan(call, JUST_OBSERVED, { facts, plan, tagging: new Set() }, options);
   return sent;
 }
@@ -88,7 +88,7 @@ describe('the jobs of a pass', () => {
       answers: new Map(['h3', 'h4'].map((host) => [`${host}.lab.test`, { missing: [] }])),
     };
     const sent = await submitted(clusterOf(instances, { canFailOverInSteps: true, limits, survey }), {
-      isFollowed: true,
+      isUnattended: true,
     });
     const starts = sent.flatMap(({ ops }) => ops.filter((op) => /STARTUP|FAILOVER/.test(op)));
     assert.deepEqual({ jobs: sent.length, starts: starts.length }, { jobs: 11, starts: 40 });
