@@ -26,8 +26,8 @@ export type BalancingResult =
     };
 
 /**
- * How long an instance stays where it was moved, no matter who moved it. This keeps a changing load from moving
- * it back and forth. Ganeti keeps its jobs for just as long, so a new master also knows the moves.
+ * How long an instance stays where it was moved, no matter who moved it. This keeps a changing load from
+ * moving it back and forth. Ganeti keeps its jobs for just as long, so a new master also knows the moves.
  */
 const REST_MS = 6 * 3_600_000;
 
@@ -78,8 +78,8 @@ export async function balance(env: Env, input: Omit<BalancingFacts, 'pinned'>): 
 }
 
 /**
- * Returns the instances that are not known to be able to run on every online node of their group. hbal takes no
- * list of possible nodes, so these instances do not move at all.
+ * Returns the instances that are not known to be able to run on every online node of their group. hbal takes
+ * no list of possible nodes, so these instances do not move at all.
  * Scenario: `balancing-leaves-an-instance-that-a-node-cannot-run`.
  */
 async function listRestrictedInstances(
@@ -106,7 +106,8 @@ async function listRestrictedInstances(
 type BalancedEvent = Extract<LogEvent, { event: 'balanced' }>;
 
 /**
- * Returns an event for each of hbal's jobs, saying which instance it moves and where. Unknown jobs are left out.
+ * Returns an event for each of hbal's jobs, saying which instance it moves and where. Unknown jobs are left
+ * out.
  *
  * @param facts The state of the cluster before the jobs ran.
  */

@@ -43,8 +43,8 @@ export interface BalancingFacts {
   /** The plan of the last repair pass. */
   readonly plan: RepairPlan;
   /**
-   * When the last run of hbal ended, in milliseconds since the epoch. Before the first run this is the start of
-   * the daemon, which gives a new master time for repairs.
+   * When the last run of hbal ended, in milliseconds since the epoch. Before the first run this is the start
+   * of the daemon, which gives a new master time for repairs.
    */
   readonly lastMs: number;
   /** The full names of instances that must stay, because they moved recently or some node cannot run them. */
@@ -89,7 +89,9 @@ export function planBalancing(input: BalancingFacts): BalancingPlan {
 /** The reason that is shown while balancing is forbidden, or no repair pass succeeds. */
 export const REPAIRS_STOPPED = 'repairs are paused, switched off or not possible now';
 
-/** Returns why no instance may move now. The status page shows the text, so it quotes only names and numbers. */
+/**
+ * Returns why no instance may move now. The status page shows the text, so it quotes only names and numbers.
+ */
 function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string | undefined {
   const { nowMs, situation } = facts;
 
@@ -104,7 +106,8 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
     if (obstacle !== undefined) return obstacle;
   }
 
-  // hbal knows only Ganeti's configuration, so it would migrate an instance whose last migration is half done.
+  // hbal knows only Ganeti's configuration, so it would migrate an instance whose last migration is half
+  // done.
   const unhealthy = facts.instances.find(
     ({ observed }) => !isObservedHealthy(observed.state.kind, observed.mirror),
   );
@@ -148,8 +151,8 @@ function findNodeObstacle(node: RepairNode, settings: BalanceSettings): string |
 }
 
 /**
- * Returns a function that says whether hbal may move an instance. By itself, hbal would also move instances away
- * from offline and drained nodes, regardless of their repair policy.
+ * Returns a function that says whether hbal may move an instance. By itself, hbal would also move instances
+ * away from offline and drained nodes, regardless of their repair policy.
  */
 function createMoveCheck({ facts, pinned }: BalancingFacts): (instance: RepairInstance) => boolean {
   const policyOf = createPolicyLookup(facts);
@@ -191,7 +194,8 @@ function listArguments(
   // A low priority lets repairs overtake the moves in Ganeti's queue.
   args.push('--priority', 'low');
 
-  // The reason is exactly our mark, because the source is always `hbal` and a job filter compares whole texts.
+  // The reason is exactly our mark, because the source is always `hbal` and a job filter compares whole
+  // texts.
   args.push('--reason', JOB_MARK);
 
   if (!diskMoves) args.push('--no-disk-moves');

@@ -7,7 +7,7 @@ import { runJobOnMaster } from '../maintenance/session.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import type { RepairRequest } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
-import { logEvents } from '../repair/pass.ts';
+import { logEvents } from '../repair/log.ts';
 import { planForgettingFailures } from '../repair/rules/forget.ts';
 
 /**

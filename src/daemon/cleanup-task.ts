@@ -9,14 +9,16 @@ import { cibIdentity } from '../pacemaker/membership.ts';
 import { clearResources } from '../permissions/pacemaker.ts';
 import type { LastRun, Task } from '../state/task.ts';
 
-/** The time between runs. It is shorter after the CIB changes, as maintenance mode may have begun or ended. */
+/**
+ * The time between runs. It is shorter after the CIB changes, as maintenance mode may have begun or ended.
+ */
 const INTERVAL_MS = { normal: 60_000, afterChange: 10_000 } as const;
 
 const TIMEOUT_MS = 5_000;
 
 /**
- * The least time between cleanups of a blocked agent, which matches the `failure-timeout`. An agent that still
- * hangs keeps Pacemaker busy for minutes after each cleanup.
+ * The least time between cleanups of a blocked agent, which matches the `failure-timeout`. An agent that
+ * still hangs keeps Pacemaker busy for minutes after each cleanup.
  */
 const UNBLOCK_INTERVAL_MS = 600_000;
 
@@ -29,7 +31,9 @@ export class CleanupTask implements Task {
   #cib: string | undefined;
   /** Whether Pacemaker has cancelled monitors of our agents, and no cleanup has followed yet. */
   #wasUnmanaged = false;
-  /** The lost monitors at the last cleanup. A cleanup also resets fail counts, so it is not repeated for them. */
+  /**
+   * The lost monitors at the last cleanup. A cleanup also resets fail counts, so it is not repeated for them.
+   */
   #cleanedFor = '';
   /** The last known record of each monitor. */
   #running: MonitorHistory['running'] = new Map();

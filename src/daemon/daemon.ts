@@ -147,7 +147,8 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
     state = newState;
     options.publish?.(viewOf(env, state, pass));
 
-    // Waiting for nodes takes no CPU time, so it earns no rest, which would delay the failovers of a dead node.
+    // Waiting for nodes takes no CPU time, so it earns no rest, which would delay the failovers of a dead
+    // node.
     const waitedMs = (pass?.observation.waitedMs ?? 0) + (pass?.reconciled.tookMs ?? 0);
     const tookMs = clock.monotonic() - beganMs - waitedMs;
     env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
@@ -228,7 +229,9 @@ async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): P
 interface RepairsAndFaults {
   readonly outcome: RepairPassReport | PassRefusal | { readonly kind: 'off' };
   readonly faults?: FaultSummary;
-  /** The result of the repair pass if the reaction to faults has thrown afterwards. The tasks still need it. */
+  /**
+   * The result of the repair pass if the reaction to faults has thrown afterwards. The tasks still need it.
+   */
   readonly repairs?: RepairPassReport | PassRefusal | undefined;
 }
 
@@ -283,8 +286,8 @@ interface ChangeMarkers {
 }
 
 /**
- * Reads the markers of Ganeti's configuration, Corosync's membership, the agents' decisions, the nodes' answers
- * and killed jobs.
+ * Reads the markers of Ganeti's configuration, Corosync's membership, the agents' decisions, the nodes'
+ * answers and killed jobs.
  * Scenario: `a-killed-job-does-not-hold-up-a-maintenance`.
  */
 function readChangeMarkers(env: Env, { runner, instances }: DaemonTasks): ChangeMarkers {

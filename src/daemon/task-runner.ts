@@ -1,4 +1,4 @@
-// Runs the tasks of the maintenance daemon, so that a task that fails or hangs disturbs neither the loop nor the others.
+// Runs the tasks of the maintenance daemon.
 
 import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
@@ -8,31 +8,41 @@ import { advise } from '../problems/remedy.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 
-/** Each call that a task makes has a much shorter timeout. A run that takes longer than this has therefore met a bug. */
+/**
+ * The time after which a run is reported as a bug. Each call that a task makes has a much shorter timeout.
+ */
 export const RUN_LIMIT_MS = 20 * 60_000;
 
-/** A published problem expires after some minutes. It is published again at this interval while the run hangs. */
+/** How often the problem of a hung run is published again, because it expires after some minutes. */
 const REPORT_INTERVAL_MS = 60_000;
 
-/** A run that has thrown may have done half of its work, such as sending a message. It must not repeat that each second. */
+/**
+ * The pause after a run has thrown, so that half-done work, such as sending a message, is not repeated at
+ * once.
+ */
 const PAUSE_AFTER_ERROR_MS = 10_000;
 
-/** The times are on the monotonic clock. */
+/** A task and the times of its runs, on the monotonic clock. */
 interface TaskState<Pass> {
   readonly task: Task<Pass>;
-  /** For each subject with a run in progress: when that run is reported, unless it has ended by then. */
+  /** The subjects with a run in progress, each with the time at which that run is reported as hung. */
   readonly running: Map<string, number>;
   startMs: number;
   endMs: number;
   tookMs: number;
 }
 
+/**
+ * Starts tasks when they are due. A task that fails or hangs disturbs neither the loop nor the other tasks.
+ */
 export class TaskRunner<Pass> {
   /** When each task last succeeded, by its name, in milliseconds since the epoch. */
   readonly successes: Record<string, number> = {};
   readonly #env: Env;
   readonly #states: readonly TaskState<Pass>[];
-  /** The last error of each task since its last success, by its name. The same error is not logged each second. */
+  /**
+   * The last error of each task since its last success, kept so that a repeated error is logged only once.
+   */
   readonly #errors = new Map<string, string>();
 
   constructor(env: Env, tasks: readonly Task<Pass>[]) {
@@ -43,7 +53,7 @@ export class TaskRunner<Pass> {
     });
   }
 
-  /** Increases whenever a task asks for a pass. */
+  /** A counter that increases whenever a task asks for a pass. */
   get changes(): number {
     return this.#states.reduce((sum, { task }) => sum + (task.changes ?? 0), 0);
   }
@@ -58,7 +68,7 @@ export class TaskRunner<Pass> {
     for (const { task } of this.#states) this.#isolate(task, () => task.follow?.(pass));
   }
 
-  /** Starts the tasks that are due, in their order, and reports the runs that hang. Waits for nothing and never throws. */
+  /** Starts the due tasks in their order, and reports the runs that hang. It neither waits nor throws. */
   startDue(): void {
     for (const state of this.#states) {
       const { task, running, startMs, endMs, tookMs } = state;
@@ -70,8 +80,15 @@ export class TaskRunner<Pass> {
         tookMs,
         isRunning,
       };
-      const due = this.#isolate(task, () => (task.isDue(last) ? (task.listSubjects?.() ?? ['']) : []));
-      for (const subject of due ?? []) if (!running.has(subject)) void this.#run(state, subject);
+
+      const dueSubjects = this.#isolate(task, () => {
+        if (!task.isDue(last)) return [];
+        return task.listSubjects?.() ?? [''];
+      });
+      for (const subject of dueSubjects ?? []) {
+        if (!running.has(subject)) void this.#run(state, subject);
+      }
+
       this.#reportHungRuns(state, nowMs);
     }
   }
@@ -82,8 +99,10 @@ export class TaskRunner<Pass> {
     const startMs = clock.monotonic();
     state.startMs = startMs;
     running.set(subject, startMs + (task.limitMs ?? RUN_LIMIT_MS));
+
     try {
-      if (await task.run(subject)) {
+      const hasSucceeded = await task.run(subject);
+      if (hasSucceeded) {
         this.successes[task.name] = clock.now();
         this.#errors.delete(task.name);
       }
@@ -91,17 +110,22 @@ export class TaskRunner<Pass> {
       this.#logError(task, error);
       await clock.sleep(PAUSE_AFTER_ERROR_MS);
     }
+
     running.delete(subject);
     state.endMs = clock.monotonic();
     state.tookMs = state.endMs - startMs;
   }
 
-  /** A run cannot be cancelled. A second one is not started beside it, because both might then do the same step. */
+  /**
+   * Reports the runs that take too long. They cannot be cancelled, and a second run might repeat their work.
+   */
   #reportHungRuns({ task, running }: TaskState<Pass>, nowMs: number): void {
     for (const [subject, reportMs] of running) {
       if (nowMs < reportMs) continue;
       running.set(subject, nowMs + REPORT_INTERVAL_MS);
-      const text = `The task "${task.name}" of ganeti-maintd has not ended within ${(task.limitMs ?? RUN_LIMIT_MS) / 60_000} minutes.`;
+
+      const limitMinutes = (task.limitMs ?? RUN_LIMIT_MS) / 60_000;
+      const text = `The task "${task.name}" of ganeti-maintd has not ended within ${limitMinutes} minutes.`;
       noteProblem(this.#env, {
         code: Reason.internalError,
         topic: task.name,
@@ -112,12 +136,13 @@ export class TaskRunner<Pass> {
     }
   }
 
-  /** Returns undefined if `call` throws. */
+  /** Calls into a task. If the call throws, it logs the error and returns undefined. */
   #isolate<Result>(task: Task<Pass>, call: () => Result): Result | undefined {
     try {
       return call();
     } catch (error) {
-      return void this.#logError(task, error);
+      this.#logError(task, error);
+      return undefined;
     }
   }
 

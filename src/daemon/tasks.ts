@@ -31,7 +31,9 @@ export interface DaemonTasks {
   readonly balancing: BalanceTask;
 }
 
-/** Creates the daemon's tasks. Their memory may be lost at any time, as the nodes and luxid report it again. */
+/**
+ * Creates the daemon's tasks. Their memory may be lost at any time, as the nodes and luxid report it again.
+ */
 export function createTasks(env: Env, sharedStatus: SharedStatus): DaemonTasks {
   const logbook = new OwnLogbook(env);
   const faults = new FaultTask(env);

@@ -15,7 +15,9 @@ const INTENT_FILE = `${GANETI_DATA_DIR}/intent-to-upgrade`;
 
 const PAUSE = { id: 'upgrade', who: 'ganeti-maintd', why: 'gnt-cluster upgrade runs' } as const;
 
-/** The length of the pause. It delays fencing, so it must expire soon if the master dies during the upgrade. */
+/**
+ * The length of the pause. It delays fencing, so it must expire soon if the master dies during the upgrade.
+ */
 const PAUSE_MS = 300_000;
 
 const RENEW_MS = 60_000;

@@ -8,7 +8,7 @@ import type { LuxiCall } from '../ganeti/luxi.ts';
 import { removeVolume } from '../permissions/nodes.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { loadJobs } from '../repair/load-jobs.ts';
-import { logEvents } from '../repair/pass.ts';
+import { logEvents } from '../repair/log.ts';
 import { findDeparturesSince } from '../state/departure-tags.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { moveInstances } from './moves.ts';

@@ -6,7 +6,7 @@ import type { GanetiNode } from '../ganeti/queries.ts';
 import { askFaults } from '../incidents/ask-nodes.ts';
 import { planDone, planRetry } from '../incidents/rules/ending.ts';
 import { undrainOps } from '../nodes/members.ts';
-import { logEvents } from '../repair/pass.ts';
+import { logEvents } from '../repair/log.ts';
 import { checkReadmitAhead } from './online.ts';
 import { type NodeSession, runJobOnMaster } from './session.ts';
 

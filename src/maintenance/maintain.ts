@@ -4,7 +4,7 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { askHail } from '../placement/observe.ts';
 import { formatProblem } from '../problems/problem.ts';
-import { logEvents } from '../repair/pass.ts';
+import { logEvents } from '../repair/log.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { isUnsynced, moveInstances } from './moves.ts';
 import { predictEmptying, predictSteps } from './rules/predict.ts';

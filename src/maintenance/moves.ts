@@ -22,7 +22,7 @@ import { wakeFrozenGuests } from '../instances/migrations.ts';
 import type { InstancesSnapshot } from '../instances/observe.ts';
 import { describeState } from '../instances/rules/health.ts';
 import { submitJob } from '../permissions/jobs.ts';
-import { logEvents } from '../repair/pass.ts';
+import { logEvents } from '../repair/log.ts';
 import type { Move } from './rules/steps.ts';
 import { movedTag, stoppedTag } from './rules/tags.ts';
 import { awaitEndedJobs, type NodeSession, observeSituationOf, reasonOf } from './session.ts';

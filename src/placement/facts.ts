@@ -5,8 +5,8 @@ import type { ConfiguredInstance } from '../ganeti/instances.ts';
 import type { Survey } from '../ganeti/needs.ts';
 
 /**
- * The soft rules, the most important first. `migration-tag` is hard for a live migration. The names are in the event
- * log, so they never change.
+ * The placement rules that may be broken if nothing else fits, the most important first. A live migration
+ * never breaks `migration-tag`. The names appear in the event log, so they must not change.
  */
 export const SOFT_RULES = [
   'migration-tag',
@@ -22,59 +22,61 @@ export const SOFT_RULES = [
 
 export type SoftRule = (typeof SOFT_RULES)[number];
 
+/** A soft rule that an instance breaks on a node. */
 export interface BrokenRule {
   readonly rule: SoftRule;
-  /** A clause for the administrator. */
+  /** A clause that explains the violation to the administrator. */
   readonly text: string;
-  /** How badly: for example, how many instances with the same exclusion tag are there already. */
+  /** The severity of the violation, such as the number of other instances with the same exclusion tag. */
   readonly weight: number;
 }
 
-/** An instance, as far as its place matters. */
+/** The properties of an instance that matter for its placement. */
 export interface Resident extends Pick<ConfiguredInstance, 'name' | 'adminState'> {
-  /** If a job moves it to a named node, this is that node. */
+  /** The primary node, or the target of an unfinished job that moves the instance. */
   readonly primary: string;
   readonly secondary: string | undefined;
-  /** Its `maxmem`, in MiB. */
+  /** The instance's `maxmem`, in MiB. */
   readonly memory: number;
   readonly vcpus: number;
   readonly exclusionTags: readonly string[];
   readonly desiredLocations: readonly string[];
-  /** Why it does not fit the instance policy of its group. Undefined if it fits, or nobody has asked. */
+  /** The property that violates the instance policy, or undefined if none does or it was not checked. */
   readonly policyViolation?: string | undefined;
 }
 
 interface Capacity {
-  /** MiB: all memory of the node, and what its instances may use of that. */
+  /** The node's whole memory, in MiB. */
   readonly total: number;
+  /** The memory that instances may use, in MiB. */
   readonly memory: number;
   readonly cpus: number;
-  /** The node itself counts as this many virtual processors. */
+  /** The number of virtual CPUs that the node itself uses. */
   readonly ownCpus: number;
-  /** Virtual processors for each real one. Below 0: no limit. */
+  /** The most virtual CPUs for each physical one. A negative value means no limit. */
   readonly vcpuRatio: number;
 }
 
-/** A node, and the sums over its instances. Memory is in MiB. */
+/** A node, and the totals of its instances. Memory is in MiB. */
 export interface NodeLoad {
   readonly name: string;
   readonly tags: readonly string[];
   readonly locations: readonly string[];
   readonly migrationTags: readonly string[];
-  /** The migration tags of the nodes from which it can take a live migration. */
+  /** The migration tags of the nodes from which this node accepts a live migration. */
   readonly acceptedMigrationTags: readonly string[];
-  /** Undefined if the node has not reported. */
+  /** The node's memory and CPUs, or undefined if it has not reported them. */
   readonly capacity: Capacity | undefined;
   readonly upMemory: number;
   readonly stoppedMemory: number;
   readonly vcpus: number;
-  /** How many of its instances have each exclusion tag. */
+  /** The number of instances on this node with each exclusion tag. */
   readonly exclusionTags: ReadonlyMap<string, number>;
-  /** The memory that it needs if another node fails, as the secondary node of DRBD. Key: that other node. */
+  /** The memory that this node needs as a DRBD secondary if another node fails, by the name of that node. */
   readonly peers: ReadonlyMap<string, number>;
 }
 
-/** Where all instances are. Keys: names. */
+/** The distribution of all instances over the nodes. The keys of both maps are names. */
 export interface Layout {
   readonly clusterTags: readonly string[];
   readonly nodes: ReadonlyMap<string, NodeLoad>;
@@ -87,25 +89,28 @@ export type Advice = ReadonlyMap<string, string>;
 /** A node that can take instances. */
 export interface Target {
   readonly name: string;
-  /** UUID of its node group. */
+  /** The UUID of the node's group. */
   readonly group: string;
-  /** Undefined if the node did not report. */
+  /** The free memory and disk space, or undefined if the node has not reported them. */
   readonly free: Pick<NodeResources, 'memory' | 'disk'> | undefined;
-  /** How many instances have it as their primary node. */
+  /** The number of instances whose primary node this is. */
   readonly instances: number;
-  /** A job to this node would wait for the end of another job. */
+  /** Whether a job for this node would have to wait for another job's lock. */
   readonly isLocked?: boolean | undefined;
-  /** It cannot write its files. It is chosen only if no other node has room. */
+  /** Whether the node cannot write its files. Such a node is chosen only if no other has room. */
   readonly isSick?: boolean | undefined;
 }
 
+/** The input of the placement rules, apart from the requests. */
 export interface PlacementFacts {
-  /** Sorted by name. */
+  /** The nodes that can take instances, sorted by name. */
   readonly targets: readonly Target[];
-  /** Without it, only free memory and disk space count. */
+  /** The input of the soft rules. If it is missing, only free memory and disk space count. */
   readonly layout?: Layout | undefined;
   readonly advice?: Advice | undefined;
-  /** Without it, each node counts as able to run each instance. */
+  /**
+   * The bridges, files and storage that the nodes have. If it is missing, every node can run every instance.
+   */
   readonly survey?: Survey | undefined;
 }
 
@@ -113,40 +118,53 @@ export interface PlacementFacts {
 export interface Need {
   readonly memory: number;
   readonly disk: number;
-  /** The only possible node. Undefined: any node of the group, except those in `not`. */
+  /** The only possible node, or undefined for any node of the group. */
   readonly on: string | undefined;
+  /** The nodes that must not be chosen. */
   readonly not: readonly string[];
 }
 
+/** A request to find nodes for one instance. */
 export interface PlacementRequest {
   readonly instance: string;
-  /** UUID of its node group. An instance never leaves it. */
+  /** The UUID of the instance's node group, which it never leaves. */
   readonly group: string;
-  /** One entry for each node that it needs. */
+  /** The resources that the instance needs, with one entry for each node. */
   readonly needs: readonly Need[];
-  /** How it gets to the first of these nodes. `none`: Ganeti's allocator chooses nodes for new disks. */
+  /** How the instance gets to the node of its first need. With `none` it only starts, or gets new disks. */
   readonly move: 'live' | 'cold' | 'none';
-  /** Its disks are copied. No allocator does that, so the node must have reported its free resources. */
+  /**
+   * Whether local disks are copied. No allocator plans that, so the node must have reported its free
+   * resources.
+   */
   readonly isCopied?: boolean;
-  /** The nodes on which earlier attempts have failed. Every other node is chosen before them, and they in this order. */
+  /** The nodes on which earlier attempts have failed. They are chosen after all others, in this order. */
   readonly tried?: readonly string[] | undefined;
 }
 
+/** The place that was found for an instance. */
 export interface Fit {
   readonly kind: 'fits';
-  /** Undefined if only nodes that did not report are left. Ganeti's allocator may know more about them. */
+  /** The chosen node, or undefined if Ganeti's allocator has to choose among nodes that have not reported. */
   readonly node: string | undefined;
   readonly broken: readonly BrokenRule[];
   /**
-   * The node for each need, if Ganeti's allocator must not choose. It knows neither what a node lacks, nor where an
-   * attempt has failed.
+   * The node for each need, if Ganeti's allocator must not choose. The allocator knows neither what a node
+   * lacks, nor where an attempt has failed.
    */
   readonly named?: readonly string[];
-  /** MiB between `minmem` and `maxmem` that the guest may keep, because the others on its new node need the rest. */
+  /**
+   * The memory that the guest may keep, in MiB, if the others on its new node need the rest of its `maxmem`.
+   */
   readonly memoryLimit?: number;
 }
 
-/** `isLacking`: each possible node lacks something that the instance needs, so free resources would not help. */
+/** The place for an instance, or the reason why there is none. */
 export type Placement =
   | Fit
-  | { readonly kind: 'no-place'; readonly because: string; readonly isLacking?: true };
+  | {
+      readonly kind: 'no-place';
+      readonly because: string;
+      /** Whether every possible node lacks something that the instance needs, so that room would not help. */
+      readonly isLacking?: true;
+    };

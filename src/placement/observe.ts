@@ -16,8 +16,12 @@ import { formatQuestion, parseAdvice } from './rules/hail.ts';
 import { buildLayout, type LayoutSources } from './rules/layout.ts';
 
 /**
- * `nodes`: those that are asked for their free resources. They must run. `moving`: the instances that are compared with
- * the instance policy. Throws LuxiError.
+ * Queries luxid for the free resources of nodes, and builds the layout of the cluster.
+ *
+ * Only `nodes` are asked, and they must be running. Only the `moving` instances are compared with the
+ * instance policy.
+ *
+ * @throws LuxiError
  */
 export async function observeLayout(
   call: LuxiCall,
@@ -32,24 +36,26 @@ export async function observeLayout(
   return { reports, layout: buildLayout({ cluster, jobs, reports, policies, specs }) };
 }
 
-/** Where Debian and the rpm of Ganeti have it. Only root can write there. */
+/** The directories in which Ganeti's Debian and RPM packages install `hail`. Only root can write there. */
 const HAIL_DIRS = ['/usr/lib/ganeti/iallocators', '/usr/lib64/ganeti/iallocators'] as const;
 
 /**
- * `hail` normally answers within some hundredths of a second. The timeout is short, because instances are down
- * meanwhile.
+ * The timeout for `hail`, which normally needs hundredths of a second. Instances are down in the meantime.
  */
 const HAIL_TIMEOUT_MS = 1_000;
 
+/** The result of `askHail`. Both fields are missing if `hail` was not asked. */
 export interface HailAnswer {
   readonly advice?: Advice | undefined;
-  /** A line for the log, if `hail` was needed and gave no answer. */
+  /** The problem to report if `hail` was asked and gave no advice. */
   readonly problem?: Problem | undefined;
 }
 
 /**
- * Asks `hail` once for all instances. It gets its input from us, and so works before a dead node is marked offline.
- * Without its answer the rules still hold, and only the balance may be worse.
+ * Asks `hail` where the instances should go, in one call for all of them.
+ *
+ * `hail` gets its input from us, so it works before a dead node is marked offline. Without its answer the
+ * placement rules still hold, and only the balance may be worse.
  * Scenario: `instances-stay-apart-although-hail-hangs`.
  */
 export async function askHail(
@@ -59,20 +65,18 @@ export async function askHail(
 ): Promise<HailAnswer> {
   const input = formatQuestion(facts, requests);
   if (input === undefined) return {};
+
   let outcome: Outcome = { kind: 'not-found', program: 'hail' };
   for (const directory of HAIL_DIRS) {
-    if (outcome.kind === 'not-found') {
-      outcome = await env.run({ program: 'hail', directory, args: ['-'], input, timeoutMs: HAIL_TIMEOUT_MS });
-    }
+    outcome = await env.run({ program: 'hail', directory, args: ['-'], input, timeoutMs: HAIL_TIMEOUT_MS });
+    if (outcome.kind !== 'not-found') break;
   }
+
   const advice = outcome.kind === 'exited' && outcome.code === 0 ? parseAdvice(outcome.stdout) : undefined;
   if (advice !== undefined) return { advice };
-  const refusal = outcome.kind === 'exited' && outcome.stdout.trim().replaceAll(/\s+/g, ' ').slice(-200);
-  const rest = 'The nodes are chosen by the same rules without it.';
-  return {
-    problem: {
-      code: Reason.hailFailed,
-      text: `hail gave no advice: ${refusal || describeOutcome(outcome)}. ${rest}`,
-    },
-  };
+
+  const output = outcome.kind === 'exited' ? outcome.stdout.trim().replaceAll(/\s+/g, ' ').slice(-200) : '';
+  const why = output || describeOutcome(outcome);
+  const text = `hail gave no advice: ${why}. The nodes are chosen by the same rules without it.`;
+  return { problem: { code: Reason.hailFailed, text } };
 }

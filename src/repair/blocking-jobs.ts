@@ -18,7 +18,8 @@ import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
 import { noteProblem } from '../state/problems.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
-import { logEvents, type RepairPassReport } from './pass.ts';
+import { logEvents } from './log.ts';
+import type { RepairPassReport } from './pass.ts';
 import {
   canUseOtherTarget,
   describeBlockingJob,
@@ -40,53 +41,70 @@ const INTERVAL_MS = 2_000;
 
 const TIMEOUT_MS = 30_000;
 
-/** Most jobs end sooner. After this time a failover looks for another node, and the job that blocks it is reported. */
+/**
+ * The wait after which a failover looks for another node, and its blocker is reported. Most jobs end sooner.
+ */
 const LONG_WAIT_MS = 15_000;
 
-/** A failover whose guest runs may keep the next one waiting for this long. By then Ganeti has begun its post hooks. */
+/** How long a job that has done its work may block a recovery. By then Ganeti has begun its post hooks. */
 const HOOKS_MS = 5_000;
 
-/** The job filter that keeps backups in the queue. It always has this id, so each daemon can remove it. */
+/**
+ * The UUID of the job filter that keeps backups in the queue. It is fixed, so a later daemon can remove it.
+ */
 const FILTER_ID = '67616e65-7469-4d68-a100-6261636b7570';
 
-/** A recovery that hangs must not stop the backups for good. */
+/** The longest time for which backups are held, so that a hung recovery does not stop them for good. */
 const MAX_HOLD_MS = 900_000;
 
-/** A backup begins with a shutdown, which a guest ignores while it boots. */
+/** How long backups stay held after a recovery. They begin with a shutdown, which a booting guest ignores. */
 const BOOT_MS = 60_000;
 
-/** One look at the job queue, with what the last pass has found. */
-interface Look extends RepairPassReport {
+/** The input of one run of the task: the current job queue, and the report of the last repair pass. */
+interface RunContext extends RepairPassReport {
   readonly call: LuxiCall;
   readonly situation: Situation;
   readonly queue: QueueFacts;
+  /** The unfinished jobs of the recovery. */
   readonly recovery: readonly OpenJob[];
 }
 
+/** A job of the recovery, and the running job that blocks it. */
+interface BlockedJob {
+  readonly job: OpenJob;
+  readonly obstacle: OpenJob;
+  readonly instances: readonly string[];
+}
+
+/** Ends, postpones or reports the jobs and hooks that block a recovery. All its times are monotonic. */
 export class BlockingJobTask implements Task<RepairPassReport> {
   readonly name = 'blocking-jobs';
-  /** One for each job that holds up a recovery, and stays. */
+  /** A problem for each job that blocks a recovery and cannot be removed. */
   problems: readonly Problem[] = [];
   readonly #env: Env;
   #pass: RepairPassReport | undefined;
   #recovery = NO_RECOVERY;
-  /** Since when the filter exists. Monotonic clock, as all times here. */
-  #heldMs: number | undefined;
-  /** The backups whose end was asked for. */
-  readonly #ending = new Map<number, OpenJob>();
-  /** luxid lists a killed job for a moment longer. It must not be logged twice. */
-  readonly #killed = new Set<number>();
+  /** The time since which the job filter has held backups, or undefined if there is no filter. */
+  #heldSinceMs: number | undefined;
+  /** The backups that this task is ending, by job ID. */
+  readonly #endingBackups = new Map<number, OpenJob>();
+  /**
+   * The jobs that this task has killed. luxid lists them a moment longer, and they must not be logged twice.
+   */
+  readonly #killedJobs = new Set<number>();
   /** For each job of this recovery, the primary node of its instance before that job. */
-  readonly #sources = new Map<number, string>();
+  readonly #sourceNodes = new Map<number, string>();
   /** When a recovery was last under way. */
   #recoveringMs = 0;
-  /** Since when luxid could have started a job of the recovery. */
-  #stalledMs: number | undefined;
-  /** Since when each job has blocked the recovery. */
-  #obstaclesMs: ReadonlyMap<number, number> = new Map();
-  /** The instances whose failover was planned again in this recovery. Once is enough: there may be no other node. */
+  /** The time since which luxid could have started a job of the recovery, but has not. */
+  #stalledSinceMs: number | undefined;
+  /** The time since which each job has blocked the recovery, by job ID. */
+  #blockingSinceMs: ReadonlyMap<number, number> = new Map();
+  /**
+   * The instances whose failover was planned again. That is done only once, as there may be no other node.
+   */
   readonly #replanned = new Set<string>();
-  /** The unfinished jobs when luxid was last made to read them again. */
+  /** The IDs of the unfinished jobs at the time when luxid was last made to reread its queue. */
   #refreshedJobs = '';
 
   constructor(env: Env) {
@@ -98,234 +116,329 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     return this.#recovery.jobs.size > 0;
   }
 
-  /** Whether guests are coming back now, and further ones wait. */
+  /** Whether guests are coming back now, while further ones still wait. */
   get isMakingProgress(): boolean {
     return isMakingProgress(this.#pass?.facts.jobs ?? [], this.#env.clock.now());
   }
 
   follow(pass: PassOutcome<RepairPassReport>): void {
     if (pass.kind !== 'done') return;
-    const { facts, plan, submitted, observation } = pass;
-    // An earlier daemon has left it.
-    if (observation.access?.config.filters.includes(FILTER_ID)) this.#heldMs ??= this.#env.clock.monotonic();
+
+    // Adopt a job filter that an earlier daemon has left behind.
+    const hasFilter = pass.observation.access?.config.filters.includes(FILTER_ID);
+    if (hasFilter) this.#heldSinceMs ??= this.#env.clock.monotonic();
+
+    const { facts, plan, submitted } = pass;
     this.#recovery = findRecovery(facts, plan, submitted);
     this.#pass = pass;
-    if (this.#recovery.jobs.size === 0) {
-      for (const memory of [this.#replanned, this.#sources, this.#killed]) memory.clear();
+    if (!this.hasRecoveryJobs) {
+      this.#replanned.clear();
+      this.#sourceNodes.clear();
+      this.#killedJobs.clear();
     }
+
     for (const { job, on } of submitted) {
       const primary = plan.instances.find(({ instance }) => instance === on.name)?.subject.primary;
-      if (primary !== undefined) this.#sources.set(job, primary);
+      if (primary !== undefined) this.#sourceNodes.set(job, primary);
     }
   }
 
-  /** luxid is asked only if a recovery shares the queue with other jobs, may wait for a hook, or stands still. */
+  /**
+   * Whether a recovery shares the queue, waits for a hook or stands still, or an earlier run has left work.
+   */
   isDue({ sinceEndMs }: LastRun): boolean {
     const pass = this.#pass;
     if (pass === undefined || sinceEndMs < INTERVAL_MS) return false;
-    const isShared =
-      this.#recovery.jobs.size + this.#recovery.stranded.length > 0 &&
-      pass.observation.jobs.some(({ id, source, tagsOnly }) => !tagsOnly && this.#isOther(id, source));
+
     const hasSlowHook =
       this.hasRecoveryJobs && listRunningHooks(this.#env).some(({ ageMs }) => ageMs >= HOOKS_MS);
-    if (hasSlowHook || this.problems.length > 0 || this.#stalledMs !== undefined) return true;
-    if (this.hasRecoveryJobs && listRunningOpcodes(this.#env.files).length === 0) return true;
-    return isShared || this.#heldMs !== undefined || this.#ending.size + this.#obstaclesMs.size > 0;
+    if (hasSlowHook || this.problems.length > 0 || this.#stalledSinceMs !== undefined) return true;
+
+    const mayBeStalled = this.hasRecoveryJobs && listRunningOpcodes(this.#env.files).length === 0;
+    if (mayBeStalled) return true;
+
+    const isRecovering = this.hasRecoveryJobs || this.#recovery.stranded.length > 0;
+    const isQueueShared =
+      isRecovering &&
+      pass.observation.jobs.some((job) => !job.tagsOnly && this.#isUnrelated(job.id, job.source));
+    const hasWorkLeft =
+      this.#heldSinceMs !== undefined || this.#endingBackups.size > 0 || this.#blockingSinceMs.size > 0;
+    return isQueueShared || hasWorkLeft;
   }
 
   async run(): Promise<boolean> {
     const env = this.#env;
     const pass = this.#pass;
-    const done = pass && (await withLuxi(env, TIMEOUT_MS, (call) => this.#clear(call, pass)));
-    if (done?.kind === 'failed') {
-      env.log('warning', `the jobs before a recovery are not known: ${done.message}`);
+    if (pass === undefined) return false;
+
+    const result = await withLuxi(env, TIMEOUT_MS, (call) => this.#unblockRecovery(call, pass));
+    if (result.kind === 'failed') {
+      env.log('warning', `the jobs before a recovery are not known: ${result.message}`);
     }
-    return done?.kind === 'ok';
+    return result.kind === 'ok';
   }
 
-  /** The jobs of the agents mark nodes offline, so they belong to the recovery. */
-  #isOther(id: number, source: string | undefined): boolean {
+  /**
+   * Whether a job is not part of the recovery. The agents' jobs are part of it, as they mark nodes offline.
+   */
+  #isUnrelated(id: number, source: string | undefined): boolean {
     return !this.#recovery.jobs.has(id) && !isAgentSource(source);
   }
 
-  async #clear(call: LuxiCall, pass: RepairPassReport): Promise<void> {
+  async #unblockRecovery(call: LuxiCall, pass: RepairPassReport): Promise<void> {
     const [jobs, locks] = await Promise.all([queryJobs(call, UNFINISHED), queryLocks(call)]);
     const { maxRunningJobs: slots, tags: clusterTags } = pass.observation.cluster;
     const queue = { jobs, locks, slots, clusterTags, stranded: this.#recovery.stranded };
     const recovery = jobs.filter(({ id }) => this.#recovery.jobs.has(id));
-    const look = { ...pass, call, queue, recovery, situation: forAnyRecovery(pass.facts.situation) };
+    const context = { ...pass, call, queue, recovery, situation: forAnyRecovery(pass.facts.situation) };
+
+    // Hold new backups first, because a script submits its next backup as soon as one has ended.
     const { end, cancel } = planUnblocking(recovery, queue);
     const hasBackup = [...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT));
-    if (hasBackup && this.#heldMs === undefined) await this.#holdBackups(look);
-    for (const job of cancel) await this.#postpone(job, look);
-    for (const job of end) await this.#endBackup(job, look);
-    await this.#tidyUp(jobs, look);
-    await this.#refreshQueue(jobs, look);
-    const ofJobs = await this.#followObstacles(look);
-    const ofHooks = await this.#followHooks(look);
-    this.problems = [...ofHooks, ...ofJobs.filter(({ job }) => !ofHooks.some((hook) => hook.job === job))];
-    const heldMs = this.#heldMs;
+    if (hasBackup && this.#heldSinceMs === undefined) await this.#holdBackups(context);
+    for (const job of cancel) await this.#removeWaitingJob(job, context);
+    for (const job of end) await this.#endBackup(job, context);
+
+    await this.#cleanUpEndedBackups(context);
+    await this.#refreshStalledQueue(context);
+
+    // A job that blocks because of a hook is reported only once, with the name of that hook.
+    const jobProblems = await this.#handleObstacles(context);
+    const hookProblems = await this.#handleSlowHooks(context);
+    const otherProblems = jobProblems.filter(
+      ({ job }) => !hookProblems.some((problem) => problem.job === job),
+    );
+    this.problems = [...hookProblems, ...otherProblems];
+
+    await this.#releaseBackupsIfDue(context);
+  }
+
+  /** Adds the job filter with which new backups wait in the queue, and returns whether that has worked. */
+  async #holdBackups({ call, situation }: RunContext): Promise<boolean> {
+    const { clock } = this.#env;
+    const nowNs = Math.round(clock.now()) * 1_000_000;
+    const reason = [['gnt-ha', 'backups wait for the end of a recovery', nowNs]];
+
+    const result = await holdJobs(call, this.#env, situation, { id: FILTER_ID, opId: EXPORT, reason });
+    if (result.kind !== 'done') return false;
+
+    this.#heldSinceMs ??= clock.monotonic();
+    return true;
+  }
+
+  /** Removes the job filter once the recovered guests have had time to boot, or after `MAX_HOLD_MS`. */
+  async #releaseBackupsIfDue({ call, recovery, queue }: RunContext): Promise<void> {
     const nowMs = this.#env.clock.monotonic();
     if (recovery.length + queue.stranded.length > 0) this.#recoveringMs = nowMs;
-    if (heldMs !== undefined && (nowMs - this.#recoveringMs > BOOT_MS || nowMs - heldMs > MAX_HOLD_MS)) {
-      // If this fails, the next pass finds the filter again.
-      this.#heldMs = undefined;
-      await releaseHeldJobs(call, FILTER_ID);
-    }
+    if (this.#heldSinceMs === undefined) return;
+
+    const isRecoveryOver = nowMs - this.#recoveringMs > BOOT_MS;
+    const isHeldTooLong = nowMs - this.#heldSinceMs > MAX_HOLD_MS;
+    if (!isRecoveryOver && !isHeldTooLong) return;
+
+    // If the removal fails, the next pass finds the filter again.
+    this.#heldSinceMs = undefined;
+    await releaseHeldJobs(call, FILTER_ID);
   }
 
   /**
-   * luxid notices the end of a job from before its own start only every 307 s, or when a filter changes (JQScheduler.hs).
+   * Makes luxid reread its queue, by writing the job filter, if the recovery has stalled. luxid notices the
+   * end of a job from before its own start only every 307 s, or when a filter changes (JQScheduler.hs).
    * Scenario: `a-failover-starts-although-a-restarted-luxid-misses-the-end-of-a-job`.
    */
-  async #refreshQueue(jobs: readonly OpenJob[], look: Look): Promise<void> {
+  async #refreshStalledQueue(context: RunContext): Promise<void> {
+    const { jobs } = context.queue;
     const nowMs = this.#env.clock.monotonic();
+    if (!isRecoveryStalled(context.recovery, jobs)) {
+      this.#stalledSinceMs = undefined;
+      return;
+    }
+
+    this.#stalledSinceMs ??= nowMs;
     const ids = jobs.map(({ id }) => id).join();
-    this.#stalledMs = isRecoveryStalled(look.recovery, jobs) ? (this.#stalledMs ?? nowMs) : undefined;
-    if (nowMs - (this.#stalledMs ?? nowMs) < LONG_WAIT_MS || ids === this.#refreshedJobs) return;
-    // luxid would also mark a job as failed that may still run on the old master: see `failDeadJobs`.
-    if (jobs.some(({ id }) => findJobProcess(this.#env, id).kind === 'not-here')) return;
-    if (await this.#holdBackups(look)) this.#refreshedJobs = ids;
-  }
+    if (nowMs - this.#stalledSinceMs < LONG_WAIT_MS || ids === this.#refreshedJobs) return;
 
-  /** A script submits its next backup as soon as one has ended. That one waits in the queue, and keeps its job id. */
-  async #holdBackups(look: Look): Promise<boolean> {
-    const { clock } = this.#env;
-    const reason = [
-      ['gnt-ha', 'backups wait for the end of a recovery', Math.round(clock.now()) * 1_000_000],
-    ];
-    const held = await holdJobs(look.call, this.#env, look.situation, {
-      id: FILTER_ID,
-      opId: EXPORT,
-      reason,
-    });
-    if (held.kind === 'done') this.#heldMs ??= clock.monotonic();
-    return held.kind === 'done';
-  }
+    // luxid would also mark as failed a job that may still run on the old master: see `failDeadJobs`.
+    const hasJobOfOtherMaster = jobs.some(({ id }) => findJobProcess(this.#env, id).kind === 'not-here');
+    if (hasJobOfOtherMaster) return;
 
-  /** A job that has begun meanwhile is left alone. If it is a backup, the next look ends its transfer. */
-  async #postpone(job: OpenJob, look: Look): Promise<void> {
-    const { id, ops } = job;
-    const isBackup = ops[0]?.OP_ID === EXPORT;
-    const again = isBackup ? await postponeJob(look.call, this.#env, look.situation, job) : undefined;
-    if (isBackup ? again === undefined : !(await this.#end(id, 'unblock', look))) return;
-    const text =
-      again === undefined
-        ? 'its migration had not begun, and was cancelled so that the guest can start'
-        : `its backup had not begun. It follows the recovery, as job ${again}`;
-    this.#logGaveWay(locate(job, look).instance, id, text);
+    const isRefreshed = await this.#holdBackups(context);
+    if (isRefreshed) this.#refreshedJobs = ids;
   }
 
   /**
-   * Ends the transfer, not the job. Ganeti then removes its snapshots, starts a guest that it had stopped, and keeps the
-   * older backup. On a dead node it can do none of that, and would only wait. Then the job is killed.
+   * Postpones a waiting backup, or cancels a waiting migration. A job that has begun in the meantime is left
+   * alone; if it is a backup, the next run ends its transfer.
    */
-  async #endBackup(job: OpenJob, look: Look): Promise<void> {
-    const { instance, target, isSourceDead } = locate(job, look);
-    this.#ending.set(job.id, job);
-    if (target !== undefined) await orderGuestsHook(target, look.situation, { kind: 'end-backup', instance });
-    if (isSourceDead) await this.#end(job.id, 'kill', look);
+  async #removeWaitingJob(job: OpenJob, context: RunContext): Promise<void> {
+    let text: string;
+    if (job.ops[0]?.OP_ID === EXPORT) {
+      const newId = await postponeJob(context.call, this.#env, context.situation, job);
+      if (newId === undefined) return;
+      text = `its backup had not begun. It follows the recovery, as job ${newId}`;
+    } else {
+      const isEnded = await this.#endJob(job.id, 'unblock', context);
+      if (!isEnded) return;
+      text = 'its migration had not begun, and was cancelled so that the guest can start';
+    }
+
+    this.#logGaveWay(locateJob(job, context).instance, job.id, text);
   }
 
-  async #end(id: number, how: 'unblock' | 'kill', look: Look): Promise<boolean> {
-    return (await endJob(look.call, this.#env, look.situation, id, how)).done;
+  /**
+   * Ends the transfer of a backup rather than its job. Ganeti then removes its snapshots, starts a guest that
+   * it had stopped, and keeps the older backup. On a dead node it can do none of that, so the job is killed
+   * as well.
+   */
+  async #endBackup(job: OpenJob, context: RunContext): Promise<void> {
+    const { instance, target, isSourceDead } = locateJob(job, context);
+    this.#endingBackups.set(job.id, job);
+
+    if (target !== undefined) {
+      await orderGuestsHook(target, context.situation, { kind: 'end-backup', instance });
+    }
+    if (isSourceDead) await this.#endJob(job.id, 'kill', context);
   }
 
-  /** Ganeti leaves the incomplete backup behind. It is removed only while no export can be about to use it. */
-  async #tidyUp(open: readonly OpenJob[], look: Look): Promise<void> {
-    for (const [id, { kind }] of await queryJobOutcomes(look.call, [...this.#ending.keys()])) {
-      const job = this.#ending.get(id);
+  async #endJob(id: number, how: 'unblock' | 'kill', { call, situation }: RunContext): Promise<boolean> {
+    const { done } = await endJob(call, this.#env, situation, id, how);
+    return done;
+  }
+
+  /**
+   * Reports the backups that this task has ended, and removes the incomplete exports that Ganeti leaves
+   * behind.
+   */
+  async #cleanUpEndedBackups(context: RunContext): Promise<void> {
+    const { call, queue, situation } = context;
+    const outcomes = await queryJobOutcomes(call, [...this.#endingBackups.keys()]);
+
+    for (const [id, { kind }] of outcomes) {
+      const job = this.#endingBackups.get(id);
       if (job === undefined || kind === 'unfinished') continue;
-      this.#ending.delete(id);
+
+      this.#endingBackups.delete(id);
       if (kind !== 'failed') continue;
-      const { instance, target } = locate(job, look);
-      const isInUse = open.some((other) => other.id !== id && other.running?.OP_ID === EXPORT);
-      if (target !== undefined && !isInUse) await removeIncompleteBackup(target, look.situation, instance);
+
+      // Another running export may be about to use the directory of the incomplete one.
+      const { instance, target } = locateJob(job, context);
+      const mayBeInUse = queue.jobs.some((other) => other.id !== id && other.running?.OP_ID === EXPORT);
+      if (target !== undefined && !mayBeInUse) await removeIncompleteBackup(target, situation, instance);
+
       const text = 'its backup was ended, because it held up a recovery. The older backup is kept';
       this.#logGaveWay(instance, id, text);
-      const remedy = advise('To repeat it', `gnt-backup export -n NODE ${instance}`);
       noteProblem(this.#env, {
         code: Reason.jobAborted,
         topic: instance,
         job: id,
         text: `${instance}: ${text}`,
-        remedy,
+        remedy: advise('To repeat it', `gnt-backup export -n NODE ${instance}`),
       });
     }
   }
 
-  /** Returns a problem for each job that keeps blocking. Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`. */
-  async #followObstacles(look: Look): Promise<readonly Problem[]> {
-    const { queue, recovery, facts } = look;
+  /**
+   * Works around the running jobs that block the recovery, and returns a problem for each that has for long.
+   */
+  async #handleObstacles(context: RunContext): Promise<readonly Problem[]> {
+    const { queue, recovery, facts } = context;
     const nowMs = this.#env.clock.monotonic();
-    const waits = recovery.flatMap((job) =>
+    const blocked = recovery.flatMap((job) =>
       listObstacles(job.id, queue)
-        .filter(({ id, running }) => running !== undefined && this.#isOther(id, opcodeSource(running)))
+        .filter(({ id, running }) => running !== undefined && this.#isUnrelated(id, opcodeSource(running)))
         .map((obstacle) => ({ job, obstacle, instances: this.#recovery.jobs.get(job.id) ?? [] })),
     );
-    this.#obstaclesMs = new Map(
-      waits.map(({ obstacle: { id } }) => [id, this.#obstaclesMs.get(id) ?? nowMs]),
-    );
-    const listOlder = (ms: number): typeof waits =>
-      waits.filter(({ obstacle }) => nowMs - (this.#obstaclesMs.get(obstacle.id) ?? nowMs) >= ms);
-    for (const { obstacle } of listOlder(HOOKS_MS)) {
-      if (hasOnlyHooksLeft(obstacle, facts, this.#sources)) await this.#leaveHooks(obstacle, look);
+
+    const getSinceMs = ({ id }: OpenJob): number => this.#blockingSinceMs.get(id) ?? nowMs;
+    const listBlockedFor = (durationMs: number): readonly BlockedJob[] =>
+      blocked.filter(({ obstacle }) => nowMs - getSinceMs(obstacle) >= durationMs);
+    this.#blockingSinceMs = new Map(blocked.map(({ obstacle }) => [obstacle.id, getSinceMs(obstacle)]));
+
+    for (const { obstacle } of listBlockedFor(HOOKS_MS)) {
+      if (hasOnlyHooksLeft(obstacle, facts, this.#sourceNodes)) {
+        await this.#killFinishedFailover(obstacle, context);
+      }
     }
-    const long = listOlder(LONG_WAIT_MS);
-    for (const { job, obstacle, instances } of long) {
-      // Only a plain failover can have another target, and that job has one instance.
-      const [instance = ''] = instances;
-      if (this.#replanned.has(instance) || !canUseOtherTarget(job, obstacle, queue)) continue;
-      if (!(await this.#end(job.id, 'unblock', look))) continue;
-      this.#replanned.add(instance);
-      const text = `job ${obstacle.id} has locked one of its nodes, so its failover is planned again`;
-      logEvents(this.#env, 'maintd', [
-        { event: 'repair-cancelled', instance, job: job.id, done: true, text },
-      ]);
-    }
-    return [...Map.groupBy(long, ({ obstacle }) => obstacle)].map(([obstacle, held]) =>
-      describeBlockingJob(
-        obstacle,
-        held.flatMap(({ instances }) => instances),
-      ),
-    );
+
+    const longBlocked = listBlockedFor(LONG_WAIT_MS);
+    for (const blockedJob of longBlocked) await this.#replanFailover(blockedJob, context);
+
+    return [...Map.groupBy(longBlocked, ({ obstacle }) => obstacle)].map(([obstacle, jobs]) => {
+      const instances = jobs.flatMap((job) => job.instances);
+      return describeBlockingJob(obstacle, instances);
+    });
   }
 
   /**
-   * Returns a problem for each slow hook on this master that a job of the recovery waits for, in itself or in a job
-   * before it. Scenario: `a-slow-hook-before-a-job-is-named-and-not-skipped`.
+   * Cancels a blocked failover if it could use another node, so that the next pass plans it again.
+   * Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`.
    */
-  async #followHooks(look: Look): Promise<readonly Problem[]> {
-    const { queue, recovery, facts } = look;
+  async #replanFailover({ job, obstacle, instances }: BlockedJob, context: RunContext): Promise<void> {
+    // Only a plain failover can have another target, and its job has a single instance.
+    const [instance = ''] = instances;
+    if (this.#replanned.has(instance) || !canUseOtherTarget(job, obstacle, context.queue)) return;
+
+    const isEnded = await this.#endJob(job.id, 'unblock', context);
+    if (!isEnded) return;
+
+    this.#replanned.add(instance);
+    const text = `job ${obstacle.id} has locked one of its nodes, so its failover is planned again`;
+    logEvents(this.#env, 'maintd', [{ event: 'repair-cancelled', instance, job: job.id, done: true, text }]);
+  }
+
+  /**
+   * Handles the slow hooks on this master that delay the recovery, in its own jobs or in the jobs before
+   * them. An offline job that has only post hooks left is killed, and any other such hook is returned as a
+   * problem.
+   * Scenario: `a-slow-hook-before-a-job-is-named-and-not-skipped`.
+   */
+  async #handleSlowHooks({ call, queue, recovery, facts }: RunContext): Promise<readonly Problem[]> {
     const hooks = listRunningHooks(this.#env);
     const waits = recovery.flatMap((job) =>
       [job, ...listObstacles(job.id, queue)].map((cause) => ({ cause, job })),
     );
+
     const problems: Problem[] = [];
-    for (const [cause, held] of Map.groupBy(waits, (wait) => wait.cause)) {
-      const hook = findHookOf(hooks, cause.running);
-      if (hook === undefined || hook.ageMs < HOOKS_MS || this.#killed.has(cause.id)) continue;
+    for (const [cause, waiting] of Map.groupBy(waits, (wait) => wait.cause)) {
       const { id } = cause;
+      const hook = findHookOf(hooks, cause.running);
+      if (hook === undefined || hook.ageMs < HOOKS_MS || this.#killedJobs.has(id)) continue;
+
+      const instances = waiting.flatMap(({ job }) => this.#recovery.jobs.get(job.id) ?? []);
       const node = findOfflinedNode(cause, hook, facts);
-      const instances = held.flatMap(({ job }) => this.#recovery.jobs.get(job.id) ?? []);
-      if (
-        node &&
-        (await leaveOfflineHooks(look.call, this.#env, facts.situation, { id, node, hook }, queue.jobs))
-      ) {
-        this.#killed.add(id);
-      } else if (hook.ageMs >= LONG_WAIT_MS) {
-        problems.push(describeSlowHook(cause, hook, instances));
+      if (node) {
+        const isKilled = await leaveOfflineHooks(
+          call,
+          this.#env,
+          facts.situation,
+          { id, node, hook },
+          queue.jobs,
+        );
+        if (isKilled) {
+          this.#killedJobs.add(id);
+          continue;
+        }
       }
+
+      if (hook.ageMs >= LONG_WAIT_MS) problems.push(describeSlowHook(cause, hook, instances));
     }
     return problems;
   }
 
-  async #leaveHooks(job: OpenJob, look: Look): Promise<void> {
-    if (this.#killed.has(job.id) || !(await this.#end(job.id, 'kill', look))) return;
-    this.#killed.add(job.id);
+  /**
+   * Kills a failover of which only the post hooks are left, which frees its locks. The hooks keep running.
+   */
+  async #killFinishedFailover(job: OpenJob, context: RunContext): Promise<void> {
+    if (this.#killedJobs.has(job.id)) return;
+
+    const isKilled = await this.#endJob(job.id, 'kill', context);
+    if (!isKilled) return;
+
+    this.#killedJobs.add(job.id);
     const hook = findHookOf(listRunningHooks(this.#env), job.running);
-    const text = `it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on${hook ? `: ${hook.path}` : ''}`;
-    this.#logGaveWay(locate(job, look).instance, job.id, text);
+    const detail = hook ? `: ${hook.path}` : '';
+    const text = `it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on${detail}`;
+    this.#logGaveWay(locateJob(job, context).instance, job.id, text);
   }
 
   #logGaveWay(instance: string, job: number, text: string): void {
@@ -333,15 +446,26 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 }
 
-/** The instance of a job, and for a backup the noded of its target, unless that node is dead. */
-function locate({ ops, running = ops[0] }: OpenJob, { observation }: Look) {
-  const { cluster, instances, access, answers } = observation;
-  const typed = String(running?.instance_name);
-  const instance = resolveName(typed, [...instances.keys()]) ?? typed;
+interface JobLocation {
+  readonly instance: string;
+  /** The noded of a backup's target node, or undefined if that node is dead or unknown. */
+  readonly target: Parameters<typeof removeIncompleteBackup>[0] | undefined;
+  readonly isSourceDead: boolean;
+}
+
+/** Returns the full name of a job's instance, and what is known about its source and target nodes. */
+function locateJob(job: OpenJob, context: RunContext): JobLocation {
+  const { cluster, instances, access, answers } = context.observation;
+  const op = job.running ?? job.ops[0];
+
+  const givenName = String(op?.instance_name);
+  const instance = resolveName(givenName, [...instances.keys()]) ?? givenName;
   const primary = cluster.instances.find(({ name }) => name === instance)?.primary ?? '';
+
   const addresses = access && readSsconf(access.env.files).ssconf?.primaryIps;
-  const target = resolveName(String(running?.target_node), [...(addresses?.keys() ?? [])]) ?? '';
+  const target = resolveName(String(op?.target_node), [...(addresses?.keys() ?? [])]) ?? '';
   const address = answers.get(target)?.kind === 'dead' ? undefined : addresses?.get(target);
+
   return {
     instance,
     target: access && address !== undefined ? { env: access.env, address } : undefined,

@@ -12,8 +12,8 @@ type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 /**
  * Cancels the repair jobs that still wait in Ganeti's queue but must no longer run.
  *
- * If the failed node is back, for example, a failover would run the instance twice, and a reinstallation would
- * destroy its last copy. A job that cannot be canceled has already started.
+ * If the failed node is back, for example, a failover would run the instance twice, and a reinstallation
+ * would destroy its last copy. A job that cannot be canceled has already started.
  *
  * @throws LuxiError if luxid does not answer.
  */

@@ -32,7 +32,10 @@ export class HungNodeTask implements Task<RepairSnapshot> {
   /** The monotonic time at which the next probe is due. */
   #probeMs = 0;
   #refusedUntilMs = 0;
-  /** The addresses that hung at the last probe. Probes run in advance, so that a recovery need not wait for one. */
+  /**
+   * The addresses that hung at the last probe. Probes run in advance, so that a recovery need not wait for
+   * one.
+   */
   #hung: readonly string[] = [];
 
   constructor(env: Env, queue: { readonly hasRecoveryJobs: boolean }) {
@@ -61,7 +64,9 @@ export class HungNodeTask implements Task<RepairSnapshot> {
     return this.#silent.length > 0;
   }
 
-  /** Returns the work that is due. A refusal is a subject of its own, so that it need not wait for a probe. */
+  /**
+   * Returns the work that is due. A refusal is a subject of its own, so that it need not wait for a probe.
+   */
   listSubjects(): readonly ('refusal' | 'probe')[] {
     if (this.#hung.length > 0 && (this.#queue.hasRecoveryJobs || this.#hasNodeJustFailed())) {
       return ['refusal'];

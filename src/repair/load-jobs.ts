@@ -145,7 +145,9 @@ async function loadDueTags(
   return new Map(unwritten.map(({ name, tags, change }) => [name, applyTagChange(tags, change)]));
 }
 
-/** How far in the future a job's end may lie. A later time comes from another clock, or this clock was set. */
+/**
+ * How far in the future a job's end may lie. A later time comes from another clock, or this clock was set.
+ */
 const MAX_CLOCK_SKEW_MS = 1_000;
 
 /**
@@ -155,8 +157,8 @@ const MAX_CLOCK_SKEW_MS = 1_000;
 export const CONFIG_RELOAD_MS = 500;
 
 /**
- * Treats a job as unfinished if the loaded configuration may not show its result yet. This applies to a job that
- * ended after the query, and to a tag job that ended shortly before it.
+ * Treats a job as unfinished if the loaded configuration may not show its result yet. This applies to a job
+ * that ended after the query, and to a tag job that ended shortly before it.
  */
 function hideRecentEnd(job: InstanceJob, askedMs: number, nowMs: number): InstanceJob {
   const { endedMs = 0, tagsOnly } = job;

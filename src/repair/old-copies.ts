@@ -1,4 +1,4 @@
-// Lets DRBD promote the old copies that a plan uses with consent.
+// Lets DRBD promote the outdated copies that a repair plan uses with the administrator's consent.
 
 import type { Env } from '../env/env.ts';
 import { giveUpWrites } from '../instances/records.ts';
@@ -12,31 +12,48 @@ import type { RepairSnapshot } from './load.ts';
 import { findAcceptedCopy } from './rules/departure.ts';
 import { adviseReturn } from './rules/observed.ts';
 
-/** Gives up the writes that planned steps would lose. A step is left out if that fails, or has no consent. */
+/**
+ * Gives up the writes that the planned steps would lose by using an outdated copy.
+ *
+ * @returns The snapshot without the steps for which that has failed, or which have no consent.
+ */
 export async function acceptOldCopies(
   env: Env,
   snapshot: RepairSnapshot,
   log: (event: InstanceEvent) => void,
 ): Promise<RepairSnapshot> {
-  const { facts, plan, observation } = snapshot;
+  const { facts, plan } = snapshot;
   const kept: InstancePlan[] = [];
-  for (const line of plan.instances) {
-    const { name, primary, secondary = '', mayUseOldCopy } = line.subject;
-    const old = line.action.kind === 'repair' ? findAcceptedCopy(line.action.step, line.subject) : undefined;
-    if (old !== undefined) {
-      if (mayUseOldCopy !== true) continue;
-      const situation = causedBy(facts.situation, primary, secondary);
-      const other = old.node === primary ? secondary : primary;
-      const attempt = await giveUpWrites(observation, situation, name, old, other);
-      if (attempt.kind === 'failed') {
-        const text = `${name}: its old copy was not accepted: ${attempt.message}`;
-        noteProblem(env, { code: Reason.repairNotSubmitted, topic: name, text, remedy: adviseReturn(other) });
-        continue;
-      }
-      const text = `${describeBadCopy(old)}; these writes are given up`;
-      log({ event: 'instance', instance: name, did: 'writes-given-up', text });
+
+  for (const instancePlan of plan.instances) {
+    const { action, subject } = instancePlan;
+    const oldCopy = action.kind === 'repair' ? findAcceptedCopy(action.step, subject) : undefined;
+    if (oldCopy === undefined) {
+      kept.push(instancePlan);
+      continue;
     }
-    kept.push(line);
+
+    const { name, primary, secondary = '', mayUseOldCopy } = subject;
+    if (mayUseOldCopy !== true) continue;
+
+    const situation = causedBy(facts.situation, primary, secondary);
+    const nodeAhead = oldCopy.node === primary ? secondary : primary;
+    const attempt = await giveUpWrites(snapshot.observation, situation, name, oldCopy, nodeAhead);
+    if (attempt.kind === 'failed') {
+      const text = `${name}: its old copy was not accepted: ${attempt.message}`;
+      noteProblem(env, {
+        code: Reason.repairNotSubmitted,
+        topic: name,
+        text,
+        remedy: adviseReturn(nodeAhead),
+      });
+      continue;
+    }
+
+    const text = `${describeBadCopy(oldCopy)}; these writes are given up`;
+    log({ event: 'instance', instance: name, did: 'writes-given-up', text });
+    kept.push(instancePlan);
   }
+
   return { ...snapshot, plan: { ...plan, instances: kept } };
 }

@@ -1,4 +1,4 @@
-// Hooks of the site that hold up a recovery. Each is named. A job of which only post hooks are left gives up its locks.
+// Keeps the post hooks of an offline job from delaying the failovers of its node.
 
 import type { Env } from '../env/env.ts';
 import { opcodeSource } from '../ganeti/job.ts';
@@ -13,8 +13,9 @@ import { Reason } from '../problems/codes.ts';
 import { advise } from '../problems/remedy.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { noteProblem } from '../state/problems.ts';
-import { logEvents } from './pass.ts';
+import { logEvents } from './log.ts';
 
+/** A job that has marked a node offline, and the post hook for which it still waits. */
 interface JobInHooks {
   readonly id: number;
   readonly node: string;
@@ -22,43 +23,44 @@ interface JobInHooks {
 }
 
 /**
- * Kills an offline job that has done its work, because it keeps the lock of the dead node while its post hooks run. The
- * hooks go on. Ganeti then fails all jobs that depend on it. The next pass submits the failovers again, and the jobs of
- * the agents are submitted again here. `open`: all unfinished jobs. Returns whether it was killed. Throws LuxiError.
+ * Kills an offline job that has done its work, but holds the lock of the dead node while its post hooks run.
+ *
+ * The hooks keep running, and Ganeti fails all jobs that depend on the killed one. The agents' jobs among
+ * them are submitted again here, and the failovers by the next pass.
+ *
+ * @returns Whether the job was killed.
+ * @throws LuxiError
  */
 export async function leaveOfflineHooks(
   call: LuxiCall,
   env: Env,
   situation: Situation,
   { id, node, hook }: JobInHooks,
-  open: readonly OpenJob[],
+  unfinishedJobs: readonly OpenJob[],
 ): Promise<boolean> {
-  const forNode = causedBy(situation, node);
-  if (!(await endJob(call, env, forNode, id, 'kill')).done) return false;
+  const nodeSituation = causedBy(situation, node);
+  const { done } = await endJob(call, env, nodeSituation, id, 'kill');
+  if (!done) return false;
+
+  // Ganeti lists the job as failed, but its change is stored. Log a success, or the node pass would report
+  // the failure and repeat the job.
   const text = `${node} is offline, but the hook ${hook.path} held up its failovers. Job ${id} was ended, and the hook goes on`;
   const log = (event: LogEvent): void => logEvents(env, 'maintd', [event]);
-  // Ganeti lists the job as failed. Its change is stored, so the pass over the nodes must not report or repeat it.
   log({ event: 'job-ended', node, job: id, what: 'offline', outcome: 'success', text });
-  noteProblem(env, {
-    code: Reason.jobAborted,
-    topic: `job-${id}`,
-    job: id,
-    text,
-    remedy: advise('Make that hook faster.'),
-  });
-  for (const job of open.filter((other) => listDependencies(other).includes(id))) {
-    if (!job.ops.every((op) => isAgentSource(opcodeSource(op)))) continue;
-    const again = await submitJob(call, env, forNode, withoutDependencies(job.ops));
-    if (again.kind !== 'submitted' || job.ops[0]?.OP_ID !== 'OP_OOB_COMMAND') continue;
-    log({
-      event: 'job-ended',
-      node,
-      job: job.id,
-      what: 'poweroff',
-      outcome: 'gone',
-      text: `it follows as job ${again.job}`,
-    });
-    log({ event: 'power-submitted', node, job: again.job, power: 'poweroff' });
+  const remedy = advise('Make that hook faster.');
+  noteProblem(env, { code: Reason.jobAborted, topic: `job-${id}`, job: id, text, remedy });
+
+  const dependentAgentJobs = unfinishedJobs
+    .filter((job) => listDependencies(job).includes(id))
+    .filter((job) => job.ops.every((op) => isAgentSource(opcodeSource(op))));
+  for (const job of dependentAgentJobs) {
+    const resubmitted = await submitJob(call, env, nodeSituation, withoutDependencies(job.ops));
+    const isPowerOff = job.ops[0]?.OP_ID === 'OP_OOB_COMMAND';
+    if (resubmitted.kind !== 'submitted' || !isPowerOff) continue;
+
+    const successor = `it follows as job ${resubmitted.job}`;
+    log({ event: 'job-ended', node, job: job.id, what: 'poweroff', outcome: 'gone', text: successor });
+    log({ event: 'power-submitted', node, job: resubmitted.job, power: 'poweroff' });
   }
   return true;
 }

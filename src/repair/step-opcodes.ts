@@ -60,7 +60,9 @@ export function buildStepOpcodes(
   return ops;
 }
 
-/** Returns the node on which a step puts the guest or its new disks, or undefined if the allocator chooses. */
+/**
+ * Returns the node on which a step puts the guest or its new disks, or undefined if the allocator chooses.
+ */
 export function findChosenNode(
   { step, target }: RepairAction,
   { template, primary, secondary }: RepairInstance,
@@ -117,7 +119,8 @@ function buildMigration(
   destination: Destination,
   why: JobReason,
 ): readonly Opcode[] {
-  // Ganeti migrates only running instances. A failover moves one that is down, and starts it if it should run.
+  // Ganeti migrates only running instances. A failover moves one that is down, and starts it if it should
+  // run.
   if (adminState !== 'up' || observed.state.kind === 'down') return [failover(name, destination, why)];
 
   const ops = [migrate(name, destination, { allowFailover: permits(pending.type, 'failover') }, why)];

@@ -307,9 +307,9 @@ function listJobIds(results: readonly PassAttempt[]): readonly number[] {
 /**
  * Splits a request into a tag job and a step job if somebody else's job competes for the instance's lock.
  *
- * A job that waits for nodes holds the lock of its instance, and releases it at least every 75 s (lib/mcpu.py).
- * All our waiting jobs then go first, by their priority. Between two opcodes of one job, however, the other
- * job would take the lock again.
+ * A job that waits for nodes holds the lock of its instance, and releases it at least every 75 s
+ * (lib/mcpu.py). All our waiting jobs then go first, by their priority. Between two opcodes of one job,
+ * however, the other job would take the lock again.
  * Scenario: `a-job-that-changes-data-and-waits-lets-a-crashed-guest-start`.
  */
 function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly JobRequest[] {
@@ -323,7 +323,9 @@ function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly 
   ];
 }
 
-/** Separates the leading tag opcodes of a job from its step. Both parts keep its dependencies and priority. */
+/**
+ * Separates the leading tag opcodes of a job from its step. Both parts keep its dependencies and priority.
+ */
 function splitOpcodes(ops: readonly Opcode[]): Record<'tags' | 'step', readonly Opcode[]> {
   const stepIndex = ops.findIndex(({ OP_ID }) => !OP_ID.startsWith('OP_TAGS_'));
   const scheduling = { depends: ops[0]?.depends, priority: ops[0]?.priority };
@@ -380,7 +382,8 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
     .map((name) => facts.nodes.get(name))
     .filter((node) => node !== undefined);
 
-  // Ganeti refuses a failover from an online node that does not answer, so the offline job must succeed first.
+  // Ganeti refuses a failover from an online node that does not answer, so the offline job must succeed
+  // first.
   const offlineJobIds = nodes.map(({ offlineBy }) => offlineBy).filter((id) => id !== undefined);
 
   // Ganeti's design requires each job to name the incidents that make the instance leave its node.
@@ -407,7 +410,9 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
   };
 }
 
-/** Returns the requests for the jobs that only change tags: the records of repairs, then expired suspensions. */
+/**
+ * Returns the requests for the jobs that only change tags: the records of repairs, then expired suspensions.
+ */
 function requestTagJobs(
   submission: PlanSubmission,
   plan: RepairPlan,

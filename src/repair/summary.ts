@@ -120,7 +120,9 @@ export function describeNotSubmitted({ on: { name }, text, known }: NotSubmitted
   return { code: Reason.repairNotSubmitted, cause, instances: [name], text: `${name}: ${what}` };
 }
 
-/** Whether a guest runs without its runtime file, lost with the source of a migration. Only a start writes it. */
+/**
+ * Whether a guest runs without its runtime file, lost with the source of a migration. Only a start writes it.
+ */
 function isRuntimeFileMissing({ observed }: RepairInstance): boolean {
   return observed.state.kind === 'running' && !observed.state.hasRuntime;
 }
@@ -130,7 +132,9 @@ function describeMissingRuntime({ name }: RepairInstance): Problem {
   return { code: Reason.runtimeFileMissing, cause: 'migration', instances: [name], text };
 }
 
-/** Returns the instances that are absent or under repair, each with the time since it has waited in that way. */
+/**
+ * Returns the instances that are absent or under repair, each with the time since it has waited in that way.
+ */
 function listWaits(
   { facts, plan }: RepairPassReport,
   before: readonly WaitingInstance[],
@@ -158,12 +162,14 @@ function listWaits(
 /** The time between passes while repairs are open. A failed job changes nothing that the daemon notices. */
 const OPEN_INTERVAL_MS = 5_000;
 
-/** The time between passes while failovers are queued. A pass takes their CPU time, and its jobs would wait. */
+/**
+ * The time between passes while failovers are queued. A pass takes their CPU time, and its jobs would wait.
+ */
 const BUSY_INTERVAL_MS = 10_000;
 
 /**
- * The time between passes while repairs are paused or retried slowly, or a guest is unhealthy. Neither the end of
- * a pause nor a QEMU that resumes triggers a pass.
+ * The time between passes while repairs are paused or retried slowly, or a guest is unhealthy. Neither the
+ * end of a pause nor a QEMU that resumes triggers a pass.
  */
 const PAUSED_INTERVAL_MS = 20_000;
 
@@ -216,7 +222,9 @@ export interface FaultSummary extends Pick<RepairState, 'incidents'> {
   readonly isOpen?: boolean;
 }
 
-/** Returns the repair state after a pass. A refused pass has learned nothing, so the last results stay valid. */
+/**
+ * Returns the repair state after a pass. A refused pass has learned nothing, so the last results stay valid.
+ */
 export function summarizePass(
   last: RepairState,
   pass: RepairPassReport | PassRefusal,

@@ -15,7 +15,9 @@ import {
   type Wait,
 } from './facts.ts';
 
-/** The tag, on an instance, group or cluster, that lets a guest run on an outdated copy rather than stay down. */
+/**
+ * The tag, on an instance, group or cluster, that lets a guest run on an outdated copy rather than stay down.
+ */
 export const PREFER_AVAILABILITY = SETTINGS['repairs.prefer-availability'].tag;
 
 /** Reads how many repairs may run at once. 0 is a valid limit. */
@@ -33,8 +35,8 @@ export function limitsFromTags(clusterTags: readonly string[]): RepairLimits {
 const FREE_SLOTS = 2;
 
 /**
- * Reduces the limit so that some job slots stay free. Failovers and all other steps are counted separately, so each
- * group gets half of the slots.
+ * Reduces the limit so that some job slots stay free. Failovers and all other steps are counted separately,
+ * so each group gets half of the slots.
  */
 export function keepFreeSlots({ cluster, node }: RepairLimits, maxRunningJobs: number): RepairLimits {
   const slotsPerGroup = Math.max(1, Math.floor((maxRunningJobs - FREE_SLOTS) / 2));
@@ -61,7 +63,9 @@ export type RepairTag =
   | { readonly kind: 'policy'; readonly type: RepairType; readonly tag: string }
   /** A suspension that ends at `untilMs` (milliseconds since the epoch), or never if that is undefined. */
   | { readonly kind: 'suspend'; readonly untilMs: number | undefined; readonly tag: string }
-  /** A suspension whose end cannot be read. It counts as forever, because somebody wanted to forbid repairs. */
+  /**
+   * A suspension whose end cannot be read. It counts as forever, because somebody wanted to forbid repairs.
+   */
   | ({ readonly kind: 'unreadable-suspend' } & UnclearTag)
   | { readonly kind: 'pending'; readonly pending: PendingRepair }
   | { readonly kind: 'result'; readonly result: ResultTag }
@@ -72,10 +76,15 @@ type UnclearTag = { readonly tag: string; readonly because: string };
 /** The longest repair ID, which leaves room for jobs in a tag of 128 characters. A UUID has 36. */
 export const MAX_ID_LENGTH = 40;
 
-/** The form of a repair ID. Tags allow more (VALID_TAG_RE), but the ID is also in reasons, which must be ASCII. */
+/**
+ * The form of a repair ID. Tags allow more (VALID_TAG_RE), but the ID is also in reasons, which must be
+ * ASCII.
+ */
 const ID = /^[\w.+*/@-]+$/;
 
-/** The form of a time in seconds, up to the year 5138. A time in milliseconds is too long, and is rejected. */
+/**
+ * The form of a time in seconds, up to the year 5138. A time in milliseconds is too long, and is rejected.
+ */
 const SECONDS = /^\d{1,11}$/;
 
 const JOBS = /^(?:\d{1,12}(?:\+\d{1,12})*)?$/;
@@ -172,8 +181,8 @@ function appendJobs(start: string, jobs: readonly number[]): string {
 }
 
 /**
- * Returns one pending repair for each ID. An update sets the new tag before it removes the old one. If the master
- * fails in between, or two processes write at once, both tags remain. Together they list all jobs.
+ * Returns one pending repair for each ID. An update sets the new tag before it removes the old one. If the
+ * master fails in between, or two processes write at once, both tags remain. Together they list all jobs.
  */
 function mergeCopies(copies: readonly PendingRepair[]): PendingRepair[] {
   return [...Map.groupBy(copies, ({ id }) => id).values()].map((sameId) => sameId.reduce(mergeTwo));
@@ -202,7 +211,8 @@ function findContradictions(copies: readonly PendingRepair[]): UnclearTag[] {
 }
 
 /**
- * Returns the change that leaves one `pending` tag for each open repair, and no `pending` or start tag of others.
+ * Returns the change that leaves one `pending` tag for each open repair, and no `pending` or start tag of
+ * others.
  *
  * @param copies All `pending` tags.
  * @param open The `pending` tags whose repairs have no result.
@@ -262,8 +272,9 @@ export interface RepairTagState {
 }
 
 /**
- * The most `pending` tags that are read on one instance. A repair needs one, and a second while it is replaced.
- * luxid has to search for each job that they name, so without a limit one instance could hold up all repairs.
+ * The most `pending` tags that are read on one instance. A repair needs one, and a second while it is
+ * replaced. luxid has to search for each job that they name, so without a limit one instance could hold up
+ * all repairs.
  */
 const MAX_PENDING_TAGS = 8;
 

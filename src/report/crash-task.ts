@@ -7,7 +7,7 @@ import { withLuxi } from '../ganeti/luxi.ts';
 import { createNameExpander } from '../instances/observe.ts';
 import type { Problem } from '../problems/problem.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
-import { logEvents } from '../repair/pass.ts';
+import { logEvents } from '../repair/log.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { readStateFile } from '../state/state-file.ts';
 import type { PassOutcome, Task } from '../state/task.ts';

@@ -13,7 +13,8 @@ export interface Surroundings {
 /**
  * Returns a function that lists the rules that the instance breaks on a node, the most important first.
  *
- * `hail` cannot answer this: it names only one rule for each node, and weighs location tags against the balance.
+ * `hail` cannot answer this: it names only one rule for each node, and weighs location tags against the
+ * balance.
  */
 export function createAssessor(
   instance: Resident,

@@ -1,4 +1,4 @@
-// The question to `hail`, in the format of Ganeti's doc/iallocator.rst, and its answer.
+// Formats the input of `hail` and parses its output, as described in Ganeti's doc/iallocator.rst.
 
 import * as v from 'valibot';
 import { parseAs, parseJson } from '../../ganeti/json.ts';
@@ -14,86 +14,102 @@ import type {
 import { movedTo } from './layout.ts';
 
 /**
- * `hail` rates the whole group for each instance on each node. Beyond this product it needs more than some tenths of a
- * second. The limit is a count, not a time, so that a prediction and the failover both get advice, or neither does.
+ * The most work for which `hail` is asked, which takes it some tenths of a second. It rates every node of the
+ * group for each instance on each possible node.
+ *
+ * The limit is a count rather than a time, so that a prediction and the real failover both get advice, or
+ * neither.
  */
 const MAX_RATINGS = 20_000;
 
-/** To read one instance takes `hail` as long as this many ratings. */
+/** The time that `hail` needs to read one instance, measured in ratings. */
 const RATINGS_PER_INSTANCE = 20;
 
-/** Returns the input for `hail`. Undefined if no instance has a choice, or if `hail` would delay the failover. */
+/** Returns the input for `hail`, or undefined if no instance has a choice or `hail` would take too long. */
 export function formatQuestion(
   { targets, layout }: PlacementFacts,
   requests: readonly PlacementRequest[],
 ): string | undefined {
   if (layout === undefined) return undefined;
+
   const moving = requests.filter(({ move, isCopied }) => move !== 'none' && isCopied !== true);
-  const asked = moving.filter(({ needs }) => needs[0]?.on === undefined);
-  const sources = new Map(
-    asked.map(({ instance, group }) => [layout.residents.get(instance)?.primary ?? '', group]),
+  const withChoice = moving.filter(({ needs }) => needs[0]?.on === undefined);
+  const groupBySource = new Map(
+    withChoice.map(({ instance, group }) => [layout.residents.get(instance)?.primary ?? '', group]),
   );
-  const open = targets.filter(
+  const candidates = targets.filter(
     ({ name, group }) =>
-      !sources.has(name) &&
-      asked.some((request) => request.group === group) &&
+      !groupBySource.has(name) &&
+      withChoice.some((request) => request.group === group) &&
       layout.nodes.get(name)?.capacity !== undefined,
   );
-  if (open.length < 2) return undefined;
-  const groups = new Map([...sources, ...open.map(({ name, group }) => [name, group] as const)]);
-  const fixed = new Map(moving.map(({ instance, needs }) => [instance, needs[0]?.on]));
-  const residents = [...layout.residents.values()]
-    .map((resident) => movedTo(resident, fixed.get(resident.name) ?? resident.primary))
-    .filter((resident) => listNodes(resident).some((name) => groups.has(name)));
-  if (asked.length * groups.size ** 2 + residents.length * RATINGS_PER_INSTANCE > MAX_RATINGS) {
-    return undefined;
-  }
+  if (candidates.length < 2) return undefined;
+
+  const groupByNode = new Map(groupBySource);
+  for (const { name, group } of candidates) groupByNode.set(name, group);
+
+  // An instance without a choice is shown on the node to which it will move.
+  const fixedTargets = new Map(moving.map(({ instance, needs }) => [instance, needs[0]?.on]));
+  const instances = [...layout.residents.values()]
+    .map((instance) => movedTo(instance, fixedTargets.get(instance.name) ?? instance.primary))
+    .filter((instance) => listNodes(instance).some((name) => groupByNode.has(name)));
+
+  const ratings = withChoice.length * groupByNode.size ** 2 + instances.length * RATINGS_PER_INSTANCE;
+  if (ratings > MAX_RATINGS) return undefined;
+
   const request = {
     type: 'node-evacuate',
     evac_mode: 'primary-only',
-    instances: asked.map(({ instance }) => instance),
+    instances: withChoice.map(({ instance }) => instance),
   };
-  return JSON.stringify({ ...formatCluster(layout, groups, open, residents), request });
+  return JSON.stringify({ ...formatCluster(layout, groupByNode, candidates, instances), request });
 }
 
-/** `groups`: the group of each node that the instances leave, or may go to. */
+/**
+ * Describes the part of the cluster that `hail` needs.
+ *
+ * @param groupByNode The group of each node that the instances leave, or may move to.
+ */
 function formatCluster(
   { nodes, clusterTags }: Layout,
-  groups: ReadonlyMap<string, string>,
-  open: readonly Target[],
-  residents: readonly Resident[],
+  groupByNode: ReadonlyMap<string, string>,
+  candidates: readonly Target[],
+  instances: readonly Resident[],
 ): object {
-  const byPrimary = Map.groupBy(residents, ({ primary }) => primary);
-  const capacities = new Map(open.map(({ name }) => [name, nodes.get(name)?.capacity]));
-  const ratios = new Map(open.map(({ name, group }) => [group, capacities.get(name)?.vcpuRatio]));
-  // Of equal nodes, hail takes the last.
-  const names = [...new Set([...groups.keys(), ...residents.flatMap(listNodes)])].sort().reverse();
-  const describe = (name: string): unknown =>
-    formatNode(
-      { tags: nodes.get(name)?.tags ?? [], capacity: capacities.get(name) },
-      groups.get(name),
-      byPrimary.get(name) ?? [],
-    );
+  const byPrimary = Map.groupBy(instances, ({ primary }) => primary);
+  const capacities = new Map(candidates.map(({ name }) => [name, nodes.get(name)?.capacity]));
+  const ratios = new Map(candidates.map(({ name, group }) => [group, capacities.get(name)?.vcpuRatio]));
+  const describeNode = (name: string): unknown => {
+    const node = { tags: nodes.get(name)?.tags ?? [], capacity: capacities.get(name) };
+    return formatNode(node, groupByNode.get(name), byPrimary.get(name) ?? []);
+  };
+
+  // List the nodes in reverse order, because hail takes the last of equally good nodes.
+  const names = [...new Set([...groupByNode.keys(), ...instances.flatMap(listNodes)])].sort().reverse();
+  const groups = [...groupByNode.values(), OTHER_GROUP];
+
   return {
     cluster_tags: clusterTags,
-    // With `kvm` here, hail would subtract the memory of the node a second time.
+    // With `kvm` in this list, hail would subtract each node's own memory a second time.
     enabled_hypervisors: [],
-    nodegroups: Object.fromEntries(
-      [...groups.values(), OTHER_GROUP].map((uuid) => [uuid, formatGroup(uuid, ratios.get(uuid))]),
-    ),
-    nodes: Object.fromEntries(names.map((name) => [name, describe(name)])),
-    instances: Object.fromEntries(residents.map((resident) => [resident.name, formatInstance(resident)])),
+    nodegroups: Object.fromEntries(groups.map((uuid) => [uuid, formatGroup(uuid, ratios.get(uuid))])),
+    nodes: Object.fromEntries(names.map((name) => [name, describeNode(name)])),
+    instances: Object.fromEntries(instances.map((instance) => [instance.name, formatInstance(instance)])),
   };
 }
 
-/** The group of nodes that only share a DRBD instance with a node of the question. */
+/**
+ * The made-up group for nodes that appear only because they share a DRBD instance with a source or target.
+ */
 const OTHER_GROUP = 'other';
 
 function listNodes({ primary, secondary }: Resident): readonly string[] {
   return secondary === undefined ? [primary] : [primary, secondary];
 }
 
-/** No disk moves, so disks and the limits on the size of an instance do not matter. */
+/**
+ * Describes a node group for `hail`. No disk moves, so its policy needs no limits on disks or instance sizes.
+ */
 function formatGroup(name: string, vcpuRatio = -1): unknown {
   const sizes = ['memory-size', 'cpu-count', 'disk-size', 'disk-count', 'nic-count', 'spindle-use'];
   const std = Object.fromEntries(sizes.map((size) => [size, 0]));
@@ -102,16 +118,23 @@ function formatGroup(name: string, vcpuRatio = -1): unknown {
 }
 
 /**
- * The node that the instances leave is shown as online, even if it is dead. From an offline node `hail` would move them
- * without regard to its soft rules (Cluster/Moves.hs). It never chooses a node that one of them leaves.
+ * Describes a node for `hail`.
+ *
+ * A node that instances leave is shown as online even if it is dead, because `hail` ignores its soft rules
+ * when it empties an offline node (Cluster/Moves.hs). `hail` never chooses such a node as a target.
  */
 function formatNode(
   { tags, capacity }: Pick<NodeLoad, 'tags' | 'capacity'>,
   group: string | undefined,
-  residents: readonly Resident[],
+  instances: readonly Resident[],
 ): unknown {
-  const used = residents.reduce((sum, { adminState, memory }) => sum + (adminState === 'up' ? memory : 0), 0);
-  const { total = 2 * used + 1, memory = total, cpus = 1_000, ownCpus = 0 } = capacity ?? {};
+  const used = instances.reduce((sum, { adminState, memory }) => sum + (adminState === 'up' ? memory : 0), 0);
+
+  // A node that is no target gets a made-up capacity that is ample for its instances.
+  const ampleMemory = 2 * used + 1;
+  const ample = { total: ampleMemory, memory: ampleMemory, cpus: 1_000, ownCpus: 0 };
+  const { total, memory, cpus, ownCpus } = capacity ?? ample;
+
   return {
     group: group ?? OTHER_GROUP,
     offline: group === undefined,
@@ -129,10 +152,10 @@ function formatNode(
   };
 }
 
-function formatInstance(resident: Resident): unknown {
-  const { memory, vcpus, adminState, secondary, exclusionTags, desiredLocations } = resident;
+function formatInstance(instance: Resident): unknown {
+  const { memory, vcpus, adminState, secondary, exclusionTags, desiredLocations } = instance;
   return {
-    nodes: listNodes(resident),
+    nodes: listNodes(instance),
     disk_template: secondary === undefined ? 'sharedfile' : 'drbd',
     admin_state: adminState,
     memory,
@@ -145,14 +168,22 @@ function formatInstance(resident: Resident): unknown {
   };
 }
 
-/** The instances that move, each with its group and its nodes. Those that do not, and the jobs, follow. */
+/**
+ * The part of `hail`'s output that we read: the instances that move, each with its group and its new nodes.
+ */
 const ANSWER = v.object({
   success: v.literal(true),
   result: v.tuple([v.array(v.tuple([v.string(), v.string(), v.tuple([v.string()])]))]),
 });
 
-/** Undefined if `hail` has refused the whole question, or the text is no answer. */
+/**
+ * Parses the output of `hail`. Returns undefined if it has refused the whole request, or the text is
+ * malformed.
+ */
 export function parseAdvice(text: string): Advice | undefined {
   const answer = parseAs(ANSWER, parseJson(text));
-  return answer && new Map(answer.result[0].map(([instance, , [node]]) => [instance, node]));
+  if (answer === undefined) return undefined;
+
+  const [moves] = answer.result;
+  return new Map(moves.map(([instance, _group, nodes]) => [instance, nodes[0]]));
 }

@@ -91,7 +91,9 @@ function readPrefixes(clusterTags: readonly string[], kind: string): readonly st
     .map((tag) => tag.slice(start.length));
 }
 
-/** Returns the tags that have one of the prefixes. htools requires a colon after the prefix only for nodes. */
+/**
+ * Returns the tags that have one of the prefixes. htools requires a colon after the prefix only for nodes.
+ */
 function selectTags(tags: readonly string[], prefixes: readonly string[], separator = ''): readonly string[] {
   return tags.filter((tag) => prefixes.some((prefix) => tag.startsWith(prefix + separator)));
 }
@@ -138,8 +140,8 @@ function createEmptyLoad(
 }
 
 /**
- * The memory that a KVM node is assumed to need for itself, in MiB. Such a node cannot tell its own memory from
- * that of its guests (man hail, --static-kvm-node-memory).
+ * The memory that a KVM node is assumed to need for itself, in MiB. Such a node cannot tell its own memory
+ * from that of its guests (man hail, --static-kvm-node-memory).
  */
 const KVM_NODE_MEMORY = 4_096;
 
@@ -188,15 +190,17 @@ function findPolicyViolation(spec: InstanceSpec, policy: InstancePolicy | undefi
   return isWithinOneRange ? undefined : violations[0]?.join(' ');
 }
 
-/** Returns the instance with a new primary node. A DRBD instance that moves to its secondary swaps its nodes. */
+/**
+ * Returns the instance with a new primary node. A DRBD instance that moves to its secondary swaps its nodes.
+ */
 export function movedTo(instance: Resident, node: string): Resident {
   const { primary, secondary } = instance;
   return { ...instance, primary: node, secondary: secondary === node ? primary : secondary };
 }
 
 /**
- * Adds an instance to the totals of its nodes, or subtracts it. The entries of `nodes` are replaced rather than
- * modified, so copies of the map are not affected.
+ * Adds an instance to the totals of its nodes, or subtracts it. The entries of `nodes` are replaced rather
+ * than modified, so copies of the map are not affected.
  */
 export function count(nodes: Map<string, NodeLoad>, instance: Resident, sign: 1 | -1): void {
   const { primary, secondary = '', adminState, exclusionTags } = instance;

@@ -3,6 +3,7 @@
 import { findLack } from '../../ganeti/needs.ts';
 import type {
   BrokenRule,
+  Fit,
   Need,
   NodeLoad,
   Placement,
@@ -14,103 +15,171 @@ import type {
 import { checkPolicy, compareBroken, createAssessor, describeBroken } from './broken.ts';
 import { count, movedTo } from './layout.ts';
 
-/** Key: name of the instance. */
+/** The placement of each instance, by its name. */
 export type Placements = ReadonlyMap<string, Placement>;
 
 /** How many other orders of the instances are tried. Each try takes as long as the first placement. */
 const MAX_REORDERINGS = 3;
 
-/** More instances than a node has are placed only once, so that a plan for a whole cluster stays quick. */
+/** The most instances for which other orders are tried, so that a plan for a whole cluster stays quick. */
 const MAX_REORDERED = 200;
 
 /**
- * Places the instances together. `requests`: the most important first, because it gets the free resources. A soft rule
- * is broken only if each node with room breaks one that is at least as important. Among equal nodes `advice` decides.
+ * Chooses nodes for several instances together.
+ *
+ * A soft rule is broken only if every node with room breaks one that is at least as important. Among equally
+ * good nodes, the advice of `hail` decides.
+ *
+ * @param requests The requests in the order in which they get free resources, the most important first.
  */
 export function placeAll(facts: PlacementFacts, requests: readonly PlacementRequest[]): Placements {
   if (requests.length === 0) return new Map();
+
   let best = new Placer(facts).placeInOrder(requests);
   let order = requests;
   let last = best;
-  // An instance that could go anywhere may have taken the only good place of another. So try again, and let the badly
-  // placed instances choose first.
-  for (let round = 0; round < MAX_REORDERINGS && requests.length <= MAX_REORDERED; round++) {
-    const unlucky = order.filter(
+
+  // An instance that could go anywhere may have taken the only good place of another. Try again, and let the
+  // badly placed instances choose first.
+  const rounds = requests.length <= MAX_REORDERED ? MAX_REORDERINGS : 0;
+  for (let round = 0; round < rounds; round++) {
+    const badlyPlaced = order.filter(
       ({ instance, move }) => move !== 'none' && !isWellPlaced(last.get(instance)),
     );
-    if (unlucky.every((request, index) => order[index] === request)) break;
-    order = [...new Set([...unlucky, ...order])];
+    const isOrderUnchanged = badlyPlaced.every((request, index) => order[index] === request);
+    if (isOrderUnchanged) break;
+
+    order = [...new Set([...badlyPlaced, ...order])];
     last = new Placer(facts).placeInOrder(order);
     if (isBetter(last, best)) best = last;
   }
+
   return shareMemory(facts, requests, best);
 }
 
-/** Free memory changes each second, so the guests get only this share of what is left beyond their `minmem`. */
+/**
+ * The share of the memory beyond their `minmem` that guests get. The rest is a margin, as free memory varies.
+ */
 const SPARE_SHARE = 0.9;
 
 /**
+ * Adds memory limits to the placements, so that all guests that start on one node fit.
+ *
  * Ganeti checks `minmem`, but starts a guest with all free memory up to its `maxmem` (hv_base.py,
- * _InstanceStartupMemory). The memory beyond the `minmem` of all guests that start on a node goes to the most important
- * ones, and the others get a limit. Scenario: `a-guest-with-a-range-of-memory-leaves-room-for-the-next`.
+ * _InstanceStartupMemory). The memory beyond the `minmem` of all guests goes to the most important ones.
+ * Scenario: `a-guest-with-a-range-of-memory-leaves-room-for-the-next`.
  */
-function shareMemory(facts: PlacementFacts, requests: readonly PlacementRequest[], placements: Placements) {
+function shareMemory(
+  facts: PlacementFacts,
+  requests: readonly PlacementRequest[],
+  placements: Placements,
+): Placements {
   const limited = new Map(placements);
-  const starts = requests.flatMap(({ instance, move, needs: [need] }) => {
-    const fit = placements.get(instance);
-    if (move !== 'cold' || fit?.kind !== 'fits' || !need?.memory) return [];
-    const { memory } = demandOn(facts, fit.node ?? '', instance, need);
-    const most = facts.layout?.residents.get(instance)?.memory ?? memory;
-    return [
-      { instance, fit, memory, range: facts.survey?.needs.preallocating.has(instance) ? 0 : most - memory },
-    ];
-  });
+  const startingGuests = listStartingGuests(facts, requests, placements);
+
   for (const { name, free } of facts.targets) {
-    const guests = starts.filter(({ fit }) => fit.node === name);
+    const guests = startingGuests.filter(({ fit }) => fit.node === name);
     if (free === undefined || guests.length < 2) continue;
-    let spare = Math.floor(SPARE_SHARE * guests.reduce((rest, { memory }) => rest - memory, free.memory));
-    for (const { instance, fit, memory, range } of guests) {
-      if (range > spare) limited.set(instance, { ...fit, memoryLimit: memory + spare });
-      spare = Math.max(0, spare - range);
+
+    const required = guests.reduce((sum, { memory }) => sum + memory, 0);
+    let spare = Math.floor(SPARE_SHARE * (free.memory - required));
+    for (const { instance, fit, memory, extraMemory } of guests) {
+      if (extraMemory > spare) limited.set(instance, { ...fit, memoryLimit: memory + spare });
+      spare = Math.max(0, spare - extraMemory);
     }
   }
   return limited;
 }
 
+/** A guest that boots on its new node. */
+interface StartingGuest {
+  readonly instance: string;
+  readonly fit: Fit;
+  /** The ordinary memory that the guest requires, in MiB. */
+  readonly memory: number;
+  /** The further memory that the guest takes if it is free, in MiB. */
+  readonly extraMemory: number;
+}
+
+function listStartingGuests(
+  facts: PlacementFacts,
+  requests: readonly PlacementRequest[],
+  placements: Placements,
+): readonly StartingGuest[] {
+  const guests: StartingGuest[] = [];
+
+  for (const { instance, move, needs } of requests) {
+    const [need] = needs;
+    const fit = placements.get(instance);
+    if (move !== 'cold' || fit?.kind !== 'fits' || !need?.memory) continue;
+
+    const { memory } = computeDemand(facts, fit.node ?? '', instance, need);
+    const maxMemory = facts.layout?.residents.get(instance)?.memory ?? memory;
+    const extraMemory = facts.survey?.needs.preallocating.has(instance) ? 0 : maxMemory - memory;
+    guests.push({ instance, fit, memory, extraMemory });
+  }
+  return guests;
+}
+
 const RESOURCES = ['memory', 'hugeMemory', 'disk'] as const;
 
-/** MiB of ordinary memory, of huge pages, and of disk space. */
+/** Amounts of ordinary memory, huge pages and disk space, in MiB. */
 type Resources = Record<(typeof RESOURCES)[number], number>;
 
-/** A guest with a `mem_path` takes its whole `maxmem`, from the huge pages of the node if that path has some. */
-function demandOn({ survey, layout }: PlacementFacts, node: string, instance: string, need: Need): Resources {
+/** Returns the resources that an instance takes on this node. */
+function computeDemand(
+  { survey, layout }: PlacementFacts,
+  node: string,
+  instance: string,
+  need: Need,
+): Resources {
   const { memory, disk } = need;
   if (memory === 0 || survey?.needs.preallocating.has(instance) !== true) {
     return { memory, hugeMemory: 0, disk };
   }
-  const whole = layout?.residents.get(instance)?.memory ?? memory;
+
+  // A guest with a `mem_path` takes its whole `maxmem`, from the node's huge pages if that path has some.
+  const maxMemory = layout?.residents.get(instance)?.memory ?? memory;
   const hasHugePages = survey.answers.get(node)?.hugeMemory !== undefined;
-  return hasHugePages ? { memory: 0, hugeMemory: whole, disk } : { memory: whole, hugeMemory: 0, disk };
+  return hasHugePages
+    ? { memory: 0, hugeMemory: maxMemory, disk }
+    : { memory: maxMemory, hugeMemory: 0, disk };
 }
 
+/**
+ * Whether no other node could be better. The instance policy does not count, as it is the same on all nodes.
+ */
 function isWellPlaced(placement: Placement | undefined): boolean {
   return placement?.kind === 'fits' && placement.broken.every(({ rule }) => rule === 'instance-policy');
 }
 
 /** Whether the new placements are better than the old ones. They are not if any instance loses its place. */
 function isBetter(next: Placements, before: Placements): boolean {
-  const rate = (placement: Placement | undefined): number =>
-    placement?.kind === 'fits' ? 1 + Number(placement.node !== undefined) : 0;
-  const gains = [...before].map(([name, placement]) => rate(next.get(name)) - rate(placement));
+  const gains = [...before].map(
+    ([name, placement]) => ratePlacement(next.get(name)) - ratePlacement(placement),
+  );
   if (gains.some((gain) => gain !== 0)) return gains.every((gain) => gain >= 0);
-  const listBroken = (placements: Placements): readonly BrokenRule[] =>
-    [...placements.values()].flatMap((placement) => (placement.kind === 'fits' ? placement.broken : []));
-  return compareBroken(listBroken(next), listBroken(before)) < 0;
+
+  return compareBroken(listBrokenRules(next), listBrokenRules(before)) < 0;
+}
+
+/** Returns 0 for no place, 1 for a place that is left to Ganeti's allocator, and 2 for a chosen node. */
+function ratePlacement(placement: Placement | undefined): number {
+  if (placement?.kind !== 'fits') return 0;
+  return placement.node === undefined ? 1 : 2;
+}
+
+function listBrokenRules(placements: Placements): readonly BrokenRule[] {
+  return [...placements.values()]
+    .filter((placement) => placement.kind === 'fits')
+    .flatMap(({ broken }) => broken);
 }
 
 /**
- * Finds the instances that are better off where they are than on their old node, and says why. All others count as
- * returned. Key: name of the instance.
+ * Finds the instances that are better off where they are than back on their old node. Each instance without
+ * an objection counts as returned when the later ones are checked.
+ *
+ * @returns The objection for each such instance, by its name.
  */
 export function findObjectionsToReturn(
   facts: PlacementFacts,
@@ -120,37 +189,41 @@ export function findObjectionsToReturn(
   const placer = new Placer(facts);
   const group = facts.targets.find(({ name }) => name === home)?.group ?? '';
   const objections = new Map<string, string>();
+
   for (const instance of instances) {
     const assess = placer.createAssessor(instance, group);
-    const there = assess(home);
-    const here = assess(facts.layout?.residents.get(instance)?.primary ?? '');
+    const brokenAtHome = assess(home);
+    const brokenNow = assess(facts.layout?.residents.get(instance)?.primary ?? '');
     const lack = facts.survey?.mayBePrepared ? undefined : findLack(facts.survey, instance, home, true);
-    const objection = lack ?? (compareBroken(there, here) > 0 ? describeBroken(there) : undefined);
-    if (objection === undefined) {
-      placer.move(instance, home);
+
+    if (lack !== undefined) {
+      objections.set(instance, lack);
+    } else if (compareBroken(brokenAtHome, brokenNow) > 0) {
+      objections.set(instance, describeBroken(brokenAtHome));
     } else {
-      objections.set(instance, objection);
+      placer.move(instance, home);
     }
   }
   return objections;
 }
 
-/** A target, without what more important instances have taken. */
+/** A target node, with the resources that the instances placed so far have left. */
 interface Room extends Target {
   readonly free: Resources | undefined;
   instances: number;
 }
 
+/** A possible node for an instance, and the soft rules that the instance would break there. */
 interface Choice {
   readonly room: Room;
   readonly broken: readonly BrokenRule[];
 }
 
-/**
- * Without advice, nodes with nearly the most free memory count as equal, and the one with the fewest instances wins.
- * Free memory changes each second, and the prediction of `gnt-ha check` must come true.
- */
-const NEARLY = 0.9;
+interface Reservation extends Choice {
+  readonly demand: Resources;
+}
+
+type NoPlace = Extract<Placement, { kind: 'no-place' }>;
 
 /** Places instances one after the other, and remembers what each has taken. */
 class Placer {
@@ -169,37 +242,47 @@ class Placer {
   }
 
   placeInOrder(requests: readonly PlacementRequest[]): Placements {
-    // A DRBD instance has no choice. So the others avoid its secondary node, even if they come first.
-    for (const { instance, move, needs } of requests) if (move !== 'none') this.move(instance, needs[0]?.on);
+    // A DRBD instance has no choice. Count it on its secondary node now, so that even earlier requests see
+    // it.
+    for (const { instance, move, needs } of requests) {
+      if (move !== 'none') this.move(instance, needs[0]?.on);
+    }
+
     return new Map(requests.map((request) => [request.instance, this.#place(request)]));
   }
 
-  /** Counts the instance on this node. Undefined: where the layout has it. */
+  /** Counts the instance on this node, or on its original node if `node` is undefined. */
   move(instance: string, node: string | undefined): void {
     const original = this.#facts.layout?.residents.get(instance);
     if (original === undefined) return;
+
     const moved = node === undefined ? original : movedTo(original, node);
     count(this.#loads, this.#moved.get(instance) ?? original, -1);
     count(this.#loads, moved, 1);
     this.#moved.set(instance, moved);
   }
 
+  /** Returns a function that lists the soft rules that the instance would break on a node. */
   createAssessor(instance: string, group: string): (node: string) => readonly BrokenRule[] {
-    const resident = this.#facts.layout?.residents.get(instance);
-    if (resident === undefined) return () => [];
-    const current = this.#moved.get(instance) ?? resident;
-    const others = new Map(
-      [current.primary, current.secondary ?? ''].flatMap((name) => {
-        const load = this.#loads.get(name);
-        return load === undefined ? [] : [[name, load] as const];
-      }),
-    );
-    count(others, current, -1);
-    const loadOf = (name: string): NodeLoad | undefined => others.get(name) ?? this.#loads.get(name);
-    const assess = createAssessor(resident, {
-      source: loadOf(resident.primary),
-      group: this.#rooms.flatMap((room) => (room.group === group ? (loadOf(room.name) ?? []) : [])),
-    });
+    const original = this.#facts.layout?.residents.get(instance);
+    if (original === undefined) return () => [];
+
+    // Subtract the instance from a copy of its nodes' totals, so that it does not compete with itself.
+    const current = this.#moved.get(instance) ?? original;
+    const ownLoads = new Map<string, NodeLoad>();
+    for (const name of [current.primary, current.secondary ?? '']) {
+      const load = this.#loads.get(name);
+      if (load !== undefined) ownLoads.set(name, load);
+    }
+    count(ownLoads, current, -1);
+
+    const loadOf = (name: string): NodeLoad | undefined => ownLoads.get(name) ?? this.#loads.get(name);
+    const groupLoads = this.#rooms
+      .filter((room) => room.group === group)
+      .map((room) => loadOf(room.name))
+      .filter((load) => load !== undefined);
+    const assess = createAssessor(original, { source: loadOf(original.primary), group: groupLoads });
+
     return (name) => {
       const load = loadOf(name);
       return load === undefined ? [] : assess(load);
@@ -209,61 +292,78 @@ class Placer {
   /** Reserves room on all nodes that the request needs, or on none of them. */
   #place(request: PlacementRequest): Placement {
     const { instance, group, needs, move, tried = [] } = request;
-    const chosen: (Choice & { readonly demand: Resources })[] = [];
+
+    const chosen: Reservation[] = [];
     for (const need of needs) {
       const choice = this.#choose(request, need, chosen);
       if ('kind' in choice) {
         this.move(instance, undefined);
         return choice;
       }
-      chosen.push({ ...choice, demand: demandOn(this.#facts, choice.room.name, instance, need) });
+      chosen.push({ ...choice, demand: computeDemand(this.#facts, choice.room.name, instance, need) });
     }
-    for (const { room, demand } of chosen) {
-      if (move !== 'none') room.instances += 1;
-      if (room.free !== undefined) for (const resource of RESOURCES) room.free[resource] -= demand[resource];
-    }
-    const [first] = chosen;
-    const isNamed =
+    for (const reservation of chosen) reserve(reservation, request);
+
+    // Ganeti's allocator knows neither where an attempt has failed, nor what a node lacks.
+    const mustNameNodes =
       tried.length > 0 ||
       this.#rooms.some((room) => room.group === group && this.#findLack(request, room.name));
-    const node = isNamed || first?.room.free !== undefined ? first?.room.name : undefined;
+    const [first] = chosen;
+    const node = mustNameNodes || first?.room.free !== undefined ? first?.room.name : undefined;
     if (move !== 'none' && node !== undefined) this.move(instance, node);
-    const named = isNamed ? { named: chosen.map(({ room }) => room.name) } : {};
-    return { kind: 'fits', node, broken: first?.broken ?? [], ...named };
+
+    const fit: Fit = { kind: 'fits', node, broken: first?.broken ?? [] };
+    return mustNameNodes ? { ...fit, named: chosen.map(({ room }) => room.name) } : fit;
   }
 
-  /** Returns the best node, or why there is none. */
+  /** Returns the best node for one need, or why there is none. */
   #choose(request: PlacementRequest, need: Need, taken: readonly Choice[]): Choice | NoPlace {
     const { instance, group, move, isCopied = false } = request;
-    const { layout, survey, advice } = this.#facts;
-    const resident = layout?.residents.get(instance);
-    const onAnyNode = resident === undefined ? [] : checkPolicy(resident);
-    const assess = move === 'none' ? () => onAnyNode : this.createAssessor(instance, group);
-    const possible = this.#rooms.filter(
-      (room) =>
-        (need.on === undefined ? room.group === group : room.name === need.on) &&
-        !need.not.includes(room.name),
-    );
-    if (possible[0] === undefined) return noPlace('its group has too few other online nodes');
-    // Scenario: `a-failover-avoids-nodes-that-lack-a-bridge-a-file-or-the-storage`.
-    const able = possible.filter(({ name }) => survey?.mayBePrepared || !this.#findLack(request, name));
-    if (able.length === 0) {
-      return { ...noPlace(this.#findLack(request, possible[0].name) ?? ''), isLacking: true };
-    }
-    const assessed = able.map((room) => ({ room, broken: assess(room.name) }));
-    // A live migration against the migration tags would fail, or crash the guest. A guest that boots anew is not
+    const { layout, advice } = this.#facts;
+    const capable = this.#listCapableNodes(request, need);
+    if ('kind' in capable) return capable;
+
+    const original = layout?.residents.get(instance);
+    const brokenEverywhere = original === undefined ? [] : checkPolicy(original);
+    const assess = move === 'none' ? () => brokenEverywhere : this.createAssessor(instance, group);
+    const assessed = capable.map((room) => ({ room, broken: assess(room.name) }));
+
+    // A live migration against the migration tags would fail or crash the guest. A fresh boot is not
     // affected.
     const allowed = assessed.filter(({ broken }) => move !== 'live' || broken[0]?.rule !== 'migration-tag');
-    if (allowed.length === 0) return noPlace(`it cannot migrate: ${assessed[0]?.broken[0]?.text}`);
-    const open = allowed.filter(({ room }) => !taken.some((choice) => choice.room === room));
-    const fitting = open.filter(({ room }) => this.#hasRoom(room, instance, need));
+    if (allowed.length === 0) return toNoPlace(`it cannot migrate: ${assessed[0]?.broken[0]?.text}`);
+
+    const available = allowed.filter(({ room }) => !taken.some((choice) => choice.room === room));
+    const fitting = available.filter(({ room }) => this.#hasRoom(room, instance, need));
     const best = selectBest(this.#prefer(fitting, request), need, advice?.get(instance));
     if (best !== undefined) return best;
-    const unreported = open.filter(({ room }) => room.free === undefined);
-    const [next] = isCopied ? [] : this.#prefer(unreported, request);
-    if (next !== undefined) return need.on === undefined ? { room: next.room, broken: onAnyNode } : next;
-    if (unreported.length === allowed.length) return noPlace('no possible node reports its free resources');
-    return noPlace(describeShortage(demandOn(this.#facts, able[0]?.name ?? '', instance, need)));
+
+    // No node is known to have room, but one that has not reported its free resources may have some.
+    const unreported = available.filter(({ room }) => room.free === undefined);
+    const [fallback] = isCopied ? [] : this.#prefer(unreported, request);
+    if (fallback !== undefined) {
+      return need.on === undefined ? { room: fallback.room, broken: brokenEverywhere } : fallback;
+    }
+
+    if (unreported.length === allowed.length) return toNoPlace('no possible node reports its free resources');
+    return toNoPlace(describeShortage(computeDemand(this.#facts, capable[0]?.name ?? '', instance, need)));
+  }
+
+  /**
+   * Returns the nodes that a need allows and that could run the instance, or why there are none.
+   * Scenario: `a-failover-avoids-nodes-that-lack-a-bridge-a-file-or-the-storage`.
+   */
+  #listCapableNodes(request: PlacementRequest, need: Need): readonly Room[] | NoPlace {
+    const possible = this.#rooms
+      .filter((room) => (need.on === undefined ? room.group === request.group : room.name === need.on))
+      .filter((room) => !need.not.includes(room.name));
+    if (possible[0] === undefined) return toNoPlace('its group has too few other online nodes');
+
+    const { survey } = this.#facts;
+    const capable = possible.filter(({ name }) => survey?.mayBePrepared || !this.#findLack(request, name));
+    if (capable.length > 0) return capable;
+
+    return { ...toNoPlace(this.#findLack(request, possible[0].name) ?? ''), isLacking: true };
   }
 
   #findLack({ instance, needs }: PlacementRequest, node: string): string | undefined {
@@ -271,15 +371,15 @@ class Placer {
     return findLack(this.#facts.survey, instance, node, getsDisks);
   }
 
-  /** Ganeti wants `minmem` of ordinary memory to be free, even for a guest on huge pages. */
   #hasRoom({ name, free }: Room, instance: string, need: Need): boolean {
-    const demand = demandOn(this.#facts, name, instance, need);
-    return (
-      free !== undefined && free.memory >= need.memory && RESOURCES.every((key) => free[key] >= demand[key])
-    );
+    // Ganeti requires `minmem` of ordinary memory to be free, even for a guest on huge pages.
+    if (free === undefined || free.memory < need.memory) return false;
+
+    const demand = computeDemand(this.#facts, name, instance, need);
+    return RESOURCES.every((resource) => free[resource] >= demand[resource]);
   }
 
-  /** Keeps the nodes on which the job is most likely to succeed, and to do so at once. That outranks all soft rules. */
+  /** Keeps the nodes on which the job is most likely to succeed at once, which outranks all soft rules. */
   #prefer(choices: readonly Choice[], request: PlacementRequest): readonly Choice[] {
     const { move, tried = [] } = request;
     const { survey } = this.#facts;
@@ -290,40 +390,62 @@ class Placer {
       // Scenario: `a-failover-avoids-a-node-with-a-full-run`.
       ({ isSick }) => isSick === true,
       ({ name }) => survey?.answers.has(name) === false,
-      // The guest is down meanwhile. Scenario: `a-failover-avoids-a-node-that-a-long-job-has-locked`.
+      // A lock matters only if the guest is down while its job waits.
+      // Scenario: `a-failover-avoids-a-node-that-a-long-job-has-locked`.
       ({ isLocked }) => move === 'cold' && isLocked === true,
     ];
-    return drawbacks.reduce((left, rate) => {
-      const least = Math.min(...left.map(({ room }) => Number(rate(room))));
-      return left.filter(({ room }) => Number(rate(room)) === least);
-    }, choices);
+
+    // For each drawback, the most serious first, keep the nodes that have the least of it.
+    let remaining = choices;
+    for (const rate of drawbacks) {
+      const least = Math.min(...remaining.map(({ room }) => Number(rate(room))));
+      remaining = remaining.filter(({ room }) => Number(rate(room)) === least);
+    }
+    return remaining;
   }
 }
 
-type NoPlace = Extract<Placement, { kind: 'no-place' }>;
+/** Takes the resources of one instance from a node. */
+function reserve({ room, demand }: Reservation, { move }: PlacementRequest): void {
+  if (move !== 'none') room.instances += 1;
+  if (room.free === undefined) return;
 
-function noPlace(because: string): NoPlace {
+  for (const resource of RESOURCES) room.free[resource] -= demand[resource];
+}
+
+function toNoPlace(because: string): NoPlace {
   return { kind: 'no-place', because };
 }
 
+/**
+ * The share of the roomiest node's free resources from which another node counts as just as roomy. Free
+ * memory changes every second, and the prediction of `gnt-ha check` must come true nevertheless.
+ */
+const ROOMY_SHARE = 0.9;
+
+/**
+ * Chooses a node by the soft rules, then by the advice of `hail`, the free resources and the fewest
+ * instances.
+ */
 function selectBest(fitting: readonly Choice[], need: Need, advised: string | undefined): Choice | undefined {
-  const [least] = fitting.toSorted((left, right) => compareBroken(left.broken, right.broken));
-  const equal = fitting.filter(({ broken }) => compareBroken(broken, least?.broken ?? []) === 0);
-  // The resource that is usually scarce: disk space if the step creates disks, otherwise memory.
-  const freeOf = ({ room }: Choice): number => room.free?.[need.disk > 0 ? 'disk' : 'memory'] ?? 0;
-  const most = Math.max(...equal.map(freeOf));
-  const roomy = equal.filter((choice) => freeOf(choice) >= NEARLY * most);
-  return (
-    equal.find(({ room }) => room.name === advised) ??
-    roomy.toSorted((left, right) => left.room.instances - right.room.instances)[0]
-  );
+  const [leastBroken] = fitting.toSorted((left, right) => compareBroken(left.broken, right.broken));
+  const equallyGood = fitting.filter(({ broken }) => compareBroken(broken, leastBroken?.broken ?? []) === 0);
+
+  const advisedChoice = equallyGood.find(({ room }) => room.name === advised);
+  if (advisedChoice !== undefined) return advisedChoice;
+
+  const scarceResource = need.disk > 0 ? 'disk' : 'memory';
+  const freeOf = ({ room }: Choice): number => room.free?.[scarceResource] ?? 0;
+  const mostFree = Math.max(...equallyGood.map(freeOf));
+  const roomy = equallyGood.filter((choice) => freeOf(choice) >= ROOMY_SHARE * mostFree);
+  return roomy.toSorted((left, right) => left.room.instances - right.room.instances)[0];
 }
 
 function describeShortage({ memory, hugeMemory, disk }: Resources): string {
-  const needs = [
-    ...(memory > 0 ? [`${memory} MiB of memory`] : []),
-    ...(hugeMemory > 0 ? [`${hugeMemory} MiB of huge pages`] : []),
-    ...(disk > 0 ? [`${disk} MiB of disk`] : []),
-  ];
+  const needs: string[] = [];
+  if (memory > 0) needs.push(`${memory} MiB of memory`);
+  if (hugeMemory > 0) needs.push(`${hugeMemory} MiB of huge pages`);
+  if (disk > 0) needs.push(`${disk} MiB of disk`);
+
   return `no online node of its group has ${needs.join(' and ')} free, apart from what more important instances need`;
 }

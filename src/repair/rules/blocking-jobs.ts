@@ -17,14 +17,15 @@ import type { RepairFacts, RepairPlan, Submitted } from '../facts.ts';
 import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
 
+/** The opcode of `gnt-backup export`. */
 export const EXPORT = 'OP_BACKUP_EXPORT';
 
-/** It locks all nodes until it ends (lib/cmdlib/backup.py). */
+/** Whether an opcode exports to a node of this cluster, which locks all nodes (lib/cmdlib/backup.py). */
 function isLocalExport(op: Opcode): boolean {
   return op.OP_ID === EXPORT && op.mode !== 'remote';
 }
 
-/** An export that changes no data. */
+/** Whether an opcode is a local export that changes no data. */
 function isBackup(op: Opcode): boolean {
   return isLocalExport(op) && op.remove_instance !== true && op.zero_free_space !== true;
 }
@@ -38,58 +39,79 @@ export function hasLastingExport(running: readonly Opcode[], clusterTags: readon
   return running.some((op) => isLocalExport(op) && !mayEnd(op, clusterTags));
 }
 
+/** The state of Ganeti's job queue, as the input of the rules for blocking jobs. */
 export interface QueueFacts {
   readonly jobs: readonly OpenJob[];
   readonly locks: readonly GanetiLock[];
   /** How many jobs luxid runs at a time. */
   readonly slots: number;
   readonly clusterTags: readonly string[];
-  /** The jobs that work on crashed guests, or on those of a dead node. A start or failover is submitted only after their end. */
+  /**
+   * Other people's jobs on crashed guests or those of a dead node. A start or failover waits for their end.
+   */
   readonly stranded: readonly number[];
 }
 
-/** Such a job has changed nothing yet. A guest that is down cannot migrate anyway. */
+/**
+ * Whether a waiting job can be removed without loss: a backup, or the migration of a guest that is down.
+ * Neither has changed anything yet.
+ *
+ * @param isOnInstance Whether the job holds the lock of the instance that is being recovered.
+ */
 function canStepAside({ status, ops }: OpenJob, isOnInstance: boolean): boolean {
   const [op, ...more] = ops;
   if (status !== 'waiting' || op === undefined || more.length > 0) return false;
-  return isBackup(op) || (isOnInstance && op.OP_ID === 'OP_INSTANCE_MIGRATE' && op.cleanup !== true);
+
+  const isMigration = op.OP_ID === 'OP_INSTANCE_MIGRATE' && op.cleanup !== true;
+  return isBackup(op) || (isOnInstance && isMigration);
 }
 
-/** Returns the jobs at the ends of all chains in which this job waits: those that run, or that can step aside. */
+/** Returns the running or removable jobs for which a job waits, directly or through other waiting jobs. */
 export function listObstacles(id: number, { jobs, locks }: QueueFacts): readonly OpenJob[] {
   const byId = new Map(jobs.map((job) => [job.id, job]));
   const reached = new Set([id]);
   const obstacles = new Set<OpenJob>();
-  for (const next of reached) {
-    const job = byId.get(next);
+
+  const visitLockOwner = (ownerId: number, isOnInstance: boolean): void => {
+    const owner = byId.get(ownerId);
+
+    // A waiting job soon releases the instance (see `splitIfContended`). Clearing its way would let it begin.
+    const willReleaseLock = isOnInstance && owner?.status === 'waiting';
+    if (owner !== undefined && canStepAside(owner, isOnInstance)) {
+      obstacles.add(owner);
+    } else if (!willReleaseLock) {
+      reached.add(ownerId);
+    }
+  };
+
+  // The loop is a breadth-first search, because it also visits the IDs that it adds to the set.
+  for (const currentId of reached) {
+    const job = byId.get(currentId);
     if (job === undefined) continue;
-    if (job.running !== undefined && next !== id) obstacles.add(job);
-    for (const before of listDependencies(job)) reached.add(before);
-    for (const [owner, names] of findBlockers(next, locks)) {
-      const blocker = byId.get(owner);
-      const isOnInstance = next === id && names.some((name) => name.startsWith('instance/'));
-      if (blocker !== undefined && canStepAside(blocker, isOnInstance)) {
-        obstacles.add(blocker);
-      }
-      // Any other job that waits soon lets go of the instance: see `splitIfContended`. Clearing its way would make it begin.
-      else if (!isOnInstance || blocker?.status !== 'waiting') {
-        reached.add(owner);
-      }
+
+    if (job.running !== undefined && currentId !== id) obstacles.add(job);
+    for (const dependency of listDependencies(job)) reached.add(dependency);
+    for (const [ownerId, lockNames] of findBlockers(currentId, locks)) {
+      const isOnInstance = currentId === id && lockNames.some((name) => name.startsWith('instance/'));
+      visitLockOwner(ownerId, isOnInstance);
     }
   }
   return [...obstacles];
 }
 
+/** The jobs that have to give way to a recovery. */
 export interface UnblockingPlan {
-  /** Backups that run, and are ended. */
+  /** The running backups that are ended. */
   readonly end: readonly OpenJob[];
-  /** Jobs that have not begun, and are killed. The backups among them are submitted again. */
+  /** The waiting jobs that are killed. The backups among them are submitted again. */
   readonly cancel: readonly OpenJob[];
 }
 
 /**
- * `recovery`: the unfinished jobs that bring back guests that are down.
+ * Decides which jobs give way to a recovery.
  * Scenarios: `a-backup-is-ended-for-a-failover`, `a-tag-keeps-a-backup-running`.
+ *
+ * @param recovery The unfinished jobs that bring back guests that are down.
  */
 export function planUnblocking(recovery: readonly OpenJob[], facts: QueueFacts): UnblockingPlan {
   const { jobs, slots, clusterTags, stranded } = facts;
@@ -97,26 +119,29 @@ export function planUnblocking(recovery: readonly OpenJob[], facts: QueueFacts):
   const end = jobs
     .filter((job) => obstacles.includes(job) || stranded.includes(job.id))
     .filter(({ running }) => running !== undefined && mayEnd(running, clusterTags));
+
+  // Waiting backups occupy job slots, and would take the locks that an ended backup releases.
   const lacksSlot =
     recovery.some(({ status }) => status === 'queued') &&
     jobs.filter(({ status }) => status !== 'queued').length >= slots;
-  // The next backup would take the locks that the last one gives up.
-  const next = end.length > 0 || lacksSlot ? jobs.filter((job) => canStepAside(job, false)) : [];
-  return {
-    end,
-    cancel: [...new Set([...obstacles.filter(({ running }) => running === undefined), ...next])],
-  };
+  const waitingBackups = end.length > 0 || lacksSlot ? jobs.filter((job) => canStepAside(job, false)) : [];
+
+  const waitingObstacles = obstacles.filter(({ running }) => running === undefined);
+  return { end, cancel: [...new Set([...waitingObstacles, ...waitingBackups])] };
 }
 
-/** Whether no job of the recovery runs, and one of our jobs is queued although all that it depends on has ended. */
+/** Whether no job of the recovery runs, although one of our queued jobs has no unfinished dependency. */
 export function isRecoveryStalled(recovery: readonly OpenJob[], jobs: readonly OpenJob[]): boolean {
   if (recovery.length === 0 || recovery.some(({ status }) => status === 'running')) return false;
+
   const open = new Set(jobs.map(({ id }) => id));
   const queued = jobs.filter(({ status, ops }) => status === 'queued' && ops.some(isOwnOpcode));
   return queued.some((job) => !listDependencies(job).some((id) => open.has(id)));
 }
 
-/** Whether this is our own failover, waits for the lock of a single node, and could have another target. */
+/**
+ * Whether a job is one of our failovers that waits for the lock of one node, and could use another target.
+ */
 export function canUseOtherTarget({ id, ops }: OpenJob, obstacle: OpenJob, { locks }: QueueFacts): boolean {
   const names = findBlockers(id, locks).get(obstacle.id) ?? [];
   const isOfOneNode = names.length > 0 && names.every((name) => /^node(-res)?\/\w/.test(name));
@@ -128,26 +153,30 @@ function isOfRepair(op: Opcode): boolean {
 }
 
 /**
- * Whether this is our own failover, and only Ganeti's post hooks are left of it. They go on without the job, and their
- * result changes nothing (lib/mcpu.py, _ExecLU). `sources`: the primary node before each job.
+ * Whether a job is one of our failovers of which only the post hooks are left. The hooks keep running without
+ * the job, and their result changes nothing (lib/mcpu.py, _ExecLU).
  * Scenario: `a-slow-hook-after-a-failover-delays-no-other-failover`.
+ *
+ * @param sources The primary node of each job's instance before that job.
  */
 export function hasOnlyHooksLeft(
   { id, ops, running }: OpenJob,
   { instances }: RepairFacts,
   sources: ReadonlyMap<number, string>,
 ): boolean {
-  if (running?.OP_ID !== 'OP_INSTANCE_FAILOVER' || running !== ops.at(-1) || !isOfRepair(running)) {
-    return false;
-  }
+  const isInFinalFailover = running?.OP_ID === 'OP_INSTANCE_FAILOVER' && running === ops.at(-1);
+  if (!isInFinalFailover || !isOfRepair(running)) return false;
+
+  // The failover has done its work if the guest runs, and has another primary node than before.
   const instance = instances.find(({ name }) => name === running.instance_name);
   const source = sources.get(id);
   return instance?.observed.state.kind === 'running' && source !== undefined && source !== instance.primary;
 }
 
 /**
- * Returns the node, if this is the agents' job that marks it offline, and only its post hooks are left. The offline flag
- * alone does not show that: after it Ganeti still promotes another candidate, and revokes the node's keys.
+ * Returns the node that an agent's job has marked offline, if only the post hooks of that job are left. The
+ * offline flag alone does not show this: Ganeti still has to promote another candidate and revoke the node's
+ * keys.
  * Scenario: `a-slow-hook-after-the-offline-job-delays-no-failover`.
  */
 export function findOfflinedNode(
@@ -155,15 +184,16 @@ export function findOfflinedNode(
   hook: RunningHook,
   { nodes }: RepairFacts,
 ): string | undefined {
-  const isOwn = running?.offline === true && isAgentSource(opcodeSource(running));
+  const isOwnOfflineJob = running?.offline === true && isAgentSource(opcodeSource(running));
+
+  // Check the node itself, because Ganeti also runs the `config-update` hooks after an opcode has failed.
   const node = nodes.get(hook.target);
-  // Ganeti also runs the hooks of `config-update` after an opcode that has failed.
-  return isOwn && hook.isPost && node?.state === 'dead' && node.offlineBy === undefined
-    ? hook.target
-    : undefined;
+  const isMarkedOffline = node?.state === 'dead' && node.offlineBy === undefined;
+
+  return isOwnOfflineJob && hook.isPost && isMarkedOffline ? hook.target : undefined;
 }
 
-/** For a hook that holds up the recovery of these instances. */
+/** Returns the problem for a hook that delays the recovery of these instances. */
 export function describeSlowHook(
   { id }: OpenJob,
   { path }: RunningHook,
@@ -174,7 +204,7 @@ export function describeSlowHook(
   return { code: Reason.recoveryWaitsForJob, topic: `job-${id}`, job: id, instances, text, remedy };
 }
 
-/** For a running job that holds up the recovery of these instances. */
+/** Returns the problem for a running job that delays the recovery of these instances. */
 export function describeBlockingJob({ id, running }: OpenJob, instances: readonly string[]): Problem {
   const what = [running?.OP_ID, running?.instance_name]
     .filter((part) => typeof part === 'string')
@@ -183,63 +213,93 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
     running !== undefined && isBackup(running)
       ? advise('To let a recovery end backups', 'gnt-ha setup --set repairs.keep-exports=false')
       : advise('See', `gnt-job info ${id}`);
+
   const text = `The recovery of ${listSome(instances)} waits for the locks of job ${id} (${what})`;
   return { code: Reason.recoveryWaitsForJob, topic: `job-${id}`, job: id, instances, text, remedy };
 }
 
+/** The jobs for which the guests that are down have to wait. */
 export interface Recovery extends Pick<QueueFacts, 'stranded'> {
-  /** The jobs that must end before a guest is back. Value: their instances; a shared job has several. */
+  /** The jobs that bring guests back, each with its instances. A shared job has several. */
   readonly jobs: ReadonlyMap<number, readonly string[]>;
 }
 
 export const NO_RECOVERY: Recovery = { jobs: new Map(), stranded: [] };
 
-/** What the guests that are down wait for, after a pass. During a pause nothing gives way. */
+/**
+ * Finds the jobs for which absent guests wait after a pass. During a pause it finds none, so nothing gives
+ * way.
+ */
 export function findRecovery(
   facts: RepairFacts,
   plan: RepairPlan,
   submitted: readonly Submitted[],
 ): Recovery {
   if (!isAllowed(forAnyRecovery(facts.situation), 'move-instance')) return NO_RECOVERY;
+
   const absent = facts.instances.filter(
     ({ adminState, observed }) => adminState === 'up' && isAbsent(observed.state),
   );
-  const states = new Map(absent.map(({ name, observed }) => [name, observed.state.kind]));
-  const hit = new Set(
-    absent.flatMap(({ name, primary }) => (facts.nodes.get(primary)?.state === 'dead' ? [name] : [])),
-  );
-  const own = [
-    // A failover by hand from a dead node takes the place of ours.
+  const down = absent.filter(({ observed }) => observed.state.kind === 'down');
+  const onDeadNode = absent.filter(({ primary }) => facts.nodes.get(primary)?.state === 'dead');
+  const guests: AbsentGuests = {
+    all: new Set(absent.map(({ name }) => name)),
+    down: new Set(down.map(({ name }) => name)),
+    onDeadNode: new Set(onDeadNode.map(({ name }) => name)),
+  };
+
+  return {
+    jobs: findRecoveryJobs(facts, submitted, guests),
+    stranded: listStrandedJobs(facts, plan, guests),
+  };
+}
+
+/** The names of the instances that should run, but are not seen running. */
+interface AbsentGuests {
+  readonly all: ReadonlySet<string>;
+  /** The absent guests that are known to be down. */
+  readonly down: ReadonlySet<string>;
+  readonly onDeadNode: ReadonlySet<string>;
+}
+
+function findRecoveryJobs(
+  facts: RepairFacts,
+  submitted: readonly Submitted[],
+  guests: AbsentGuests,
+): Recovery['jobs'] {
+  const earlierJobs = facts.jobs.filter(({ status, repair, isReconciling, step, instances }) => {
+    // An administrator's failover from a dead node takes the place of ours.
     // Scenario: `a-backup-is-ended-for-a-failover-by-hand-from-a-dead-node`.
-    ...facts.jobs.filter(
-      ({ status, repair, isReconciling, step, instances: [name = ''] }) =>
-        status === 'unfinished' &&
-        (repair !== undefined || isReconciling || (step === 'failover' && hit.has(name))),
-    ),
-    ...submitted.map(({ job, step, on }) => ({ id: job, step, instances: [on.name] })),
-  ];
-  // A start is submitted only after an earlier job has written its tags.
+    const isFailoverFromDeadNode = step === 'failover' && guests.onDeadNode.has(instances[0] ?? '');
+    return status === 'unfinished' && (repair !== undefined || isReconciling || isFailoverFromDeadNode);
+  });
+  const newJobs = submitted.map(({ job, step, on }) => ({ id: job, step, instances: [on.name] }));
+
   const jobs = new Map<number, readonly string[]>();
-  for (const { id, step, instances } of own) {
+  for (const { id, step, instances } of [...earlierJobs, ...newJobs]) {
     const [name = ''] = instances;
-    if (isUrgent(step) ? states.has(name) : states.get(name) === 'down') {
-      jobs.set(id, [...(jobs.get(id) ?? []), name]);
-    }
+
+    // For a guest that is down even a tag job counts, because its start is submitted only after that job.
+    const isAwaited = isUrgent(step) ? guests.all.has(name) : guests.down.has(name);
+    if (isAwaited) jobs.set(id, [...(jobs.get(id) ?? []), name]);
   }
-  // Scenario: `a-guest-that-crashes-during-its-own-backup-is-started`.
-  const crashed = new Set(
-    plan.instances.flatMap(({ instance, diagnosis, policy }) => {
-      const isDue = diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
-      return isDue && states.get(instance) === 'down' && isAllowed(facts.situation, 'start-instance')
-        ? [instance]
-        : [];
-    }),
-  );
-  const stranded = facts.jobs
-    .filter(
-      ({ status, repair, isStandingBy }) => status === 'unfinished' && repair === undefined && !isStandingBy,
-    )
-    .filter(({ instances }) => instances.some((name) => hit.has(name) || crashed.has(name)))
+  return jobs;
+}
+
+/**
+ * Returns other people's jobs that work on a guest which has crashed, or whose node is dead.
+ * Scenario: `a-guest-that-crashes-during-its-own-backup-is-started`.
+ */
+function listStrandedJobs(facts: RepairFacts, plan: RepairPlan, guests: AbsentGuests): readonly number[] {
+  const mayStartGuests = isAllowed(facts.situation, 'start-instance');
+  const waitingGuests = new Set(guests.onDeadNode);
+  for (const { instance, diagnosis, policy } of plan.instances) {
+    const isDue = diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
+    if (isDue && mayStartGuests && guests.down.has(instance)) waitingGuests.add(instance);
+  }
+
+  return facts.jobs
+    .filter((job) => job.status === 'unfinished' && job.repair === undefined && !job.isStandingBy)
+    .filter(({ instances }) => instances.some((name) => waitingGuests.has(name)))
     .map(({ id }) => id);
-  return { jobs, stranded };
 }

@@ -90,8 +90,9 @@ function changeTags(
 /**
  * Whether the failure of a repair of this type no longer counts.
  *
- * A failure is over if the instance is healthy, if it needs a start, or if it needs a failover and a less risky
- * repair has failed. After a failed reinstallation, only an administrator can tell whether the disks are empty.
+ * A failure is over if the instance is healthy, if it needs a start, or if it needs a failover and a less
+ * risky repair has failed. After a failed reinstallation, only an administrator can tell whether the disks
+ * are empty.
  * Scenario: `a-failed-migration-forbids-no-failover-and-is-forgotten-when-a-person-has-mended-it`.
  */
 function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceCase): boolean {
@@ -236,8 +237,8 @@ function waitForJobs(because: string): Wait {
 }
 
 /**
- * Returns the change that replaces the `pending` tags of these repairs with `result` tags. Its job sets the new
- * tags before it removes the old ones.
+ * Returns the change that replaces the `pending` tags of these repairs with `result` tags. Its job sets the
+ * new tags before it removes the old ones.
  * @replaceable
  */
 export function endRepairs(
@@ -261,7 +262,8 @@ export function endRepairs(
 /**
  * Ends a repair as failed.
  *
- * @param failed The repair, with the `type` of the step that has failed. `isFailureOver` depends on that type.
+ * @param failed The repair, with the `type` of the step that has failed. `isFailureOver` depends on that
+ * type.
  */
 function failRepair(instanceCase: InstanceCase, failed: PendingRepair, why: string): InstanceDecision {
   const change = endRepairs(instanceCase, [failed], 'failure');
@@ -288,8 +290,8 @@ export function decideHealthy(instanceCase: InstanceCase): InstanceDecision {
 }
 
 /**
- * Returns why the instance may not be healthy although its nodes are online. An unfinished reinstallation leaves
- * empty disks.
+ * Returns why the instance may not be healthy although its nodes are online. An unfinished reinstallation
+ * leaves empty disks.
  */
 function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string | undefined {
   const { instance, records } = instanceCase;
@@ -329,7 +331,8 @@ function decideNewRepair(instanceCase: InstanceCase, newId: () => string): Insta
   const resumedId = step === 'start' ? findRecentStart(records, nowMs) : undefined;
   const id = resumedId ?? newId();
 
-  // A policy may allow the first step but not the last. The repair then ends early, with safer data than before.
+  // A policy may allow the first step but not the last. The repair then ends early, with safer data than
+  // before.
   const allowedType = permits(policy.type, type) ? type : policy.type;
   const set = [formatPending({ type: allowedType, id, since: nowSeconds, jobs: [] })];
 
@@ -402,8 +405,8 @@ function findNodeReturnWait(
 }
 
 /**
- * Ends a repair whose type does not allow the step that is needed now. If the policy allows a start or failover,
- * no result is reported, because `planAhead` begins a new repair in the same job.
+ * Ends a repair whose type does not allow the step that is needed now. If the policy allows a start or
+ * failover, no result is reported, because `planAhead` begins a new repair in the same job.
  * Scenario: `failed-starts-do-not-delay-a-failover`.
  */
 function endTooWeakRepair(
@@ -445,8 +448,8 @@ function findNeededStep({ diagnosis, instance }: InstanceCase): StepKind | undef
 }
 
 /**
- * Records in a tag whether the instance is up. A reinstallation stops it first, after which the admin state no
- * longer shows what the administrator wants.
+ * Records in a tag whether the instance is up. A reinstallation stops it first, after which the admin state
+ * no longer shows what the administrator wants.
  */
 function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): InstanceDecision {
   const startTag = formatStartTag(id);

@@ -13,7 +13,9 @@ export function formatDeferred({ set, remove }: TagChange): readonly string[] {
   return [...set.map((tag) => SET + tag), ...remove.map((tag) => REMOVE + tag)];
 }
 
-/** Whether a tag is a mere record of a repair. Anyone can write a reason trail, so no other tag is accepted. */
+/**
+ * Whether a tag is a mere record of a repair. Anyone can write a reason trail, so no other tag is accepted.
+ */
 function isDeferrable(tag: string): boolean {
   const kind = readTag(tag)?.kind;
   return kind === 'pending' || kind === 'result' || (isDepartureTag(tag) && tag !== KEEP_VOLUMES);
@@ -26,8 +28,8 @@ function findPending({ set }: TagChange): PendingRepair | undefined {
 /**
  * Whether a job may leave this change to a later job.
  *
- * The change must begin a repair, because the tags of that repair later show whether it was written. A tag that
- * protects data is never deferred.
+ * The change must begin a repair, because the tags of that repair later show whether it was written. A tag
+ * that protects data is never deferred.
  */
 export function canDefer(change: TagChange, instance: RepairInstance): boolean {
   const written = readRepairTagState(instance.writtenTags ?? instance.tags);
@@ -41,8 +43,8 @@ export function includeDeferred(change: TagChange, { tags, writtenTags }: Repair
 }
 
 /**
- * Whether a job counts as an attempt of a repair. A job that ended before it began does not, for example if the
- * offline job on which it depended has failed.
+ * Whether a job counts as an attempt of a repair. A job that ended before it began does not, for example if
+ * the offline job on which it depended has failed.
  */
 function isRepairAttempt({ repair, status, untouched }: RepairJob): boolean {
   return repair !== undefined && (status === 'unfinished' || untouched !== true);
@@ -55,7 +57,8 @@ export interface Deferral {
 }
 
 /**
- * Returns the change that an instance's newest repair job has deferred, unless the tags show that it was written.
+ * Returns the change that an instance's newest repair job has deferred, unless the tags show that it was
+ * written.
  *
  * @param jobs The jobs on this instance, oldest first.
  */
@@ -84,7 +87,8 @@ function readDeferredTags({ reasons = [] }: RepairJob, prefix: string): readonly
 }
 
 /**
- * Whether a later job has written the deferred tags. If they are missing nevertheless, somebody has removed them.
+ * Whether a later job has written the deferred tags. If they are missing nevertheless, somebody has removed
+ * them.
  * Scenario: `a-removed-result-tag-does-not-come-back`.
  */
 export function wasWritten({ job }: Deferral, tagJobs: readonly RepairJob[]): boolean {

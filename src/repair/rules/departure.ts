@@ -17,8 +17,8 @@ export function findAcceptedCopy(step: StepKind, instance: RepairInstance): BadC
 }
 
 /**
- * Adds the tags that record what a step leaves behind to the tag change of its job. They then need no opcode of
- * their own, and no step runs without them.
+ * Adds the tags that record what a step leaves behind to the tag change of its job. They then need no opcode
+ * of their own, and no step runs without them.
  */
 export function addRecords(
   change: TagChange,

@@ -14,14 +14,18 @@ export function formatJobSource(repair: string): string {
   return JOB_SOURCE_PREFIX + repair;
 }
 
-/** Returns the repair ID in the source of a reason trail, or undefined if the job is not one of our repairs. */
+/**
+ * Returns the repair ID in the source of a reason trail, or undefined if the job is not one of our repairs.
+ */
 export function readRepairId(source: string | undefined): string | undefined {
   return source?.startsWith(JOB_SOURCE_PREFIX) === true ? source.slice(JOB_SOURCE_PREFIX.length) : undefined;
 }
 
 const CHOSEN_NODE_PREFIX = 'chosen-node:';
 
-/** Returns the element of the reason trail from which later passes learn on which node an attempt has failed. */
+/**
+ * Returns the element of the reason trail from which later passes learn on which node an attempt has failed.
+ */
 export function formatChosenNode(node: string): string {
   return CHOSEN_NODE_PREFIX + node;
 }
@@ -31,7 +35,9 @@ export function readChosenNode(reasons: readonly string[] = []): string | undefi
   return reasons.find((text) => text.startsWith(CHOSEN_NODE_PREFIX))?.slice(CHOSEN_NODE_PREFIX.length);
 }
 
-/** Whether a step brings back an instance that is down. Such steps are submitted together, before all others. */
+/**
+ * Whether a step brings back an instance that is down. Such steps are submitted together, before all others.
+ */
 export function isUrgent(step: StepKind | undefined): boolean {
   return step === 'failover' || step === 'start';
 }
@@ -104,7 +110,10 @@ function isRestart(job: RepairJob, jobs: readonly RepairJob[], { name, primary }
   );
 }
 
-/** Whether the current diagnosis contradicts a waiting job. An unknown node state does not, as it is temporary. */
+/**
+ * Whether the current diagnosis contradicts a waiting job. An unknown node state does not, as it is
+ * temporary.
+ */
 function isObsolete({ reinstalls = false }: RepairJob, diagnosis: Diagnosis): boolean {
   if (diagnosis.kind === 'healthy') return true;
   if (diagnosis.kind === 'broken') return reinstalls && diagnosis.step !== 'reinstall';
@@ -126,8 +135,8 @@ const TAG_RETRY_FACTOR = 4;
 const MAX_TAG_RETRY_MS = 300_000;
 
 /**
- * Finds the objects whose next tag job has to wait because earlier ones have failed. Without this delay, every
- * pass would submit another failing job until Ganeti's queue is full.
+ * Finds the objects whose next tag job has to wait because earlier ones have failed. Without this delay,
+ * every pass would submit another failing job until Ganeti's queue is full.
  *
  * @param jobs All failed jobs that Ganeti has not archived yet, which it does after six hours.
  * @returns The reason for each object, which is named as in `instances` and `others` of `InstanceJob`.

@@ -52,7 +52,8 @@ function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
   if (state?.state === 'fenced' && answer?.answers !== true) return { state: 'dead' };
   if (answer?.answers === undefined) return { state: 'unknown' };
 
-  // Without proof of fencing, even an answer that lacks the cluster's certificate may come from the hung node.
+  // Without proof of fencing, even an answer that lacks the cluster's certificate may come from the hung
+  // node.
   if (answer.answers !== false) return { state: 'offline-running' };
   if (isDead({ ...proof, isOffline: true })) return { state: 'dead' };
 
@@ -63,8 +64,9 @@ function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
 /**
  * Whether an offline node must be asked over the network.
  *
- * The node may have been marked offline by hand and still run its instances, or it may have booted after fencing
- * with the only copy of their data. The state `left` only means that Pacemaker was stopped cleanly there.
+ * The node may have been marked offline by hand and still run its instances, or it may have booted after
+ * fencing with the only copy of their data. The state `left` only means that Pacemaker was stopped cleanly
+ * there.
  */
 export function isNodeQueryNeeded({ offline }: ConfiguredNode, state: ClusterNode | undefined): boolean {
   return offline && state?.state !== 'member';
@@ -78,7 +80,8 @@ export function findStartObstacle(
 ): RepairNode['noStart'] {
   if (isWatcherPaused) return { kind: 'watcher-paused', because: 'ganeti-watcher is paused' };
 
-  // After a plain reboot, the guests that stayed on the node must not wait until all others have migrated back.
+  // After a plain reboot, the guests that stayed on the node must not wait until all others have migrated
+  // back.
   const isBackFromReboot = tags.includes(shutdownTag) && !drained;
   if (isInMaintenance(tags) && !isBackFromReboot) {
     return { kind: 'maintenance', because: `${name} is in maintenance` };
@@ -89,8 +92,8 @@ export function findStartObstacle(
 }
 
 /**
- * Whether a cluster member is missing. It may be marked offline soon, so until then its instances do not count as
- * healthy.
+ * Whether a cluster member is missing. It may be marked offline soon, so until then its instances do not
+ * count as healthy.
  */
 function isMemberMissing(state: ClusterNode | undefined): boolean {
   if (state?.state !== 'unknown') return state?.state === 'lost';

@@ -1,4 +1,4 @@
-// Corrects the diagnosis by node states with what the nodes say about the instance itself.
+// Corrects the diagnosis that follows from the node states with what the nodes report about the guest itself.
 
 import { adviseProof } from '../../cluster/rules/dead.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
@@ -14,15 +14,17 @@ import {
   type RepairNode,
 } from '../facts.ts';
 
+/** Whether a repair is blocked by what the nodes report about the guest or its mirror. */
 export function isBlockedByObservation(diagnosis: Diagnosis): boolean {
   return diagnosis.kind === 'blocked' && OBSERVED_BLOCK_REASONS.some((rule) => rule === diagnosis.rule);
 }
 
-/** `because` says what is wrong, and `remedy` what to do about it. */
+/** Returns the diagnosis for an instance that cannot be repaired safely now. */
 export function block(rule: BlockReason, because: string, remedy: Remedy): Diagnosis {
   return { kind: 'blocked', rule, because, remedy };
 }
 
+/** Returns the advice to boot a failed node and bring its instances back. */
 export function adviseReturn(node: string): Remedy {
   return advise(`Boot ${node}, then run`, `gnt-ha readmit --bring-back ${node}`);
 }
@@ -41,8 +43,10 @@ const CHECK_NODED = advise('Check that its nodes are up, and that ganeti-noded r
 const WAITS_FOR_MIRROR = block('resync', 'it moves when its mirror is in sync', AWAIT_RESYNC);
 
 /**
- * `expected`: the diagnosis if the instance ran where Ganeti expects it. Nothing is healthy, and no step is planned,
- * before the nodes have said where it runs.
+ * Corrects a diagnosis with the observed state of the guest and its DRBD copies. No instance is healthy, and
+ * no step is planned, until the nodes have reported where the guest runs.
+ *
+ * @param expected The diagnosis if the guest ran where Ganeti expects it.
  */
 export function applyObservation(
   expected: Diagnosis,
@@ -58,116 +62,137 @@ export function applyObservation(
     );
     return block('runs-twice', state.because, remedy);
   }
+
   if (state.kind === 'interrupted') {
-    return block(
-      'migration',
-      state.because,
-      advise('Do not migrate or start it by hand: ganeti-ha cleans this up.'),
-    );
+    const remedy = advise('Do not migrate or start it by hand: ganeti-ha cleans this up.');
+    return block('migration', state.because, remedy);
   }
   if (expected.kind === 'blocked') return expected;
-  // Ganeti stops nothing on an offline node. So a step would start the instance a second time.
-  if ((state.kind === 'running' || state.kind === 'paused') && primary.state === 'dead') {
+
+  // Ganeti stops nothing on an offline node, so any step would start the guest a second time.
+  const hasProcess = state.kind === 'running' || state.kind === 'paused';
+  if (hasProcess && primary.state === 'dead') {
     const remedy = advise('If that node is healthy, run', `gnt-ha readmit --bring-back ${primary.name}`);
     return block('node-running', `it still runs on ${primary.name}, which is marked offline`, remedy);
   }
+
+  if (state.kind === 'unknown') return blockUnknownState(state, primary);
+
   const diagnosis = diagnoseByState(expected, instance, primary, state);
-  return state.kind === 'unknown' ? diagnosis : checkPrimaryCopy(diagnosis, instance);
+  return checkPrimaryCopy(diagnosis, instance);
+}
+
+function blockUnknownState(
+  state: Extract<InstanceState, { kind: 'unknown' }>,
+  { name }: RepairNode,
+): Diagnosis {
+  if (state.isNodeOff) {
+    return block('node-off', state.because, [...advise(`Boot ${name}.`), ...adviseProof(name)]);
+  }
+
+  const remedy = state.rejectedBy ? advise('Run', `gnt-ha readmit ${state.rejectedBy}`) : CHECK_NODED;
+  return block('not-observed', state.because, remedy);
 }
 
 function diagnoseByState(
   expected: Diagnosis,
   instance: RepairInstance,
   primary: RepairNode,
-  state: Exclude<InstanceState, { kind: 'twice' | 'interrupted' }>,
+  state: Exclude<InstanceState, { kind: 'twice' | 'interrupted' | 'unknown' }>,
 ): Diagnosis {
+  const isBroken = expected.kind === 'broken';
+
   switch (state.kind) {
-    case 'unknown':
-      return state.isNodeOff
-        ? block('node-off', state.because, [...advise(`Boot ${primary.name}.`), ...adviseProof(primary.name)])
-        : block(
-            'not-observed',
-            state.because,
-            state.rejectedBy ? advise('Run', `gnt-ha readmit ${state.rejectedBy}`) : CHECK_NODED,
-          );
-    case 'busy':
-      // A broken instance waits for the job anyway, and keeps its free resources meanwhile.
-      return expected.kind === 'broken'
-        ? expected
-        : block(
-            'busy',
-            state.because,
-            advise('Wait for that job. To follow it, run', `gnt-job watch ${state.job}`),
-          );
-    case 'paused':
-      return expected.kind === 'broken'
-        ? checkCopy(expected, instance, primary)
-        : block(
-            'not-running',
-            state.because,
-            advise('Check its storage, then resume it. See', 'gnt-ha why GNH433'),
-          );
+    case 'busy': {
+      // A broken instance waits for the job anyway, and keeps its reserved resources in the meantime.
+      if (isBroken) return expected;
+
+      const remedy = advise('Wait for that job. To follow it, run', `gnt-job watch ${state.job}`);
+      return block('busy', state.because, remedy);
+    }
+    case 'paused': {
+      if (isBroken) return checkTargetCopy(expected, instance, primary);
+
+      const remedy = advise('Check its storage, then resume it. See', 'gnt-ha why GNH433');
+      return block('not-running', state.because, remedy);
+    }
     case 'user-down':
       return diagnoseUserDown(expected, instance, state);
-    case 'down': {
-      // A move from a drained node would start it, too. The pause does not hold up the failovers of a dead node.
-      // During a resync it could move only in some hours, so it is started where it is. But the other end reports a
-      // resync also for some seconds after the death of this node.
-      const isHeld = primary.noStart?.kind === 'watcher-paused' || instance.observed.mirror === 'syncing';
-      return isMove(expected) && (primary.state === 'dead' || !isHeld)
-        ? checkCopy(expected, instance, primary)
-        : diagnoseDown(expected, instance, primary, state);
-    }
+    case 'down':
+      if (isMove(expected) && mayMoveWhileDown(instance, primary)) {
+        return checkTargetCopy(expected, instance, primary);
+      }
+      return diagnoseDown(expected, instance, primary, state);
     case 'stopped':
     case 'running':
-      return expected.kind === 'broken' ? checkCopy(expected, instance, primary) : checkMirror(instance);
+      return isBroken ? checkTargetCopy(expected, instance, primary) : checkMirror(instance);
   }
 }
 
+/** Whether a guest that is down may leave its primary node now, which also starts it. */
+function mayMoveWhileDown({ observed }: RepairInstance, primary: RepairNode): boolean {
+  // A dead node is left even if the watcher is paused. Its peer may still report a resync for some seconds.
+  if (primary.state === 'dead') return true;
+
+  // A paused watcher forbids the start. A resync would delay the move for hours, so the guest starts in
+  // place.
+  return primary.noStart?.kind !== 'watcher-paused' && observed.mirror !== 'syncing';
+}
+
 /**
- * A failover by hand, or a migration without its job, can leave the old copy on the primary node. A start would run on
- * it, and a new mirror would be made from it.
+ * Blocks a repair that would use a bad copy on the primary node.
+ *
+ * A manual failover, or a migration that has lost its job, can leave the outdated copy on the primary node. A
+ * start would run on that copy, and a new mirror would be made from it.
  * Scenario: `an-old-copy-stays-old-after-a-failover-by-hand`.
  */
 function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagnosis {
   const { name, primary, secondary, observed, mayUseOldCopy } = instance;
-  const bad = isToSecondary(diagnosis) ? undefined : findBadCopy(observed, primary);
-  if (bad === undefined) return diagnosis;
-  // During a resync DRBD reads from the newer copy.
-  if (!isOnlyOld(bad) || observed.mirror === 'syncing') return checkBadPrimaryCopy(diagnosis, instance, bad);
-  const isSplit = bad.kind === 'outdated' && findBadCopy(observed, secondary)?.kind === 'outdated';
-  // No writes are given up as long as the mirror may still be connected: see `decideMirrorJob`.
-  if (mayUseOldCopy === true && diagnosis.kind === 'broken' && (isSplit || observed.apart === undefined)) {
-    return diagnosis;
-  }
+  const badCopy = isToSecondary(diagnosis) ? undefined : findBadCopy(observed, primary);
+  if (badCopy === undefined) return diagnosis;
+
+  // During a resync DRBD reads from the newer copy, just as it does if the local one is unusable.
+  const dependsOnPeer = !isOnlyOld(badCopy) || observed.mirror === 'syncing';
+  if (dependsOnPeer) return checkBadPrimaryCopy(diagnosis, instance, badCopy);
+
+  // No writes are given up as long as the mirror may still be reconnected: see `decideMirrorJob`.
+  const isSplitBrain = badCopy.kind === 'outdated' && findBadCopy(observed, secondary)?.kind === 'outdated';
+  const mayReconnect = !isSplitBrain && observed.apart !== undefined;
+  if (mayUseOldCopy === true && diagnosis.kind === 'broken' && !mayReconnect) return diagnosis;
+
   // Scenario: `a-person-chooses-between-two-copies-with-writes-of-their-own`.
-  if (isSplit) {
+  if (isSplitBrain) {
     const remedy = advise(
       `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`,
     );
     return block('old-copy', 'each of its copies has writes that the other lacks', remedy);
   }
+
   const remedy = [
     ...advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`),
     ...adviseOldCopy(name),
   ];
-  return block('old-copy', describeBadCopy(bad), remedy);
+  return block('old-copy', describeBadCopy(badCopy), remedy);
 }
 
-/** The guest can run as long as DRBD reaches the other copy. But Ganeti makes a new mirror only from the primary node. */
+/**
+ * Blocks every step but a start during a resync if the primary node depends on its peer's copy. The guest can
+ * run as long as DRBD reaches that copy, but Ganeti makes a new mirror only from the primary node.
+ */
 function checkBadPrimaryCopy(
   diagnosis: Diagnosis,
   { name, secondary, observed }: RepairInstance,
-  bad: BadCopy,
+  badCopy: BadCopy,
 ): Diagnosis {
   if (diagnosis.kind !== 'broken') return diagnosis;
+
   if (observed.mirror === 'syncing') {
-    return diagnosis.step === 'start'
-      ? diagnosis
-      : block('resync', `${describeBadCopy(bad)}, and is catching up`, AWAIT_RESYNC);
+    if (diagnosis.step === 'start') return diagnosis;
+    return block('resync', `${describeBadCopy(badCopy)}, and is catching up`, AWAIT_RESYNC);
   }
+
   const remedy = advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`);
-  return block('bad-copy', describeBadCopy(bad), remedy);
+  return block('bad-copy', describeBadCopy(badCopy), remedy);
 }
 
 function isToSecondary(diagnosis: Diagnosis): boolean {
@@ -178,125 +203,152 @@ function isMove(diagnosis: Diagnosis): boolean {
   return diagnosis.kind === 'broken' && diagnosis.step !== 'replace-secondary';
 }
 
-/** Ganeti would start it on the other node, because its admin state is `up`. */
+/**
+ * Diagnoses a guest that its user has shut down. A move is blocked, as Ganeti would start it on the new node.
+ */
 function diagnoseUserDown(
   expected: Diagnosis,
   { name }: RepairInstance,
   state: Extract<InstanceState, { kind: 'user-down' }>,
 ): Diagnosis {
   if (expected.kind === 'healthy') return { kind: 'healthy', because: describeState(state) };
+  if (!isMove(expected)) return expected;
+
   const remedy = advise(
     'To have it moved while it stays stopped, run',
     `gnt-instance shutdown --ignore-offline ${name}`,
   );
-  return isMove(expected)
-    ? block('user-down', `${expected.because}; ${describeState(state)}`, remedy)
-    : expected;
+  return block('user-down', `${expected.because}; ${describeState(state)}`, remedy);
 }
 
-/** It is started before it gets a new secondary, because copying its disks may take hours. */
+/**
+ * Diagnoses a guest that is down and stays on its node. Its start precedes a new mirror, which may take
+ * hours.
+ */
 function diagnoseDown(
   expected: Diagnosis,
   instance: RepairInstance,
   { name, noStart }: RepairNode,
   { waitsFor, orderlyEnd }: Extract<InstanceState, { kind: 'down' }>,
 ): Diagnosis {
-  const found = `it has stopped running on ${name}`;
-  const start = advise('To start it now, run', `gnt-instance startup ${instance.name}`);
+  const startByHand = advise('To start it now, run', `gnt-instance startup ${instance.name}`);
   if (noStart !== undefined) {
     const remedy =
       noStart.kind === 'watcher-paused'
-        ? start
+        ? startByHand
         : advise(`When ${name} is up and ready, run`, `gnt-ha readmit ${name}`);
     return block('not-running', `it is not started, because ${noStart.because}`, remedy);
   }
+
   // Scenario: `a-guest-that-got-the-power-button-waits-for-the-reboot-of-its-node`.
   if (orderlyEnd === 'power-off') {
-    return block('not-running', 'it was powered off, and has not crashed', start);
+    return block('not-running', 'it was powered off, and has not crashed', startByHand);
   }
-  // Three starts would fail, and end the repair. Scenario: `a-killed-guest-waits-for-its-secondary-node`.
+
+  // Every start would fail while the secondary node does not answer.
+  // Scenario: `a-killed-guest-waits-for-its-secondary-node`.
   if (waitsFor !== undefined) {
-    return block(
-      'not-running',
-      `it cannot start while its secondary node ${waitsFor} does not answer`,
-      CHECK_NODED,
-    );
+    const because = `it cannot start while its secondary node ${waitsFor} does not answer`;
+    return block('not-running', because, CHECK_NODED);
   }
+
   const type = expected.kind === 'broken' ? expected.type : 'fix-storage';
-  return { kind: 'broken', step: 'start', type, because: found };
+  return { kind: 'broken', step: 'start', type, because: `it has stopped running on ${name}` };
+}
+
+/** Blocks the failover or migration of a DRBD instance unless the copy on its secondary node may be used. */
+function checkTargetCopy(expected: Diagnosis, instance: RepairInstance, primary: RepairNode): Diagnosis {
+  const { template, secondary, observed } = instance;
+  if (template !== 'drbd' || !isToSecondary(expected)) return expected;
+  if (primary.state === 'dead') return checkSurvivingCopy(expected, instance, primary);
+
+  // During a resync Ganeti would refuse the move three times, which would end the repair.
+  // Scenario: `a-drained-node-waits-for-a-long-resync`.
+  if (observed.mirror === 'syncing') return WAITS_FOR_MIRROR;
+
+  const badCopy = findBadCopy(observed, secondary);
+  if (badCopy === undefined) return expected;
+
+  // The good copy is still reachable, so the outdated one is not used even with consent.
+  const canCatchUp = isOnlyOld(badCopy) && observed.state.kind === 'running';
+  return canCatchUp ? WAITS_FOR_MIRROR : blockByMirror(instance, badCopy);
 }
 
 /**
- * Once the primary node is offline, Ganeti ignores the state of the mirror (instance_migration.py, _ExecFailover). The
- * instance would start on old data, and the new mirror would be made from them.
+ * Blocks the failover from a dead node unless the surviving copy is current, or its lost writes are accepted.
+ *
+ * Once the primary node is offline, Ganeti ignores the state of the mirror (instance_migration.py,
+ * _ExecFailover). The instance would start on old data, and the new mirror would be made from that.
  * Scenario: `an-instance-does-not-fail-over-to-an-old-copy`.
  */
-function checkCopy(expected: Diagnosis, instance: RepairInstance, primary: RepairNode): Diagnosis {
-  const { name, template, secondary, mayUseOldCopy, observed } = instance;
-  if (template !== 'drbd' || !isToSecondary(expected)) return expected;
-  const bad = findBadCopy(observed, secondary);
-  if (primary.state !== 'dead') {
-    // Ganeti would refuse three times, and that would end the repair. Scenario: `a-drained-node-waits-for-a-long-resync`.
-    if (observed.mirror === 'syncing') return WAITS_FOR_MIRROR;
-    if (bad === undefined) return expected;
-    // The good copy is at hand, so nobody is asked.
-    return isOnlyOld(bad) && observed.state.kind === 'running'
-      ? WAITS_FOR_MIRROR
-      : blockByMirror(instance, bad);
-  }
+function checkSurvivingCopy(expected: Diagnosis, instance: RepairInstance, primary: RepairNode): Diagnosis {
+  const { name, secondary, mayUseOldCopy, observed } = instance;
   const offline = `its primary node ${primary.name} is offline`;
-  if (bad === undefined) {
-    return observed.mirror === 'unknown'
-      ? block(
-          'not-observed',
-          `${offline}, and the state of its copy on ${secondary} is not known`,
-          CHECK_NODED,
-        )
-      : expected;
+
+  const badCopy = findBadCopy(observed, secondary);
+  if (badCopy === undefined) {
+    if (observed.mirror !== 'unknown') return expected;
+
+    const because = `${offline}, and the state of its copy on ${secondary} is not known`;
+    return block('not-observed', because, CHECK_NODED);
   }
-  const found = `${offline}, and ${describeBadCopy(bad)}`;
-  // Ganeti would make that copy the primary one, and then fail to start the guest.
-  if (!isOnlyOld(bad)) return block('bad-copy', found, adviseReturn(primary.name));
+
+  // Ganeti would make an incomplete or failed copy the primary one, and then fail to start the guest.
+  const fault = `${offline}, and ${describeBadCopy(badCopy)}`;
+  if (!isOnlyOld(badCopy)) return block('bad-copy', fault, adviseReturn(primary.name));
+
   if (mayUseOldCopy === true) {
-    return { ...expected, because: `${found}; a failover to that copy is accepted` };
+    return { ...expected, because: `${fault}; a failover to that copy is accepted` };
   }
-  return block('old-copy', found, [...adviseReturn(primary.name), ...adviseOldCopy(name)]);
+  return block('old-copy', fault, [...adviseReturn(primary.name), ...adviseOldCopy(name)]);
 }
 
+/** Diagnoses an instance whose nodes and guest are in order, by the state of its mirror. */
 function checkMirror(instance: RepairInstance): Diagnosis {
   const { primary, secondary, observed } = instance;
   const { state, mirror, badCopies = [], givenUp } = observed;
+
   if (isObservedHealthy(state.kind, mirror)) {
-    const runs = `it runs on ${primary}${mirror === 'in-sync' ? ', and its mirror is in sync' : ''}`;
-    return { kind: 'healthy', because: state.kind === 'stopped' ? 'it is stopped, as it should be' : runs };
+    if (state.kind === 'stopped') return { kind: 'healthy', because: 'it is stopped, as it should be' };
+
+    const mirrorText = mirror === 'in-sync' ? ', and its mirror is in sync' : '';
+    return { kind: 'healthy', because: `it runs on ${primary}${mirrorText}` };
   }
-  if (givenUp?.node === secondary && givenUp !== undefined && mirror !== 'syncing') {
+
+  const isSecondaryGivenUp = givenUp !== undefined && givenUp.node === secondary;
+  if (isSecondaryGivenUp && mirror !== 'syncing') {
     const remedy = advise(
       `Save what you need from that copy, then overwrite it: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`,
     );
     return block('mirror-behind', describeGivenUp(givenUp), remedy);
   }
-  const bad = badCopies.find(({ kind }) => kind === 'failed') ?? badCopies[0];
-  if (bad !== undefined) return blockByMirror(instance, bad);
-  return mirror === 'syncing'
-    ? block('mirror-behind', 'its mirror is catching up', AWAIT_RESYNC)
-    : block('not-observed', `${primary} and ${secondary} do not both report a working mirror`, CHECK_NODED);
+
+  const badCopy = badCopies.find(({ kind }) => kind === 'failed') ?? badCopies[0];
+  if (badCopy !== undefined) return blockByMirror(instance, badCopy);
+  if (mirror === 'syncing') return block('mirror-behind', 'its mirror is catching up', AWAIT_RESYNC);
+  return block(
+    'not-observed',
+    `${primary} and ${secondary} do not both report a working mirror`,
+    CHECK_NODED,
+  );
 }
 
-function blockByMirror(
-  { name, observed: { state, mirror, apart } }: RepairInstance,
-  bad: BadCopy,
-): Diagnosis {
-  const blockWith = (remedy: Remedy) =>
-    block('mirror-behind', `${describeBadCopy(bad)}, so it has only one good copy`, remedy);
-  if (bad.kind === 'failed') {
-    return blockWith(advise('When that disk works again, run', `gnt-instance replace-disks --auto ${name}`));
+function blockByMirror(instance: RepairInstance, badCopy: BadCopy): Diagnosis {
+  const because = `${describeBadCopy(badCopy)}, so it has only one good copy`;
+  return block('mirror-behind', because, adviseOnBadCopy(instance, badCopy));
+}
+
+function adviseOnBadCopy({ name, observed }: RepairInstance, badCopy: BadCopy): Remedy {
+  if (badCopy.kind === 'failed') {
+    return advise('When that disk works again, run', `gnt-instance replace-disks --auto ${name}`);
   }
-  if (mirror === 'syncing') return blockWith(AWAIT_RESYNC);
-  if (state.kind !== 'running') {
-    return blockWith(advise('To update that copy, run', `gnt-instance activate-disks ${name}`));
+  if (observed.mirror === 'syncing') return AWAIT_RESYNC;
+
+  if (observed.state.kind !== 'running') {
+    return advise('To update that copy, run', `gnt-instance activate-disks ${name}`);
   }
-  return apart === 'stand-alone'
-    ? blockWith(advise('DRBD has stopped connecting. For the reason, run', 'dmesg | grep drbd', 'both nodes'))
-    : blockWith(advise(`Check that ${bad.node} is up, and that the replication network works.`));
+  if (observed.apart === 'stand-alone') {
+    return advise('DRBD has stopped connecting. For the reason, run', 'dmesg | grep drbd', 'both nodes');
+  }
+  return advise(`Check that ${badCopy.node} is up, and that the replication network works.`);
 }

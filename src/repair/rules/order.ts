@@ -19,11 +19,15 @@ export interface PriorityClass<Step> {
   readonly plain: readonly Step[];
   /** The failovers that run side by side, each after the plain one of its leader. See `failOverInSteps`. */
   readonly inSteps: readonly { readonly step: Step; readonly leader: Step | undefined }[];
-  /** The failovers that cannot run in steps yet. The daemon leaves them and all lower priorities for later. */
+  /**
+   * The failovers that cannot run in steps yet. The daemon leaves them and all lower priorities for later.
+   */
   readonly held: readonly Step[];
 }
 
-/** The fewest failovers from one node that run in steps. For fewer, checking the targets costs all the gain. */
+/**
+ * The fewest failovers from one node that run in steps. For fewer, checking the targets costs all the gain.
+ */
 const MIN_SIDE_BY_SIDE = 4;
 
 /** How long the jobs of an earlier pass hold up other work without progress. One of them may hang. */
@@ -82,16 +86,16 @@ function buildPriorityClass<Step extends UrgentStep>(
 }
 
 /**
- * Whether a step should go last within its priority. A DRBD failover takes longer and keeps the lock of the dead
- * node, and a guest with a memory limit takes all free memory for a moment.
+ * Whether a step should go last within its priority. A DRBD failover takes longer and keeps the lock of the
+ * dead node, and a guest with a memory limit takes all free memory for a moment.
  */
 function delaysOthers({ instance, action }: UrgentStep): boolean {
   return action.step === 'failover' && (instance.template === 'drbd' || action.memoryLimit !== undefined);
 }
 
 /**
- * Whether guests still wait for the starts or failovers of earlier passes, so that other work has to wait. A job
- * that hangs counts only for `MAX_WAIT_MS`.
+ * Whether guests still wait for the starts or failovers of earlier passes, so that other work has to wait. A
+ * job that hangs counts only for `MAX_WAIT_MS`.
  * Scenario: `a-failover-that-hangs-holds-back-other-tags-for-two-minutes`.
  */
 export function isRecovering(facts: RepairFacts): boolean {
@@ -111,7 +115,9 @@ interface RecentJob {
   readonly instance: RepairInstance;
 }
 
-/** Returns our unfinished starts and failovers, as long as their repair is new or the recovery makes progress. */
+/**
+ * Returns our unfinished starts and failovers, as long as their repair is new or the recovery makes progress.
+ */
 function listRecentJobs({ jobs, instances, nowMs }: RepairFacts): readonly RecentJob[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
   const isProgressing = isMakingProgress(jobs, nowMs);
@@ -130,8 +136,8 @@ function listRecentJobs({ jobs, instances, nowMs }: RepairFacts): readonly Recen
 }
 
 /**
- * Finds the failovers that run in steps. The first instance of each dead node, the leader, gets a plain failover
- * and runs alone, because that is the fastest way for a single instance.
+ * Finds the failovers that run in steps. The first instance of each dead node, the leader, gets a plain
+ * failover and runs alone, because that is the fastest way for a single instance.
  */
 function findFollowers<Step extends UrgentStep>(
   steps: readonly Step[],
@@ -169,11 +175,12 @@ function canRunInSteps({ instance, action }: UrgentStep, { nodes, survey }: Repa
 const MAX_IN_ONE_JOB = 5;
 
 /**
- * Groups failovers in steps into shared jobs (see src/ganeti/shared-jobs.ts). Instances share a job only if they
- * would otherwise wait for each other in Ganeti's queue.
+ * Groups failovers in steps into shared jobs (see src/ganeti/shared-jobs.ts). Instances share a job only if
+ * they would otherwise wait for each other in Ganeti's queue.
  * Scenario: `many-failovers-share-a-few-jobs`.
  *
- * @param keyOf Returns equal keys for steps that may share a job, and undefined for a step that needs its own.
+ * @param keyOf Returns equal keys for steps that may share a job, and undefined for a step that needs its
+ * own.
  */
 export function shareJobs<Step extends UrgentStep>(
   steps: readonly Step[],

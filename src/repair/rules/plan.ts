@@ -159,8 +159,9 @@ function isAnnounced({ state, action }: Pick<InstanceDecision, 'state' | 'action
 }
 
 /**
- * Returns the placement requests of the steps that are due, and reservations for the repairs that begin later or
- * whose jobs do not show in the free resources yet. Less important instances would otherwise take their places.
+ * Returns the placement requests of the steps that are due, and reservations for the repairs that begin later
+ * or whose jobs do not show in the free resources yet. Less important instances would otherwise take their
+ * places.
  */
 function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readonly PlacementRequest[] {
   const requests: PlacementRequest[] = [];
@@ -197,8 +198,8 @@ function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedC
 }
 
 /**
- * Returns the nodes that the job names. A DRBD instance needs none, because it moves to its secondary. For new
- * disks Ganeti's allocator chooses whenever it can, since it knows more than the free resources.
+ * Returns the nodes that the job names. A DRBD instance needs none, because it moves to its secondary. For
+ * new disks Ganeti's allocator chooses whenever it can, since it knows more than the free resources.
  */
 function listChosenNodes(
   step: StepKind,
@@ -221,8 +222,8 @@ function isReservationNeeded(instanceCase: InstanceCase, { state, action }: Inst
 }
 
 /**
- * The number of refusals in a row after which an instance reserves nothing, so that others need not wait. Ganeti
- * must then be seeing a limit other than memory or disk space.
+ * The number of refusals in a row after which an instance reserves nothing, so that others need not wait.
+ * Ganeti must then be seeing a limit other than memory or disk space.
  */
 const MAX_REFUSALS = 3;
 
@@ -232,8 +233,8 @@ function isRunningAfter({ instance, records: { active, starts } }: InstanceCase)
 }
 
 /**
- * Counts the running repairs, except starts and failovers. Repairs by harep or a script count if a `pending` tag
- * lists their jobs.
+ * Counts the running repairs, except starts and failovers. Repairs by harep or a script count if a `pending`
+ * tag lists their jobs.
  */
 function countRunning(
   cases: readonly DecidedCase[],
@@ -276,7 +277,9 @@ export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
   };
 }
 
-/** Whether a plan depends on free resources. The first plan is made without them, to spare the nodes a query. */
+/**
+ * Whether a plan depends on free resources. The first plan is made without them, to spare the nodes a query.
+ */
 export function needsFreeResources({ instances }: RepairPlan): boolean {
   return instances.some(({ action, diagnosis, state }) => {
     if (action.kind === 'repair') return true;
@@ -386,7 +389,10 @@ function collectTagChanges({ instances }: RepairPlan): ReadonlyMap<string, TagCh
   return changes;
 }
 
-/** Returns the planned tag change, unless it ends a repair. What follows a result is planned once it is written. */
+/**
+ * Returns the planned tag change, unless it ends a repair. What follows a result is planned once it is
+ * written.
+ */
 function findInterimChange({ action, ended }: InstancePlan): TagChange | undefined {
   return action.kind === 'tag' && ended === undefined ? action : undefined;
 }

@@ -36,16 +36,22 @@ export function permits(allowed: RepairType, needed: RepairType): boolean {
 }
 
 /**
- * The permission that the next step alone needs. A repair goes as far as it is allowed, because even half a repair
- * may save the data.
+ * Returns the repair type that the next step alone needs. A repair goes as far as its policy allows, because
+ * even half a repair may save the data.
  */
 export function stepType({ step, type }: BrokenDiagnosis): RepairType {
   return step === 'replace-secondary' || step === 'start' ? 'fix-storage' : type;
 }
 
-/** No tag allows a failover. A suspension, or a tag that cannot be read, is another matter. */
+/**
+ * Whether the policy is missing or too weak for a failover. A suspension or an unreadable tag does not count.
+ */
 export function lacksTag(policy: Policy): boolean {
-  return policy.kind === 'none' || (policy.kind === 'allowed' && !permits(policy.type, 'failover'));
+  return isTooWeak(policy, 'failover');
+}
+
+function isTooWeak(policy: Policy, needed: RepairType): boolean {
+  return policy.kind === 'none' || (policy.kind === 'allowed' && !permits(policy.type, needed));
 }
 
 /** Whether policy allows at least the first step, as far as that step is known. */
@@ -60,73 +66,108 @@ export function mayStart(policy: Policy, diagnosis: Diagnosis): boolean {
  */
 export function findExpiredSuspensions(facts: TagFacts & Pick<RepairFacts, 'nowMs'>): RepairPlan['expired'] {
   const isExpired = (tag: string): boolean => {
-    const read = readTag(tag);
-    return read?.kind === 'suspend' && read.untilMs !== undefined && read.untilMs <= facts.nowMs;
+    const parsed = readTag(tag);
+    return parsed?.kind === 'suspend' && parsed.untilMs !== undefined && parsed.untilMs <= facts.nowMs;
   };
+
   return listTaggedObjects(facts).flatMap(({ on, tags }) =>
     tags.filter(isExpired).map((tag) => ({ on, tag })),
   );
 }
 
-/** Prefix of ganeti-ha's own tags. harep does not know them. */
+/** The prefix of ganeti-ha's own repair tags, which harep does not know. */
 const OWN_PREFIX = 'ocf:repair:';
 
-/** For one object. It may have 4,096 tags. */
+/** The most warnings for one object, which may have 4,096 tags. */
 const MAX_WARNINGS = 20;
 
 /** Returns a problem for each tag that cannot be read or has no effect. */
 export function tagWarnings(facts: TagFacts): readonly Problem[] {
-  const limit = findHighestPriority(facts.clusterTags);
-  // `listIgnoredTags` reports our own tags on the cluster.
+  const clusterPriority = findHighestPriority(facts.clusterTags);
+
+  // Leave out our own tags on the cluster, which `listIgnoredTags` reports.
   const clusterTags = facts.clusterTags.filter((tag) => !tag.startsWith(OWN_PREFIX));
-  return listTaggedObjects({ ...facts, clusterTags }).flatMap(({ on, tags }) => {
-    const warn = (tag: string, effect: string, remedy: Remedy): Problem => {
-      const subject =
-        on.object === 'cluster' ? `cluster tag ${tag}` : `tag ${tag} of ${on.object} ${on.name}`;
-      return { code: Reason.invalidRepairTag, text: `The ${subject} ${effect}`, remedy };
-    };
-    const best = findHighestPriority(tags, on.object === 'instance' ? limit : undefined);
-    const ofTags = tags.flatMap((tag) => {
-      const read = readTag(tag);
-      const removal = formatTagRemoval(on, tag);
-      // Its removal alone would allow the repairs that somebody wanted to forbid.
-      if (read?.kind === 'unreadable-suspend' || (read?.kind === 'unclear' && read.about === 'policy')) {
-        return warn(tag, `blocks repairs: ${read.because}`, advise('Add the correct tag, then run', removal));
-      }
-      const why = tag.startsWith(PRIORITY) ? checkPriority(tag, best, limit) : checkPlace(on, tag);
-      return why === undefined ? [] : warn(tag, `has no effect${why}`, advise('Remove it', removal));
-    });
-    const retry = advise('When the nodes with its data are online, run', `gnt-ha repair --retry ${on.name}`);
-    const records = on.object === 'instance' ? readRepairTagState(tags).unclear : [];
-    const ofRecords = records.map(({ tag, because }) => warn(tag, `blocks repairs: ${because}`, retry));
-    return [...ofTags, ...ofRecords].slice(0, MAX_WARNINGS);
-  });
+  const objects = listTaggedObjects({ ...facts, clusterTags });
+  return objects.flatMap(({ on, tags }) => checkTags(on, tags, clusterPriority).slice(0, MAX_WARNINGS));
 }
 
-/** `best`: the priority that counts on this object. `limit`: that of the cluster. */
-function checkPriority(tag: string, best = -1, limit?: number): string | undefined {
+/** Returns the warnings about the tags of one object. */
+function checkTags(
+  on: PolicySource,
+  tags: readonly string[],
+  clusterPriority: number | undefined,
+): readonly Problem[] {
+  const isInstance = on.object === 'instance';
+  const priority = findHighestPriority(tags, isInstance ? clusterPriority : undefined);
+  const warnings: Problem[] = [];
+
+  for (const tag of tags) {
+    const parsed = readTag(tag);
+    const removal = formatTagRemoval(on, tag);
+
+    if (parsed?.kind === 'unreadable-suspend' || (parsed?.kind === 'unclear' && parsed.about === 'policy')) {
+      // Merely removing the tag would allow the repairs that somebody wanted to forbid.
+      const remedy = advise('Add the correct tag, then run', removal);
+      warnings.push(describeBadTag(on, tag, `blocks repairs: ${parsed.because}`, remedy));
+      continue;
+    }
+
+    const why = tag.startsWith(PRIORITY)
+      ? checkPriority(tag, priority, clusterPriority)
+      : checkPlace(on, tag);
+    if (why !== undefined) {
+      warnings.push(describeBadTag(on, tag, `has no effect${why}`, advise('Remove it', removal)));
+    }
+  }
+
+  const unclearRecords = isInstance ? readRepairTagState(tags).unclear : [];
+  for (const { tag, because } of unclearRecords) {
+    const remedy = advise('When the nodes with its data are online, run', `gnt-ha repair --retry ${on.name}`);
+    warnings.push(describeBadTag(on, tag, `blocks repairs: ${because}`, remedy));
+  }
+  return warnings;
+}
+
+function describeBadTag(on: PolicySource, tag: string, effect: string, remedy: Remedy): Problem {
+  const subject = on.object === 'cluster' ? `cluster tag ${tag}` : `tag ${tag} of ${on.object} ${on.name}`;
+  return { code: Reason.invalidRepairTag, text: `The ${subject} ${effect}`, remedy };
+}
+
+/**
+ * Returns why a priority tag has no effect, as the end of a sentence, or undefined if it counts.
+ *
+ * @param effective The priority that counts on the tag's object.
+ * @param limit The priority of the cluster.
+ */
+function checkPriority(tag: string, effective = -1, limit?: number): string | undefined {
   const priority = readPriority(tag);
   if (priority === undefined) return ': it needs a whole number from 0 to 100';
-  if (priority > best) return `, because the cluster tag ${PRIORITY}${limit} is the limit`;
-  return priority === best ? undefined : `, because ${PRIORITY}${best} is higher`;
+  if (priority > effective) return `, because the cluster tag ${PRIORITY}${limit} is the limit`;
+  return priority === effective ? undefined : `, because ${PRIORITY}${effective} is higher`;
 }
 
-/** An unknown tag with our prefix is probably misspelled, and somebody relies on it. */
+/**
+ * Returns why a repair tag has no effect on this object, as the end of a sentence, or undefined if it has.
+ */
 function checkPlace({ object }: PolicySource, tag: string): string | undefined {
-  const misplaced = ` on ${object === 'instance' ? 'an' : 'a'} ${object}`;
   const isRecord = ['unclear', 'pending', 'result'].includes(readTag(tag)?.kind ?? '');
-  if (!isRecord && (!tag.startsWith(OWN_PREFIX) || tag === PREFER_AVAILABILITY)) return undefined;
-  if (isRecord || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined) {
-    return object === 'instance' ? undefined : misplaced;
-  }
+  const isValidAnywhere = !isRecord && (!tag.startsWith(OWN_PREFIX) || tag === PREFER_AVAILABILITY);
+  if (isValidAnywhere) return undefined;
+
+  const misplaced = object === 'instance' ? ' on an instance' : ` on a ${object}`;
+  const isInstanceTag =
+    isRecord || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined;
+  if (isInstanceTag) return object === 'instance' ? undefined : misplaced;
+
+  // An unknown tag with our prefix is probably misspelled, and somebody relies on it.
   return findSettingOfTag(tag) === undefined ? ': it is unknown' : misplaced;
 }
 
 type TaggedInstance = Pick<RepairInstance, 'name' | 'primary' | 'tags'>;
 
 /**
- * Returns a function that reads the tags of an instance. If they say nothing, those of its group count, then those of
- * the cluster. The tags of groups and cluster are read only once.
+ * Returns a function that reads a value from the tags of an instance, or else of its group, or else of the
+ * cluster. The tags of the groups and the cluster are read only once.
  */
 function createTagLookup<Value>(
   { clusterTags, groups, nodes }: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
@@ -136,6 +177,7 @@ function createTagLookup<Value>(
   const ofGroups = new Map(
     [...groups.values()].map(({ uuid, name, tags }) => [uuid, read(tags, { object: 'group', name })]),
   );
+
   return ({ name, primary, tags }) =>
     read(tags, { object: 'instance', name }) ?? ofGroups.get(nodes.get(primary)?.group ?? '') ?? ofCluster;
 }
@@ -148,52 +190,67 @@ export function createPolicyLookup(
     const policy = readPolicy(tags, from, facts.nowMs);
     return policy.kind === 'none' ? undefined : policy;
   });
+
   return (instance) => {
     const policy = byTags(instance) ?? { kind: 'none' };
-    const evacuationOf = (node = '') => findEvacuation(facts.nodes.get(node)?.tags);
-    const name = [instance.primary, instance.secondary].find(evacuationOf);
-    if (name === undefined) return policy;
+
     // A node that reports a fault must become empty, whatever the policies allow. A suspension still counts.
-    const type = evacuationOf(name) === 'evacuate' ? 'migrate' : 'failover';
-    const isTooWeak = policy.kind === 'none' || (policy.kind === 'allowed' && !permits(policy.type, type));
-    return isTooWeak ? { kind: 'allowed', type, from: { object: 'node', name } } : policy;
+    for (const name of [instance.primary, instance.secondary ?? '']) {
+      const evacuation = findEvacuation(facts.nodes.get(name)?.tags);
+      if (evacuation === undefined) continue;
+
+      const type = evacuation === 'evacuate' ? 'migrate' : 'failover';
+      return isTooWeak(policy, type) ? { kind: 'allowed', type, from: { object: 'node', name } } : policy;
+    }
+    return policy;
   };
 }
 
-/** The policy that the tags of one object set. `none`: the next object decides. The most restrictive tag wins. */
+/** Returns the policy that the tags of one object set, or `none`. The most restrictive tag wins. */
 export function readPolicy(tags: readonly string[], from: PolicySource, nowMs: number): Policy {
   // Ganeti does not order tags. Sorting makes every pass name the same tag.
-  const all = tags.toSorted().flatMap((tag) => readTag(tag) ?? []);
-  const endOf = ({ untilMs = Number.MAX_VALUE }: { untilMs: number | undefined }): number => untilMs;
-  const [longest] = all
-    .filter((read) => read.kind === 'suspend' || read.kind === 'unreadable-suspend')
-    .map((read) => ({ tag: read.tag, untilMs: read.kind === 'suspend' ? read.untilMs : undefined }))
-    .sort((left, right) => endOf(right) - endOf(left));
-  if (longest !== undefined && endOf(longest) > nowMs) return { kind: 'suspended', ...longest, from };
-  const unclear = all.filter((read) => read.kind === 'unclear').find(({ about }) => about === 'policy');
+  const parsed = tags
+    .toSorted()
+    .map(readTag)
+    .filter((tag) => tag !== undefined);
+
+  const getEndMs = ({ untilMs }: { untilMs: number | undefined }): number => untilMs ?? Number.MAX_VALUE;
+  const [longest] = parsed
+    .filter((tag) => tag.kind === 'suspend' || tag.kind === 'unreadable-suspend')
+    .map((suspension) => ({
+      tag: suspension.tag,
+      untilMs: suspension.kind === 'suspend' ? suspension.untilMs : undefined,
+    }))
+    .sort((left, right) => getEndMs(right) - getEndMs(left));
+  if (longest !== undefined && getEndMs(longest) > nowMs) return { kind: 'suspended', ...longest, from };
+
+  const unclear = parsed.filter((tag) => tag.kind === 'unclear').find(({ about }) => about === 'policy');
   if (unclear !== undefined) return { kind: 'unclear', tag: unclear.tag, from };
-  const type = REPAIR_TYPES.find((known) =>
-    all.some((read) => read.kind === 'policy' && read.type === known),
-  );
-  return type === undefined ? { kind: 'none' } : { kind: 'allowed', type, from };
+
+  const types = parsed.filter((tag) => tag.kind === 'policy').map(({ type }) => type);
+  const weakest = REPAIR_TYPES.find((type) => types.includes(type));
+  return weakest === undefined ? { kind: 'none' } : { kind: 'allowed', type: weakest, from };
 }
 
-/** Decides which instance comes first if not all can be repaired at once. */
+/** The sort key that decides which instance comes first if not all can be repaired at once. */
 export interface Importance {
-  /** 0 to 100. Higher comes first. */
+  /** The priority from 0 to 100. A higher one comes first. */
   readonly priority: number;
   /** Whether the administrator wants the instance to run. */
   readonly isUp: boolean;
-  /** When the pending repair was requested, in seconds since the epoch. `MAX_SAFE_INTEGER` if none is pending. */
+  /** When the pending repair began, in seconds since the epoch, or `MAX_SAFE_INTEGER` if there is none. */
   readonly sinceSeconds: number;
   readonly name: string;
 }
 
+/** The priority of an instance to which no priority tag applies. */
 export const DEFAULT_PRIORITY = 50;
 
 /**
- * Returns a function that rates an instance. The priority tag of the nearest object counts: instance, group, cluster.
- * The owner of an instance may be able to tag it. So a tag of an instance has no effect above that of the cluster.
+ * Returns a function that rates the importance of an instance.
+ *
+ * The priority tag of the nearest object counts: instance, group or cluster. An instance's tag above the
+ * cluster's priority is ignored, because the owner of an instance may be able to tag it.
  */
 export function createImportanceLookup(
   facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
@@ -205,6 +262,7 @@ export function createImportanceLookup(
   const priorityOf = createTagLookup(facts, (tags, on) =>
     findHighestPriority(tags, on.object === 'instance' ? limit : undefined),
   );
+
   return (instance, sinceSeconds = Number.MAX_SAFE_INTEGER) => ({
     priority: priorityOf(instance) ?? DEFAULT_PRIORITY,
     isUp: instance.adminState === 'up',
@@ -213,22 +271,29 @@ export function createImportanceLookup(
   });
 }
 
-/** For `sort`. At the same priority, instances that should run come first, then the oldest pending repair. */
+/**
+ * Orders instances by priority, then those that should run first, then by the age of the repair, then by
+ * name.
+ */
 export function moreImportantFirst(left: Importance, right: Importance): number {
-  return (
+  const order =
     right.priority - left.priority ||
     Number(right.isUp) - Number(left.isUp) ||
-    left.sinceSeconds - right.sinceSeconds ||
-    (left.name < right.name ? -1 : left.name > right.name ? 1 : 0)
-  );
+    left.sinceSeconds - right.sinceSeconds;
+  if (order !== 0 || left.name === right.name) return order;
+
+  return left.name < right.name ? -1 : 1;
 }
 
 function findHighestPriority(tags: readonly string[], limit = Number.POSITIVE_INFINITY): number | undefined {
-  const found = tags.flatMap((tag) => readPriority(tag) ?? []).filter((priority) => priority <= limit);
+  const found = tags
+    .map(readPriority)
+    .filter((priority) => priority !== undefined)
+    .filter((priority) => priority <= limit);
   return found.length === 0 ? undefined : Math.max(...found);
 }
 
 /** Returns the command that removes the tag from this object. */
 export function formatTagRemoval({ object, name }: PolicySource, tag: string): string {
-  return `gnt-${object} remove-tags ${object === 'cluster' ? '' : `${name} `}${tag}`;
+  return object === 'cluster' ? `gnt-cluster remove-tags ${tag}` : `gnt-${object} remove-tags ${name} ${tag}`;
 }

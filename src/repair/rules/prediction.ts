@@ -10,7 +10,9 @@ import { planAhead } from './plan.ts';
 import { createPolicyLookup, lacksTag } from './policy.ts';
 import { describeCause } from './problems.ts';
 
-/** Why an instance would not come back. The values are labels of a metric, so they never change. */
+/**
+ * The reasons why an instance would not come back. The keys are labels of a metric, so they must not change.
+ */
 export const RISKS = {
   'local-disks': 'its disks are only on its node',
   'undeclared-storage': 'nobody has declared whether its storage is shared',
@@ -36,8 +38,8 @@ export function isUncertain(risk: string): boolean {
 }
 
 /**
- * An instance that should run, and whose primary node fails. `broken`: the soft placement rules that it breaks on its
- * new node, as a clause. Empty if it breaks none.
+ * What would happen to an instance that should run if its primary node failed. `broken` is a clause about the
+ * soft placement rules that it would break on its new node, or an empty string.
  */
 export type InstancePrediction = {
   readonly instance: string;
@@ -47,121 +49,160 @@ export type InstancePrediction = {
   | { readonly kind: 'stays-down'; readonly risk: Risk; readonly because: string }
 );
 
-/** The facts of the first pass after these nodes have failed. They count as fenced and offline. */
+/** Returns the facts that the first pass would have after these nodes were fenced and marked offline. */
 export function assumeFailure(facts: RepairFacts, failed: readonly string[]): RepairFacts {
   const toOffline = (node: RepairNode): RepairNode =>
     failed.includes(node.name) ? { ...node, state: 'dead' } : node;
+
   return {
     ...facts,
     nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),
     situation: { ...facts.situation, fenced: [...facts.situation.fenced, ...failed] },
-    // Stopped instances fail over, too, and take their places.
-    instances: facts.instances
-      .filter(({ primary }) => failed.includes(primary))
-      .map((instance) => {
-        const { kind } = instance.observed.state;
-        const state = {
-          kind: instance.adminState !== 'up' ? 'stopped' : kind === 'user-down' ? kind : 'down',
-        } as const;
-        return { ...instance, observed: { ...instance.observed, state, mirror: 'none' } };
-      }),
-    // A job that runs now only delays the repair.
+    // Stopped instances are included, because they fail over too and take up places.
+    instances: facts.instances.filter(({ primary }) => failed.includes(primary)).map(assumeGuestLost),
+    // Unfinished jobs count as ended, because they would only delay the repair.
     jobs: facts.jobs.map((job) => (job.status === 'unfinished' ? { ...job, status: 'success' } : job)),
   };
 }
 
-/** `facts` must have the free resources of all nodes, and the advice of `hail` for this failure. */
+/** Returns an instance as it would be observed after the death of its primary node. */
+function assumeGuestLost(instance: RepairInstance): RepairInstance {
+  const { adminState, observed } = instance;
+  const kindIfUp = observed.state.kind === 'user-down' ? 'user-down' : 'down';
+  const kind = adminState === 'up' ? kindIfUp : 'stopped';
+  return { ...instance, observed: { ...observed, state: { kind }, mirror: 'none' } };
+}
+
+/**
+ * Predicts what would happen to each instance that should run on these nodes if they failed now.
+ *
+ * @param facts The current facts, with the free resources of all nodes and the advice of `hail` for this
+ * failure.
+ */
 export function predictInstances(
   facts: RepairFacts,
   failed: readonly string[],
 ): readonly InstancePrediction[] {
-  const after = assumeFailure(facts, failed);
-  const plans = new Map(planAhead(after, () => 'prediction').instances.map((plan) => [plan.instance, plan]));
-  return facts.instances.flatMap((instance) => {
+  const repairPlan = planAhead(assumeFailure(facts, failed), () => 'prediction');
+  const plans = new Map(repairPlan.instances.map((plan) => [plan.instance, plan]));
+
+  const predictions: InstancePrediction[] = [];
+  for (const instance of facts.instances) {
     const plan = plans.get(instance.name);
     const shouldRun = instance.adminState === 'up' && instance.observed.state.kind !== 'user-down';
-    return plan !== undefined && shouldRun ? readPlan(instance, plan, facts) : [];
-  });
+    if (plan !== undefined && shouldRun) predictions.push(toPrediction(instance, plan, facts));
+  }
+  return predictions;
 }
 
-function readPlan(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): InstancePrediction {
-  const about = { instance: instance.name, from: instance.primary };
-  const staysDown = (risk: Risk, because: string = RISKS[risk]) =>
-    ({ ...about, kind: 'stays-down', risk, because }) as const;
+function toPrediction(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): InstancePrediction {
+  const common = { instance: instance.name, from: instance.primary };
+  const staysDown = (risk: Risk, because: string = RISKS[risk]): InstancePrediction => ({
+    ...common,
+    kind: 'stays-down',
+    risk,
+    because,
+  });
+
   const risk = findRisk(instance, plan, facts);
   if (risk === 'undeclared-storage') return staysDown(risk, describeUndeclared(instance.undeclared ?? ''));
   if (risk === 'node-lacks') return staysDown(risk, plan.lack);
   if (risk === 'blocked') return staysDown(risk, describeCause(plan));
   if (risk !== undefined || plan.action.kind !== 'repair') return staysDown(risk ?? 'unknown');
-  const { target: to = instance.secondary ?? '', broken = [] } = plan.action;
-  if (!facts.freeResources?.has(to) || facts.survey?.answers.has(to) === false) return staysDown('unknown');
-  // The planner still tries such a node, but a start fails there. Scenario: `a-full-disk-on-the-secondary-ends-the-protection`.
-  if (facts.nodes.get(to)?.isSick) return staysDown('no-room', `${to} has a full or read-only disk`);
-  return { ...about, kind: 'fails-over', to, broken: describeBroken(broken) };
+
+  const target = plan.action.target ?? instance.secondary ?? '';
+  const hasTargetAnswered = facts.freeResources?.has(target) && facts.survey?.answers.has(target) !== false;
+  if (!hasTargetAnswered) return staysDown('unknown');
+
+  // The planner still tries a node that cannot write its files, but a start fails there.
+  // Scenario: `a-full-disk-on-the-secondary-ends-the-protection`.
+  if (facts.nodes.get(target)?.isSick) return staysDown('no-room', `${target} has a full or read-only disk`);
+
+  return { ...common, kind: 'fails-over', to: target, broken: describeBroken(plan.action.broken ?? []) };
 }
 
-function findRisk(
-  instance: RepairInstance,
-  { state, policy, diagnosis, action, lack }: InstancePlan,
-  facts: RepairFacts,
-): Risk | undefined {
-  const { observed } = instance;
-  const evident = findEvidentRisk(instance, policy, facts);
-  if (evident !== undefined) return evident;
-  if (state === 'failed' && action.kind === 'none') return 'repair-failed';
-  if (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy') return 'mirror-behind';
-  if (action.kind === 'wait' && action.wait === 'stopped') return 'repairs-stopped';
-  if (lack !== undefined) return 'node-lacks';
-  if (action.kind === 'tag' && state === 'needs-repair') return 'no-room';
-  if (action.kind === 'wait' && action.wait === 'no-resources') return 'no-room';
-  if (action.kind !== 'repair' || action.step !== 'failover') return 'blocked';
+function findRisk(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): Risk | undefined {
+  const risk = findEvidentRisk(instance, plan.policy, facts) ?? findPlanRisk(plan);
+  if (risk !== undefined) return risk;
   if (facts.hasLastingExport === true) return 'backup-runs';
+
+  const { observed } = instance;
   const isUnknown = observed.state.kind === 'unknown' || observed.mirror === 'unknown';
   return isUnknown || observed.mayRunOnSilentNode === true ? 'unknown' : undefined;
 }
 
-/** The risks that need no plan, and no answer of a node beyond those of each pass. */
+/** Returns why the plan for an instance is not a failover, or undefined if it is one. */
+function findPlanRisk({ state, diagnosis, action, lack }: InstancePlan): Risk | undefined {
+  const wait = action.kind === 'wait' ? action.wait : undefined;
+
+  if (state === 'failed' && action.kind === 'none') return 'repair-failed';
+  if (diagnosis.kind === 'blocked' && diagnosis.rule === 'old-copy') return 'mirror-behind';
+  if (wait === 'stopped') return 'repairs-stopped';
+  if (lack !== undefined) return 'node-lacks';
+
+  const isOnlyAnnounced = action.kind === 'tag' && state === 'needs-repair';
+  if (isOnlyAnnounced || wait === 'no-resources') return 'no-room';
+
+  return action.kind === 'repair' && action.step === 'failover' ? undefined : 'blocked';
+}
+
+/** Returns a risk that the facts of any pass already show, without a plan or further queries. */
 function findEvidentRisk(instance: RepairInstance, policy: Policy, facts: RepairFacts): Risk | undefined {
   const { template, observed, mayUseOldCopy } = instance;
   if (storageOf(instance) === 'local') return 'local-disks';
   if (lacksTag(policy)) return 'no-tag';
   if (policy.kind === 'suspended') return 'suspended';
   if (instance.undeclared !== undefined) return 'undeclared-storage';
-  const ofSecondary = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
-  if (ofSecondary !== undefined) return ofSecondary;
+
+  const secondaryRisk = template === 'drbd' ? findSecondaryRisk(instance, facts) : undefined;
+  if (secondaryRisk !== undefined) return secondaryRisk;
   if (observed.isAsynchronous && mayUseOldCopy !== true) return 'mirror-behind';
-  const isAccepted = (bad: BadCopy): boolean => mayUseOldCopy === true && isOnlyOld(bad);
-  const hasBadCopy = observed.givenUp !== undefined || observed.badCopies?.every(isAccepted) === false;
+
+  const isAccepted = (copy: BadCopy): boolean => mayUseOldCopy === true && isOnlyOld(copy);
+  const hasBadCopy = observed.givenUp !== undefined || observed.badCopies?.some((copy) => !isAccepted(copy));
   return hasBadCopy || observed.mirror === 'syncing' ? 'mirror-behind' : undefined;
 }
 
-/** Returns a function that says why an instance is not protected, whatever a check would find. Undefined: no such reason. */
+/**
+ * Returns a function that says why an instance is evidently unprotected, without the queries of a full check.
+ */
 export function createRiskLookup(
   facts: RepairFacts,
 ): (instance: RepairInstance) => Risk | 'accepted' | undefined {
   const policyOf = createPolicyLookup(facts);
+
   return (instance) => {
-    const risk =
-      instance.adminState === 'up' ? findEvidentRisk(instance, policyOf(instance), facts) : undefined;
+    if (instance.adminState !== 'up') return undefined;
+
+    const risk = findEvidentRisk(instance, policyOf(instance), facts);
     return risk !== undefined && instance.tags.includes(UNPROTECTED) ? 'accepted' : risk;
   };
 }
 
-/** `facts`: those from before the failure, because the job that copies a mirror would die with the primary node. */
+/**
+ * Returns why the secondary node could not take over. The facts must be those from before the failure,
+ * because a job that copies a mirror would die with the primary node.
+ */
 function findSecondaryRisk(
   { name, secondary = '' }: RepairInstance,
   { jobs, nodes }: RepairFacts,
 ): Risk | undefined {
-  const isCopied = jobs.some(
+  const isBeingCopied = jobs.some(
     ({ status, step, instances }) =>
       status === 'unfinished' && step === 'replace-secondary' && instances.includes(name),
   );
-  if (isCopied) return 'new-mirror';
+  if (isBeingCopied) return 'new-mirror';
+
   return nodes.get(secondary)?.state === 'online' ? undefined : 'no-secondary';
 }
 
-/** With the tag `UNPROTECTED` on an instance, an administrator accepts that it stays down. Check and the metric leave it out. */
+/**
+ * Returns a function that says whether an administrator has accepted, with the tag `UNPROTECTED`, that an
+ * instance stays down. `gnt-ha check` and the metrics leave such instances out.
+ */
 export function isRiskAccepted({ instances }: RepairFacts): (prediction: InstancePrediction) => boolean {
-  const accepted = new Set(instances.flatMap(({ name, tags }) => (tags.includes(UNPROTECTED) ? [name] : [])));
+  const accepted = new Set(
+    instances.filter(({ tags }) => tags.includes(UNPROTECTED)).map(({ name }) => name),
+  );
   return ({ instance }) => accepted.has(instance);
 }

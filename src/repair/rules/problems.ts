@@ -1,4 +1,4 @@
-// The problems that follow from a repair plan: their codes and texts, and one line for each cause.
+// Turns a repair plan into problems, and merges those that have the same cause.
 
 import { listSome } from '../../env/format.ts';
 import { isAbsent, toShownState } from '../../instances/rules/health.ts';
@@ -7,11 +7,11 @@ import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { is } from '../../problems/reasons.ts';
 import type { Remedy } from '../../problems/remedy.ts';
-import type { BlockReason, InstancePlan, RepairFacts, WaitReason } from '../facts.ts';
+import type { BlockReason, InstancePlan, RepairFacts, RepairInstance, WaitReason } from '../facts.ts';
 import { adviseOnInstance } from './advice.ts';
 import { isBlockedByObservation } from './observed.ts';
 
-/** The other blocks are intended, and the other waits end soon or with a job. */
+/** The reason code for each block or wait that is a problem. The others are intended, or end soon. */
 export const CODES: Partial<Readonly<Record<BlockReason | WaitReason, ReasonCode>>> = {
   'node-unknown': Reason.repairNodeMayBeUp,
   'node-running': Reason.repairNodeMayBeUp,
@@ -42,7 +42,7 @@ export function findHoldup({ diagnosis, action }: InstancePlan): BlockReason | W
   return action.kind === 'wait' ? action.wait : undefined;
 }
 
-/** The usual attempts to start the instance have failed. The next one may be minutes away, so nobody waits for it. */
+/** Whether the first attempts to start an instance have failed, so that the next one may be minutes away. */
 export function isWaitingForSlowRetry({ state, action }: InstancePlan): boolean {
   return state === 'failed' && action.kind === 'wait' && action.wait === 'retry-later';
 }
@@ -50,77 +50,93 @@ export function isWaitingForSlowRetry({ state, action }: InstancePlan): boolean 
 /** Returns a clause on what is wrong with the instance, and why it is not repaired yet. */
 export function describeCause({ diagnosis, because, state }: InstancePlan): string {
   if (diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear') return diagnosis.because;
+
   const isComplete = diagnosis.kind === 'healthy' || because.includes(diagnosis.because);
   return isComplete ? because : `${diagnosis.because}; ${because}`;
 }
 
-/** What the nodes report about an instance is a problem even if no policy allows a repair. */
+/** Returns the code for a fault that the nodes report. It is a problem even if no policy allows a repair. */
 export function findObservedCode({ diagnosis }: InstancePlan): ReasonCode | undefined {
   if (diagnosis.kind === 'blocked' && isBlockedByObservation(diagnosis)) return CODES[diagnosis.rule];
   return diagnosis.kind === 'broken' && diagnosis.step === 'start' ? Reason.instanceDown : undefined;
 }
 
-function findRepairCode(line: InstancePlan): ReasonCode | undefined {
-  if (line.state === 'failed') return Reason.repairFailed;
-  const holdup = line.state !== 'unclear' && isRepairRequested(line) ? findHoldup(line) : undefined;
+/** Returns the code for a repair that has failed or is held up. */
+function findRepairCode(plan: InstancePlan): ReasonCode | undefined {
+  if (plan.state === 'failed') return Reason.repairFailed;
+  if (plan.state === 'unclear' || !isRepairRequested(plan)) return undefined;
+
+  const holdup = findHoldup(plan);
   return holdup && CODES[holdup];
 }
 
 /**
- * Returns the problems of one instance. `overdueSinceMs`: it has waited too long, since that time. That is a problem
- * whatever it waits for. Scenario: `a-guest-that-waits-for-a-job-is-told`.
+ * Returns the problems of one instance.
+ * Scenario: `a-guest-that-waits-for-a-job-is-told`.
+ *
+ * @param overdueSinceMs The beginning of a wait that has lasted too long, which is a problem whatever its
+ * cause.
  */
 export function listInstanceProblems(
-  line: InstancePlan,
+  plan: InstancePlan,
   { nodes, situation }: RepairFacts,
   overdueSinceMs?: number,
 ): readonly Problem[] {
-  const { name, adminState, observed } = line.subject;
-  const shown = toShownState(observed.state);
-  const remedy = adviseOnInstance(line, nodes, findRefusal(situation, 'start-instance'));
-  const about = {
+  const { name, observed } = plan.subject;
+  const heading = toShownState(observed.state) === 'down' ? `${name} is down` : name;
+  const remedy = adviseOnInstance(plan, nodes, findRefusal(situation, 'start-instance'));
+  const common = {
     instances: [name],
-    text: `${name}${shown === 'down' ? ' is down' : ''}: ${describeCause(line)}`,
+    text: `${heading}: ${describeCause(plan)}`,
     remedy,
-    cause: toInstanceCause(line, remedy),
-    ...(hasOnlyOwnWords(line) && { isPublic: true as const }),
+    cause: toInstanceCause(plan, remedy),
+    ...(isCausePublic(plan) && { isPublic: true as const }),
   };
-  const found = [findRepairCode(line) ?? [], findObservedCode(line) ?? []].flat();
-  // An instance that was stopped on purpose has no outage. Only its move is held up.
-  const codes = [
-    ...new Set(
-      found.map((code) =>
-        code === Reason.instanceDown && shown === 'stopped' ? Reason.repairTooSlow : code,
-      ),
-    ),
-  ];
-  const specific = codes.filter((code) => !is('absence')({ code }));
-  if (specific.length > 0 || overdueSinceMs === undefined) {
-    return (specific.length > 0 ? specific : codes).map((code) => ({ ...about, code }));
-  }
-  const ofAbsence = shown === 'unknown' ? Reason.instanceLocationUnknown : Reason.instanceDown;
-  const code = adminState === 'up' && isAbsent(observed.state) ? ofAbsence : Reason.repairTooSlow;
+
+  // A code that names a specific cause replaces those that only say that the guest is absent.
+  const codes = listCodes(plan);
+  const specificCodes = codes.filter((code) => !is('absence')({ code }));
+  if (specificCodes.length > 0) return specificCodes.map((code) => ({ ...common, code }));
+  if (overdueSinceMs === undefined) return codes.map((code) => ({ ...common, code }));
+
   const job = observed.state.kind === 'busy' ? observed.state.job : undefined;
-  return [
-    {
-      ...about,
-      code: codes.includes(Reason.repairNodeMayBeUp) ? Reason.repairNodeMayBeUp : code,
-      job,
-      sinceMs: overdueSinceMs,
-    },
-  ];
+  return [{ ...common, code: chooseOverdueCode(plan.subject, codes), job, sinceMs: overdueSinceMs }];
 }
 
-/** The other causes may quote a tag, the reason of a pause, or the error of a job or a node. */
-function hasOnlyOwnWords({ state, diagnosis }: InstancePlan): boolean {
+function listCodes(plan: InstancePlan): readonly ReasonCode[] {
+  // An instance that was stopped on purpose has no outage. Only its move is held up.
+  const isStopped = toShownState(plan.subject.observed.state) === 'stopped';
+  const codes = [findRepairCode(plan), findObservedCode(plan)]
+    .filter((code) => code !== undefined)
+    .map((code) => (code === Reason.instanceDown && isStopped ? Reason.repairTooSlow : code));
+  return [...new Set(codes)];
+}
+
+function chooseOverdueCode(
+  { adminState, observed }: RepairInstance,
+  codes: readonly ReasonCode[],
+): ReasonCode {
+  if (codes.includes(Reason.repairNodeMayBeUp)) return Reason.repairNodeMayBeUp;
+  if (adminState !== 'up' || !isAbsent(observed.state)) return Reason.repairTooSlow;
+  return toShownState(observed.state) === 'unknown' ? Reason.instanceLocationUnknown : Reason.instanceDown;
+}
+
+/**
+ * Whether the cause may be shown publicly, as it quotes no tag, no reason for a pause and no error message.
+ */
+function isCausePublic({ state, diagnosis }: InstancePlan): boolean {
   if (diagnosis.kind !== 'blocked') return state === 'not-allowed';
   return state !== 'failed' && state !== 'unclear' && diagnosis.rule !== 'not-observed';
 }
 
-/** Every monitor on the master reads the state of the repairs, so it must stay small. */
+/**
+ * The most entries in each list of the repair state. Every monitor on the master reads it, so it stays small.
+ */
 export const MAX_LISTED = 200;
 
-/** Returns a key that is equal for instances with the same fault, the same obstacle and the same remedy steps. */
+/**
+ * Returns a key that is equal for instances with the same fault, the same obstacle and the same remedy steps.
+ */
 function toInstanceCause(plan: InstancePlan, remedy: Remedy): string {
   const { state, policy, diagnosis, lack, subject } = plan;
   const observed = subject.observed.state;

@@ -1,9 +1,10 @@
-// What the steps of repairs ask of `src/placement`.
+// Translates repair steps into requests for `src/placement`.
 
 import type { Need, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
 import type { RepairFacts, RepairInstance, Retry, StepKind } from '../facts.ts';
 import { groupOnlineNodes } from './diagnose.ts';
 
+/** Returns the input of the placement rules, with the online nodes as targets. */
 export function toPlacementFacts(facts: RepairFacts): PlacementFacts {
   const { nodes, freeResources, layout, advice, survey } = facts;
   const targets = [...groupOnlineNodes(nodes)].flatMap(([group, names]) =>
@@ -12,7 +13,11 @@ export function toPlacementFacts(facts: RepairFacts): PlacementFacts {
   return { targets, layout, advice, survey };
 }
 
-/** `willRun`: whether the instance runs after the step. */
+/**
+ * Returns the placement request for one repair step.
+ *
+ * @param willRun Whether the instance runs after the step, and so needs memory.
+ */
 export function requestPlace(
   { nodes }: RepairFacts,
   instance: RepairInstance,
@@ -20,56 +25,67 @@ export function requestPlace(
   willRun: boolean,
   { tried, resting = [], givesWay }: Partial<Retry> = {},
 ): PlacementRequest {
-  const isLive =
-    step === 'migrate' && instance.adminState === 'up' && instance.observed.state.kind !== 'down';
-  const isMove = step === 'migrate' || step === 'failover' || step === 'move';
+  const excluded = givesWay ? resting : [];
+  const needs = listNeeds(step, instance, willRun).map((need) => ({
+    ...need,
+    not: [...need.not, ...excluded],
+  }));
+
   return {
     instance: instance.name,
     group: nodes.get(instance.primary)?.group ?? '',
-    needs: listNeeds(step, instance, willRun).map((need) =>
-      givesWay ? { ...need, not: [...need.not, ...resting] } : need,
-    ),
+    needs,
     tried,
-    move: isLive ? 'live' : isMove ? 'cold' : 'none',
+    move: classifyMove(step, instance),
     isCopied: step === 'move',
   };
 }
 
-/** If a job already takes the instance to a node, it needs its place there. */
-export function keepPlace({ layout }: RepairFacts, request: PlacementRequest): PlacementRequest {
-  const [need] = request.needs;
-  const on = layout?.residents.get(request.instance)?.primary;
-  if (request.move === 'none' || need === undefined || on === undefined || need.not.includes(on)) {
-    return request;
-  }
-  return { ...request, needs: [{ ...need, on }] };
+function classifyMove(step: StepKind, { adminState, observed }: RepairInstance): PlacementRequest['move'] {
+  if (step === 'migrate') return adminState === 'up' && observed.state.kind !== 'down' ? 'live' : 'cold';
+  return step === 'failover' || step === 'move' ? 'cold' : 'none';
 }
 
+/** Restricts a request to the node to which a job is already moving the instance, if there is such a job. */
+export function keepPlace({ layout }: RepairFacts, request: PlacementRequest): PlacementRequest {
+  const [need] = request.needs;
+  if (request.move === 'none' || need === undefined) return request;
+
+  // The layout has a moving instance on its target, and any other on the node that it has to leave.
+  const node = layout?.residents.get(request.instance)?.primary;
+  const isMoving = node !== undefined && !need.not.includes(node);
+  return isMoving ? { ...request, needs: [{ ...need, on: node }] } : request;
+}
+
+/** Returns the resources that a step needs on each of its new nodes. */
 function listNeeds(step: StepKind, instance: RepairInstance, willRun: boolean): readonly Need[] {
   const { template, primary } = instance;
+  const ownNodes = listOwnNodes(instance);
+  const [, secondary] = ownNodes;
   const memory = willRun ? instance.memory : 0;
+
   // Nodes report only the free space of their volume group. For files, Ganeti checks the space itself.
   const disk = template === 'drbd' || template === 'plain' ? instance.disk : 0;
-  const own = listOwnNodes(instance);
+
   switch (step) {
     case 'start':
-      // It has run there before. Ganeti checks the memory itself.
+      // The guest has run on this node before, and Ganeti checks the memory itself.
       return [];
     case 'replace-secondary':
-      return [{ memory: 0, disk, on: undefined, not: own }];
+      return [{ memory: 0, disk, on: undefined, not: ownNodes }];
     case 'migrate':
     case 'failover':
-      return [{ memory, disk: 0, on: own[1], not: [primary] }];
+      return [{ memory, disk: 0, on: secondary, not: [primary] }];
     case 'move':
       return [{ memory, disk, on: undefined, not: [primary] }];
     case 'reinstall': {
-      const first: Need = { memory, disk, on: undefined, not: own };
-      return template === 'drbd' ? [first, { ...first, memory: 0 }] : [first];
+      const onPrimary: Need = { memory, disk, on: undefined, not: ownNodes };
+      return template === 'drbd' ? [onPrimary, { ...onPrimary, memory: 0 }] : [onPrimary];
     }
   }
 }
 
-/** The primary node, and for DRBD the secondary node. */
+/** Returns the primary node of an instance, followed by its secondary node if it uses DRBD. */
 export function listOwnNodes({ template, primary, secondary }: RepairInstance): readonly string[] {
   return template === 'drbd' && secondary !== undefined ? [primary, secondary] : [primary];
 }

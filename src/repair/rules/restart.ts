@@ -13,7 +13,9 @@ import type {
 import type { RepairTagState } from '../tags.ts';
 import { permits } from './policy.ts';
 
-/** The number of starts that did not keep a guest running after which the guest counts as failing on its node. */
+/**
+ * The number of starts that did not keep a guest running after which the guest counts as failing on its node.
+ */
 const MAX_STARTS = 3;
 
 /** How long a guest must keep running for its start to count as a success. */
@@ -21,7 +23,8 @@ const MIN_UPTIME_MS = 60_000;
 
 /**
  * Returns the ID of the repair that has just started this instance, and which continues if it is down again.
- * With a new repair each time, a guest that crashes at boot would be started every few seconds and never move.
+ * With a new repair each time, a guest that crashes at boot would be started every few seconds and never
+ * move.
  * Scenario: `a-guest-that-crashes-after-each-start-tries-each-node-once`.
  */
 export function findRecentStart({ success }: RepairTagState, nowMs: number): string | undefined {
@@ -33,8 +36,8 @@ export function findRecentStart({ success }: RepairTagState, nowMs: number): str
 const QUIET_MS = 3_600_000;
 
 /**
- * Returns the jobs that have failed to bring the guest up since it last ran. The jobs are in Ganeti's queue, so
- * every master counts the same failures.
+ * Returns the jobs that have failed to bring the guest up since it last ran. The jobs are in Ganeti's queue,
+ * so every master counts the same failures.
  *
  * @param jobs The ended jobs of one repair, oldest first.
  * @param step The step that the guest needs now.
@@ -44,7 +47,8 @@ export function listFailures(
   step: 'start' | 'failover',
   { nowMs, instance }: Pick<AttemptFacts, 'nowMs' | 'instance'>,
 ): readonly RepairJob[] {
-  // A repair may stay open for days, for example without a node for a new mirror. Its crashes must not add up.
+  // A repair may stay open for days, for example without a node for a new mirror. Its crashes must not add
+  // up.
   const lastRunIndex = jobs.findLastIndex((job, index) => hasRunAfter(job, jobs[index + 1], nowMs));
 
   // Failures from before the death of the primary node must not delay the failover.
@@ -92,8 +96,8 @@ export type NextAttempt =
   | ({ readonly kind: 'wait' } & Wait);
 
 /**
- * Decides the next attempt for a guest that is down. A node on which it has failed is tried again only after a
- * backoff, while every other node is tried at once.
+ * Decides the next attempt for a guest that is down. A node on which it has failed is tried again only after
+ * a backoff, while every other node is tried at once.
  * Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
  *
  * @param failures The result of `listFailures`.
@@ -149,7 +153,9 @@ function describeBackoff(last: RepairJob, backoffMs: number): Wait {
 /** The bounds of the backoff. It lasts as long as the attempts have been failing, so it roughly doubles. */
 const BACKOFF_MS = { min: 20_000, max: 240_000 } as const;
 
-/** The time after which a guest gets only as many attempts as with one node. More would fill Ganeti's queue. */
+/**
+ * The time after which a guest gets only as many attempts as with one node. More would fill Ganeti's queue.
+ */
 const PATIENCE_MS = 3_600_000;
 
 function computeBackoffMs(failures: readonly RepairJob[]): number {
@@ -170,7 +176,9 @@ function findFailingNode(job: RepairJob, primary: string): string | undefined {
   return isStuck(job) ? primary : job.node;
 }
 
-/** The errors that a failover gives before it changes the primary node (instance_migration.py, _ExecFailover). */
+/**
+ * The errors that a failover gives before it changes the primary node (instance_migration.py, _ExecFailover).
+ */
 const SOURCE_NODE_ERROR =
   /Cannot close instance disks|Can't shut down the instance's disks|Could not shutdown instance .*\[Errno /;
 
@@ -180,8 +188,8 @@ function isStuck({ error = '' }: RepairJob): boolean {
 }
 
 /**
- * Whether the last failover has died with its master, or was cancelled before it began, for example to avoid a
- * locked node. The next attempt then follows at once, unless this keeps happening.
+ * Whether the last failover has died with its master, or was cancelled before it began, for example to avoid
+ * a locked node. The next attempt then follows at once, unless this keeps happening.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
  */
 function isWithdrawn(failures: readonly RepairJob[]): boolean {
@@ -195,7 +203,9 @@ function isWithdrawn(failures: readonly RepairJob[]): boolean {
   return (cancels > 0 && cancels <= MAX_STARTS) || deaths === 1;
 }
 
-/** Orders the nodes on which the guest has failed: first those whose backoff is over, the latest failure last. */
+/**
+ * Orders the nodes on which the guest has failed: first those whose backoff is over, the latest failure last.
+ */
 function planRetry(
   failures: readonly RepairJob[],
   step: StepKind,
@@ -225,14 +235,20 @@ function planRetry(
   return { tried: [...due, ...resting], resting, givesWay, isStuck: failures.some(isStuck) };
 }
 
-/** Whether to copy local disks to another node. A copy may take hours, so it is made once, after several starts. */
+/**
+ * Whether to copy local disks to another node. A copy may take hours, so it is made once, after several
+ * starts.
+ */
 function isWorthCopying(failures: readonly RepairJob[], primary: string): boolean {
   const moves = failures.filter(({ step }) => step === 'move');
   const hasBeenCopied = moves.some(({ node }) => node === primary);
   return failures.length >= MAX_STARTS && moves.length < MAX_STARTS && !hasBeenCopied;
 }
 
-/** Returns why an instance that needs a start may not leave its node, or undefined if it may or needs no start. */
+/**
+ * Returns why an instance that needs a start may not leave its node, or undefined if it may or needs no
+ * start.
+ */
 export function explainNoMove(
   { escape: move }: BrokenDiagnosis,
   type: RepairType,
@@ -250,7 +266,10 @@ export function explainNoMove(
 /** How long attempts must fail before they are reported. A node may need this long to mount its storage. */
 const REPORT_AFTER_MS = 120_000;
 
-/** Returns a clause about failed attempts once they are worth reporting. A lack of resources is reported apart. */
+/**
+ * Returns a clause about failed attempts once they are worth reporting. A lack of resources is reported
+ * apart.
+ */
 export function describeFailures(
   failures: readonly RepairJob[],
   whyNoMove: string | undefined,
@@ -279,7 +298,9 @@ export function describeJobOutcome({ id, status, error, noResources }: RepairJob
   return `job ${id} ${outcome}${detail}`;
 }
 
-/** Whether a job ended within this time of now. Its end may lie in the future if clocks differ or were set. */
+/**
+ * Whether a job ended within this time of now. Its end may lie in the future if clocks differ or were set.
+ */
 export function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs: number): boolean {
   return endedMs !== undefined && Math.abs(nowMs - endedMs) < durationMs;
 }

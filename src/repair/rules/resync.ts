@@ -10,7 +10,8 @@ import { isUrgent, readRepairId } from './jobs.ts';
 import { mayStart } from './policy.ts';
 
 /**
- * Returns why the instance gets no new mirror yet. A node that comes back needs only the writes it has missed.
+ * Returns why the instance gets no new mirror yet. A node that comes back needs only the writes it has
+ * missed.
  * Scenarios: `a-node-that-only-reboots-keeps-its-mirrors`, `a-new-mirror-is-made-when-its-node-stays-away`.
  */
 export function findMirrorWait(
@@ -37,8 +38,9 @@ export function findMirrorWait(
 }
 
 /**
- * Returns why a job that only waits for this instance's resync should be ended: one of its nodes is dead, or the
- * job keeps the guest down. Ganeti would poll a dead primary node for a minute while holding the job's locks.
+ * Returns why a job that only waits for this instance's resync should be ended: one of its nodes is dead, or
+ * the job keeps the guest down. Ganeti would poll a dead primary node for a minute while holding the job's
+ * locks.
  *
  * @param isDead Whether a node is proven to be down.
  */

@@ -21,9 +21,9 @@ type RetryDecision =
 const RETRY_AFTER_MS = [60_000, 300_000] as const;
 
 /**
- * The delays after Ganeti has found no free resources, which never ends a repair. The first retries come soon,
- * because the allocator refuses every instance while a DRBD secondary is offline (GlobalN1.hs), and other repairs
- * resolve that.
+ * The delays after Ganeti has found no free resources, which never ends a repair. The first retries come
+ * soon, because the allocator refuses every instance while a DRBD secondary is offline (GlobalN1.hs), and
+ * other repairs resolve that.
  */
 const RESOURCES_RETRY_MS = { soon: 60_000, later: 300_000 } as const;
 
@@ -31,15 +31,20 @@ const RESOURCES_RETRY_MS = { soon: 60_000, later: 300_000 } as const;
 const MAX_SOON_RETRIES = 3;
 
 /**
- * How often in a row a step may succeed without making the instance healthy before its repair fails. This keeps
- * ineffective jobs from repeating forever. A real repair needs so many only if each new secondary fails at once.
+ * How often in a row a step may succeed without making the instance healthy before its repair fails. This
+ * keeps ineffective jobs from repeating forever. A real repair needs so many only if each new secondary fails
+ * at once.
  */
 const MAX_SAME_STEPS = 4;
 
-/** The time allowed for luxid to show a job's result. It needs tenths of a second, or more in a large cluster. */
+/**
+ * The time allowed for luxid to show a job's result. It needs tenths of a second, or more in a large cluster.
+ */
 const CONFIG_VISIBLE_AFTER_MS = 5_000;
 
-/** Decides the next attempt of a step that brings back no guest. Such a step is given up after a few failures. */
+/**
+ * Decides the next attempt of a step that brings back no guest. Such a step is given up after a few failures.
+ */
 function decideRetry(
   jobs: readonly RepairJob[],
   type: RepairType,
@@ -109,7 +114,8 @@ function decideAfterFailure(
 /**
  * Decides whether a repair continues, waits or has failed.
  *
- * A start or a failover is never given up: the instance is down, the cause may pass, and a retry harms no data.
+ * A start or a failover is never given up: the instance is down, the cause may pass, and a retry harms no
+ * data.
  * Scenarios: `storage-that-is-away-for-two-minutes-leaves-nothing-behind`, `a-failover-that-fails-is-never-given-up`.
  *
  * @param jobs All jobs of this repair, oldest first. All must have ended.
@@ -161,7 +167,9 @@ function listTriedNodes(jobs: readonly RepairJob[], nodes: AttemptFacts['nodes']
   return tried.filter((node, index) => tried.lastIndexOf(node) === index);
 }
 
-/** Whether a job may be a reinstallation. An unknown job is assumed to do the worst that its repair allows. */
+/**
+ * Whether a job may be a reinstallation. An unknown job is assumed to do the worst that its repair allows.
+ */
 export function mayReinstall({ reinstalls }: RepairJob, type: RepairType): boolean {
   return reinstalls ?? type === 'reinstall';
 }

@@ -15,14 +15,16 @@ export type Storage =
 export type TableState = Exclude<RepairNodeState, 'not-vm-capable'>;
 
 /**
- * Maps a node state to its row or column. A node that is not vm_capable counts as drained: it runs and its copies
- * are good, but no instance may stay.
+ * Maps a node state to its row or column. A node that is not vm_capable counts as drained: it runs and its
+ * copies are good, but no instance may stay.
  */
 export function toTableState(state: RepairNodeState): TableState {
   return state === 'not-vm-capable' ? 'drained' : state;
 }
 
-/** A cell of the decision table. `type` is the riskiest repair that is needed until the instance is healthy. */
+/**
+ * A cell of the decision table. `type` is the riskiest repair that is needed until the instance is healthy.
+ */
 export type TableOutcome =
   | { readonly kind: 'healthy' }
   | { readonly kind: 'broken'; readonly step: StepKind; readonly type: RepairType }

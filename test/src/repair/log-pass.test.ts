@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { RepairPlan } from '../../../src/repair/facts.ts';
-import { logPass } from '../../../src/repair/pass.ts';
+import { logPass } from '../../../src/repair/log.ts';
 import type { PassAttempt } from '../../../src/repair/submit.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import type { Machine } from '../ganeti/machine.ts';
