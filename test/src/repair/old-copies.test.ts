@@ -26,9 +26,9 @@ for (const [title, hasConsent] of [
   it(title, async () => {
     const { env } = scopedMachine();
     const pass = passOf(deadPrimaryWithOldCopy());
-    const instances = pass.plan.instances.map((line) => ({
-      ...line,
-      subject: { ...line.subject, mayUseOldCopy: hasConsent },
+    const instances = pass.plan.instances.map((instancePlan) => ({
+      ...instancePlan,
+      subject: { ...instancePlan.subject, mayUseOldCopy: hasConsent },
     }));
     const snapshot = { ...pass, plan: { ...pass.plan, instances } };
     assert.equal(snapshot.plan.instances[0]?.action.kind, 'repair');

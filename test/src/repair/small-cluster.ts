@@ -164,7 +164,9 @@ export function planned(facts: RepairFacts, plan = planPass): RepairPlan {
 
 /** Returns the plan for each instance, by name. */
 export function plans(facts: RepairFacts, plan = planPass): Readonly<Record<string, InstancePlan>> {
-  return Object.fromEntries(planned(facts, plan).instances.map((line) => [line.instance, line]));
+  return Object.fromEntries(
+    planned(facts, plan).instances.map((instancePlan) => [instancePlan.instance, instancePlan]),
+  );
 }
 
 export const NO_OBSERVATION: RepairPassReport['observation'] = {
