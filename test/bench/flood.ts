@@ -2,8 +2,8 @@
 
 import { makePackage } from '../../packaging/deb/package.ts';
 import { configurePcs } from '../lab/configure.ts';
-import { openOwnLab } from '../lab/drills/open.ts';
-import { MAY_FAIL_OVER } from '../lab/drills/ready.ts';
+import { openOwnLab } from '../lab/drills/open-lab.ts';
+import { MAY_FAIL_OVER } from '../lab/drills/setup-assertions.ts';
 import { flood, readDaemonMemory } from '../lab/flood.ts';
 import { addInstances } from '../lab/instances.ts';
 import { closeLab } from '../lab/lab.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { configureBySetup, runSetup } from '../lab/configure.ts';
 import { bringBack, waitUntilHealthy } from '../lab/drills/drill-lab.ts';
-import { check } from '../lab/drills/ready.ts';
+import { check } from '../lab/drills/setup-assertions.ts';
 import { addGuests, assertNothingLost, listenToGuests } from '../lab/guests/guests.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
 import { addSecondNetwork } from '../lab/links.ts';

@@ -5,7 +5,7 @@ import { internalErrorIn } from '../simulator/world/world.ts';
 import { parseSchedule, type Schedule } from './schedule.ts';
 import type { Violation } from './violation.ts';
 import { rulesOf, type Watch, watch } from './watch.ts';
-import { tryProtection } from './watch-told.ts';
+import { tryProtection } from './watch-reported-health.ts';
 
 /** Continues after the last event, for longer than the agents may take to react (`BOUND_MS`). */
 const QUIET_END = '+200s end\n';

@@ -8,7 +8,7 @@ import type { SimJob } from '../simulator/ganeti/state.ts';
 import type { SimHost } from '../simulator/world/world.ts';
 import { isInMaintenance } from './overrides-truth.ts';
 import { REPAIR, type Violation, type Watched } from './violation.ts';
-import { BLOCKS_ALL_NODES, isOfflineByFiles, servesSince } from './watch-forgotten.ts';
+import { BLOCKS_ALL_NODES, isOfflineByFiles, servesSince } from './watch-fenced-nodes.ts';
 
 /** Longer than a failover, its pass, and two monitors. */
 const BOUND_MS = 150_000;

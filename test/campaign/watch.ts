@@ -9,9 +9,8 @@ import { observeLuxid } from './observe-luxid.ts';
 import type { Schedule } from './schedule.ts';
 import { BALANCE, FAULT, type Invariant, type Rules, type Violation, type Watched } from './violation.ts';
 import { watchActions } from './watch-actions.ts';
-import { watchAnswers } from './watch-answers.ts';
 import { watchCalls } from './watch-calls.ts';
-import { forgotten } from './watch-forgotten.ts';
+import { forgotten } from './watch-fenced-nodes.ts';
 import { watchHarm } from './watch-harm.ts';
 import { watchHealth } from './watch-health.ts';
 import { watchInstances } from './watch-instances.ts';
@@ -19,7 +18,8 @@ import { watchMasters } from './watch-masters.ts';
 import { watchQueue } from './watch-queue.ts';
 import { watchRecovery } from './watch-recovery.ts';
 import { concludeRepairs, watchRepairs } from './watch-repairs.ts';
-import { watchMonitors } from './watch-told.ts';
+import { watchMonitors } from './watch-reported-health.ts';
+import { watchAnswers } from './watch-status-outputs.ts';
 import { watchWrites } from './watch-writes.ts';
 
 export interface Watch {

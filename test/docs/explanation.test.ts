@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { determineNodeState, type NodeFacts } from '../../src/cluster/rules/node-state.ts';
 import { offlineSlots } from '../../src/nodes/rules/limits.ts';
 import { INTERVALS } from '../lab/demo/figures.ts';
-import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/gone.ts';
+import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/offline-node.ts';
 import { readText } from './project.ts';
 
 const GONE = goneNode('node1');

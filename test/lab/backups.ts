@@ -1,6 +1,6 @@
 // Makes `gnt-backup export` work in a lab, and take as long as a drill needs.
 
-import { putScript } from './drills/faults.ts';
+import { putScript } from './drills/node-faults.ts';
 import type { Lab } from './lab.ts';
 
 /**

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { buildRoot, ROOT } from '../../packaging/binary/build.ts';
 import { BINARY } from '../../packaging/binary/programs.ts';
 import { startProgram } from '../programs/agent-run.ts';
-import { until } from '../programs/until.ts';
+import { until } from '../programs/wait-until.ts';
 import { onMaster } from '../programs/watching-master.ts';
 
 onMaster('a running monitor succeeds although an upgrade replaces its binary', {}, async (world, luxid) => {

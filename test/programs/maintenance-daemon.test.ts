@@ -16,7 +16,7 @@ import { inWorld } from './in-world.ts';
 import { NO_VOTING } from './maintenance-daemon.ts';
 import { markMaster } from './monitor-states.ts';
 import { cibNodesXml } from './pacemaker-xml.ts';
-import { until } from './until.ts';
+import { until } from './wait-until.ts';
 import { MAINTD_PID_FILE, type World } from './world.ts';
 
 describe('the monitor of a master without a living maintenance daemon', { concurrency: 2 }, () => {

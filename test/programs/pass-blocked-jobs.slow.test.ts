@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { inWorld } from './in-world.ts';
 import type { LuxidJob, LuxidServer } from './luxid-server.ts';
-import { until } from './until.ts';
+import { until } from './wait-until.ts';
 import {
   agePast,
   eventLog,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { assertExit } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { until } from './until.ts';
+import { until } from './wait-until.ts';
 import {
   agePast,
   eventLog,

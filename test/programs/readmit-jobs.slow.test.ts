@@ -11,7 +11,7 @@ import { inWorld } from './in-world.ts';
 import type { LuxidServer } from './luxid-server.ts';
 import { CERTIFICATES, type NodedServer } from './noded-server.ts';
 import { cibNodesXml } from './pacemaker-xml.ts';
-import { until } from './until.ts';
+import { until } from './wait-until.ts';
 import { agePast, fence, monitor, offlined, onMaster, watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 

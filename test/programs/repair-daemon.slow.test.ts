@@ -16,7 +16,7 @@ import {
   steps,
   withRepairs,
 } from './repair-world.ts';
-import { until } from './until.ts';
+import { until } from './wait-until.ts';
 import { EVENTS, fence } from './watching-master.ts';
 import { TEST_PROCESS, type World } from './world.ts';
 

@@ -6,7 +6,7 @@ import * as v from 'valibot';
 import { REPAIR_EVENT_SHAPE, REPAIR_SHAPE } from '../src/cli/json-shapes.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { AUTOREPAIR, steps, stepsTakeLong, WEB, withRepairs } from './repair-world.ts';
-import { until } from './until.ts';
+import { until } from './wait-until.ts';
 import type { World } from './world.ts';
 
 const DB = { ...WEB, name: 'db.lab.test' };

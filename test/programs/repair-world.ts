@@ -10,7 +10,7 @@ import { clusterOnWorld } from '../luxi-cluster/on-world.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import { inWorld } from './in-world.ts';
 import type { DaemonRun } from './maintenance-daemon.ts';
-import { until } from './until.ts';
+import { until } from './wait-until.ts';
 import { fence } from './watching-master.ts';
 import type { World } from './world.ts';
 

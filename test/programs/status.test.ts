@@ -17,7 +17,7 @@ import { publishProblems } from '../../src/state/problems.ts';
 import { STATUS_SHAPE } from '../src/cli/json-shapes.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
-import { until } from './until.ts';
+import { until } from './wait-until.ts';
 import { fence, monitor, onMaster, setOverrides, watchingMaster } from './watching-master.ts';
 import type { World } from './world.ts';
 

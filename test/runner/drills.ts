@@ -14,10 +14,11 @@ import { runFiles } from './run-files.ts';
 
 /** Files with real guests or DRBD, the longest first. Two of their labs need more than two CPU cores. */
 const HEAVY =
-  `fork drbd-deaths power-cycle history failovers backups keeps-power broken-mirrors watchdog repair drbd-fencing
-  offline-member reboots gate crashes drbd-suspension migrations observe-only drbd-setup upgrades maintenance file-server
-  shunning told drift volume-groups ipv6 unfenced uneven intruders no-majority drbd-planned replaced-master
-  wrong-devices drbd-policy`.split(/\s+/);
+  `fork drbd-deaths power-cycle guest-state-history failovers backups no-needless-fencing broken-mirrors
+  watchdog repair drbd-fencing offline-member reboots gate guest-crashes drbd-suspension migrations
+  observe-only drbd-setup upgrades maintenance file-server shunning failure-reporting configuration-drift
+  volume-groups ipv6 unfenced uneven-nodes unprivileged-attacks no-majority drbd-planned replaced-master
+  wrong-fence-devices drbd-policy`.split(/\s+/);
 
 const LOG_FILE = 'build/drills.log';
 const TIMES_FILE = 'build/drill-times.tsv';

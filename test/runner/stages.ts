@@ -42,7 +42,7 @@ export const STAGES: readonly Stage[] = [
   { name: 'lab', patterns: ['test/lab/**/*.test.ts'], concurrency: 1, needs: 'lab', lane: 'lab' },
   {
     name: 'kill',
-    patterns: ['test/lab/drills/kills.drill.ts'],
+    patterns: ['test/lab/drills/power-loss.drill.ts'],
     only: 'a fenced master is replaced',
     lane: 'lab',
     concurrency: 1,

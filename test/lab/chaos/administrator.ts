@@ -1,7 +1,7 @@
 // Who does the chores of `npm run chaos`. Prints each command, and remembers what was stopped.
 
 import { messageOf } from '../../../src/env/format.ts';
-import type { Chaos } from './chaos.ts';
+import type { Chaos } from './context.ts';
 import type { Leave } from './harm.ts';
 
 const UNITS = { cluster: 'corosync pacemaker', ganeti: 'ganeti' } as const;

@@ -8,7 +8,7 @@ import { makePackage } from '../../../packaging/deb/package.ts';
 import { messageOf } from '../../../src/env/format.ts';
 import { configureBySetup } from '../configure.ts';
 import { waitUntilHealthy } from '../drills/drill-lab.ts';
-import { watchStorage, watchUplinks } from '../drills/faults.ts';
+import { watchStorage, watchUplinks } from '../drills/node-faults.ts';
 import {
   addGuests,
   assertNothingLost,
@@ -23,8 +23,8 @@ import { ownRoot, RELEASES } from '../layer/own-root.ts';
 import { findLackForLab } from '../needs.ts';
 import { labPaths } from '../paths.ts';
 import { Administrator } from './administrator.ts';
-import type { Chaos } from './chaos.ts';
 import { slowBackups } from './chores.ts';
+import type { Chaos } from './context.ts';
 import { runQuietRound, runRound } from './round.ts';
 import { listChores, listRounds } from './schedule.ts';
 

@@ -1,7 +1,7 @@
 // The faults of `npm run chaos` that only a diagnose script notices.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { loseStorage, regainStorage, tagsOf } from '../drills/faults.ts';
+import { loseStorage, regainStorage, tagsOf } from '../drills/node-faults.ts';
 import type { Lab } from '../lab.ts';
 
 /** A fault is seen within a minute, and must last for another one. */

@@ -13,7 +13,7 @@ import {
   migrateByHand,
   waitUntilSettled,
 } from '../drills/guest-drills.ts';
-import { readStatus } from '../drills/ready.ts';
+import { readStatus } from '../drills/setup-assertions.ts';
 import { pullPlug } from '../fencing/hardware.ts';
 import { qemuStates } from '../guests/guests.ts';
 import { instances, masterOf } from '../instances.ts';
@@ -23,8 +23,8 @@ import { fullName } from '../network.ts';
 import { cutMirrors, healMirrors } from '../storage/storage.ts';
 import { readTimeline } from '../timeline.ts';
 import { Administrator } from './administrator.ts';
-import type { Chaos } from './chaos.ts';
 import { doChore } from './chores.ts';
+import type { Chaos } from './context.ts';
 import { listHarm } from './harm.ts';
 import { acknowledgeIncidents, causeReportedFault, endReportedFaults } from './reported-faults.ts';
 import { type Chore, choose, type Fault, type Round } from './schedule.ts';

@@ -7,9 +7,9 @@ import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { listVolumes } from '../storage/volumes.ts';
 import { bringBack } from './drill-lab.ts';
-import { FILL_RUN } from './faults.ts';
 import { type GuestScene, guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 import { RESTART, restartLuxidBy } from './luxid.ts';
+import { FILL_RUN } from './node-faults.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 

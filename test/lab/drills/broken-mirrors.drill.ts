@@ -13,10 +13,10 @@ import {
   waitForDrbd,
 } from '../storage/storage.ts';
 import { firstEvent, readTimeline } from '../timeline.ts';
-import { assertTwoCopies } from './copies.ts';
 import { OLD_COPY } from './drbd-drills.ts';
 import { bootAndWait, setOnline } from './drill-lab.ts';
 import { assertNeverRestarted, type GuestScene, guestDrillsOn, waitForStatus } from './guest-drills.ts';
+import { assertTwoCopies } from './mirror-copies.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 

@@ -7,7 +7,7 @@ import { BMC_PASSWORD_FILE, SIMULATE_DIR } from '../../../src/env/paths.ts';
 import { addInstances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { DAEMON_UTIL, SETTLE } from './drill-lab.ts';
-import { check } from './ready.ts';
+import { check } from './setup-assertions.ts';
 
 const MAINTD_PID = `$(cut -d' ' -f1 /run/ganeti-ha/maintd.pid)`;
 

@@ -5,9 +5,15 @@ import { before, test } from 'node:test';
 import { addInstances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { type Change, FAULTS, runOn } from './check-faults.ts';
-import { openCluster } from './open.ts';
+import { openCluster } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
-import { killAsPredicted, MAY_FAIL_OVER, readStatus, waitForLine, waitUntilReady } from './ready.ts';
+import {
+  killAsPredicted,
+  MAY_FAIL_OVER,
+  readStatus,
+  waitForLine,
+  waitUntilReady,
+} from './setup-assertions.ts';
 
 let lab: Lab;
 /** The lines that were OK in the last check. Only for these is a finding certain to come from the next fault. */

@@ -7,10 +7,10 @@ import { instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { waitForAhead, waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
-import { assertTwoCopies } from './copies.ts';
 import { bringBack, type Scene } from './drill-lab.ts';
 import { type GuestScene, guestDrillsOn, type Hosts, readStatusText, waitForStatus } from './guest-drills.ts';
 import type { Expected } from './invariants.ts';
+import { assertTwoCopies } from './mirror-copies.ts';
 
 export type MirrorScene = Scene & GuestScene & { readonly primary: string; readonly secondary: string };
 

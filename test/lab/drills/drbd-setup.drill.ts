@@ -11,12 +11,12 @@ import { waitForAhead, waitForGuards } from '../storage/records.ts';
 import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
 import { SUSPENDED } from './drbd-drills.ts';
 import { bootAndWait } from './drill-lab.ts';
-import { putScript } from './faults.ts';
 import { assertNeverRestarted, waitForStatus } from './guest-drills.ts';
 import { packNewer } from './newer-package.ts';
-import { openOwnLab } from './open.ts';
+import { putScript } from './node-faults.ts';
+import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
-import { IS_SET_UP } from './ready.ts';
+import { IS_SET_UP } from './setup-assertions.ts';
 import { createSteps } from './steps.ts';
 
 const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';

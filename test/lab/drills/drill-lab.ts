@@ -9,10 +9,10 @@ import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { readTimeline } from '../timeline.ts';
 import { WaitTimeout } from '../wait.ts';
-import { agreesWithScenario } from './agreement.ts';
 import { checkHistory, checkInvariants, type Expected, hasDamage, type Mark, markNow } from './invariants.ts';
-import { type ClusterKind, openCluster, prepare } from './open.ts';
+import { type ClusterKind, openCluster, prepare } from './open-lab.ts';
 import { outcomeSince } from './outcome.ts';
+import { agreesWithScenario } from './scenario-comparison.ts';
 
 export interface DrillOptions extends ClusterKind {
   /** Arguments of `pcs resource update NAME`, for example `{ 'ganeti-node': ['debug=true'] }`. */

@@ -9,7 +9,7 @@ import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { projectDir } from '../paths.ts';
 import { bringBack, waitUntilHealthy } from './drill-lab.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 
 let lab: Lab;

@@ -6,9 +6,9 @@ import { forgetPacemaker, setupCommand } from '../configure.ts';
 import type { Lab } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { readTimeline } from '../timeline.ts';
-import { DIAGNOSE_DIR } from './faults.ts';
 import { assertNeverRestarted, killQemu, waitForStatus, withGuests } from './guest-drills.ts';
-import { openOwnLab } from './open.ts';
+import { DIAGNOSE_DIR } from './node-faults.ts';
+import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
 
 const NODES = ['h1', 'h2', 'h3'];

@@ -15,11 +15,11 @@ import {
 import type { Lab } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
 import { waitForGuards } from '../storage/records.ts';
-import { assertTwoCopies } from './copies.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
 import { bootAndWait } from './drill-lab.ts';
 import { runWatcher, waitForStatus } from './guest-drills.ts';
-import { openOwnLab } from './open.ts';
+import { assertTwoCopies } from './mirror-copies.ts';
+import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 import { createSteps, runStep, waitUntilSucceeds } from './steps.ts';
 

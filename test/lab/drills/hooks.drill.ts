@@ -9,7 +9,7 @@ import { fullName } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
-import { openCluster } from './open.ts';
+import { openCluster } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 
 let lab: Lab;

@@ -9,9 +9,9 @@ import { switchToKvm } from '../guests/hypervisor.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterName, fullName, hostAddress } from '../network.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { waitUntilReady } from './ready.ts';
+import { waitUntilReady } from './setup-assertions.ts';
 
 /** 2001:db8::/32 is reserved for documentation (RFC 3849). Each name keeps the last number of its IPv4 address. */
 const OLD_PREFIX = '192.0.2.';

@@ -6,8 +6,8 @@ import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { drillsOn } from './drill-lab.ts';
-import { DIAGNOSE_DIR, FAULT_TIMEOUT_MS, putScript, report, tagsOf, waitForTag } from './faults.ts';
-import { openOwnLab } from './open.ts';
+import { DIAGNOSE_DIR, FAULT_TIMEOUT_MS, putScript, report, tagsOf, waitForTag } from './node-faults.ts';
+import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
 
 // This has a lab of its own, so it comes before the drills that keep theirs open.

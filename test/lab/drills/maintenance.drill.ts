@@ -8,7 +8,7 @@ import { domain } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
-import { openCluster } from './open.ts';
+import { openCluster } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 
 const CAST: readonly NewInstance[] = [

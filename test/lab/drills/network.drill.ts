@@ -9,7 +9,7 @@ import { BARE_HOSTS, listUnanswered, moveNamesToDns, setNameServer } from '../na
 import { replicationAddress } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import { drillsOn } from './drill-lab.ts';
-import { check, IS_SET_UP, waitUntilMoved } from './ready.ts';
+import { check, IS_SET_UP, waitUntilMoved } from './setup-assertions.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 

@@ -12,7 +12,7 @@ import { fullName } from '../network.ts';
 import { bootAndWait, setOnline, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverRestarted, placeGuests, waitForStatus } from './guest-drills.ts';
 import { checkHistory, checkInvariants, markNow } from './invariants.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 import { createSteps } from './steps.ts';
 

@@ -1,11 +1,11 @@
 // The outcome of a drill, in the same form as that of its scenario.
 
 import type { Lab } from '../lab.ts';
-import { actedOn } from './acted.ts';
-import { actionsInLog } from './actions.ts';
-import type { Outcome } from './agreement.ts';
+import { actedOn } from './compared-actions.ts';
 import { decisionsOf } from './decisions.ts';
 import { fencingsSince, loggedSince, logLinesSince, type Mark } from './invariants.ts';
+import { actionsInLog } from './pacemaker-actions.ts';
+import type { Outcome } from './scenario-comparison.ts';
 
 /** Reads the event logs and pacemaker.log of all hosts, also of hosts that are off. */
 export function outcomeSince(lab: Lab, mark: Mark): Outcome {

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
-import { assertTwoCopies } from './copies.ts';
 import { bringBack } from './drill-lab.ts';
 import { type GuestScene, guestDrillsOn } from './guest-drills.ts';
 import { type Expected, loggedSince, type Mark } from './invariants.ts';
+import { assertTwoCopies } from './mirror-copies.ts';
 
 // ganeti-watcher could start the guests on the rebooted node, and then nothing would fail over.
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true, watcher: false });

@@ -6,9 +6,15 @@ import { startedOn } from '../configure.ts';
 import { addInstances, instances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { drillsOn, waitUntilHealthy } from './drill-lab.ts';
-import { assertFilterHolds, readConfiguration, report, waitForNextMaster, waitForTag } from './faults.ts';
 import { loggedSince } from './invariants.ts';
-import { killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
+import {
+  assertFilterHolds,
+  readConfiguration,
+  report,
+  waitForNextMaster,
+  waitForTag,
+} from './node-faults.ts';
+import { killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './setup-assertions.ts';
 
 const PROMOTABLE = { hosts: 3, snippet: 'pcs-promotable' } as const;
 const { drill } = drillsOn(PROMOTABLE);

@@ -7,7 +7,7 @@ import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { waitForOffline } from '../timeline.ts';
 import { closeAfterTests } from './own-lab.ts';
-import { readStatus } from './ready.ts';
+import { readStatus } from './setup-assertions.ts';
 import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
 
 let lab: Lab;

@@ -8,7 +8,7 @@ import { addGuests, assertNothingLost, type GuestClient, listenToGuests } from '
 import type { Lab } from '../lab.ts';
 import { clusterAddress, clusterDevice } from '../network.ts';
 import { DAEMON_UTIL } from './drill-lab.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 import { createSteps, runStep, waitUntilSucceeds } from './steps.ts';
 import { runWithoutMajority } from './without-majority.ts';

@@ -28,7 +28,7 @@ import {
   type Mark,
   markNow,
 } from './invariants.ts';
-import { assertNotified, waitForNotification } from './notified.ts';
+import { assertNotified, waitForNotification } from './pass-trigger.ts';
 
 const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
 

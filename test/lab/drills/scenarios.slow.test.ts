@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { filesOf, PROJECT } from '../../runner/files.ts';
-import { outcomeInScenario } from './agreement.ts';
 import { agree, decisionLines } from './decisions.ts';
+import { outcomeInScenario } from './scenario-comparison.ts';
 
 /** Only these drills are compared with a scenario. */
 const titles = filesOf('test/lab/drills/*.drill.ts').flatMap((path) => {

@@ -17,9 +17,9 @@ import { bmcAddress, bmcLogin, bmcPort, fullName } from '../network.ts';
 import { documentedSnippet, type SnippetName } from '../snippet.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
 import { bringBack } from './drill-lab.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { IS_SET_UP, MAY_FAIL_OVER, waitUntilReady } from './ready.ts';
+import { IS_SET_UP, MAY_FAIL_OVER, waitUntilReady } from './setup-assertions.ts';
 import { changeNodes } from './without-pcs.ts';
 
 const ipmiAddress = (host: string): string => `${bmcAddress}:${bmcPort(host)}`;

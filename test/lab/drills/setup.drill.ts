@@ -5,9 +5,9 @@ import assert from 'node:assert/strict';
 import { forgetPacemaker, setupCommand } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { acceptWeaknesses, waitUntilReady } from './ready.ts';
+import { acceptWeaknesses, waitUntilReady } from './setup-assertions.ts';
 
 /** The agent of a machine that is off. */
 const SPARE_AGENT = "printf '#!/bin/sh\\nexit 2\\n' >/usr/sbin/fence_spare; chmod +x /usr/sbin/fence_spare";

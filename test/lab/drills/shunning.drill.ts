@@ -12,7 +12,7 @@ import { addSecondNetwork } from '../links.ts';
 import { fullName, hostAddress, replicationAddress } from '../network.ts';
 import { readmit, SETTLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, runWatcher, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 
 let lab: Lab;

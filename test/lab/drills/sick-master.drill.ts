@@ -7,7 +7,7 @@ import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, clusterDevice } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { agentLogged, bringBack, DAEMON_UTIL, drillsOn } from './drill-lab.ts';
-import { FILL_RUN, putScript } from './faults.ts';
+import { FILL_RUN, putScript } from './node-faults.ts';
 
 const { drill } = drillsOn({ hosts: 3, hasScenarios: false });
 

@@ -8,7 +8,7 @@ import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, placeGuests, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
-import { openCluster } from './open.ts';
+import { openCluster } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 
 let lab: Lab;

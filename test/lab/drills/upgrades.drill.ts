@@ -14,7 +14,7 @@ import { SETTLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway } from './guest-drills.ts';
 import { checkHistory, type Expected, markNow } from './invariants.ts';
 import { packNewer } from './newer-package.ts';
-import { openCluster } from './open.ts';
+import { openCluster } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 
 const GUESTS = [

@@ -6,7 +6,7 @@ import type { Lab } from '../lab.ts';
 import { waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
 import { bootAndWait, readmit } from './drill-lab.ts';
-import { openCluster } from './open.ts';
+import { openCluster } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
 
 /** The storage kernel has one disk, so the second group is on a file. A boot forgets the loop device. */

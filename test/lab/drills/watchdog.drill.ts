@@ -15,9 +15,16 @@ import {
   withGuests,
 } from './guest-drills.ts';
 import { checkHistory, markNow } from './invariants.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { check, IS_SET_UP, killAsPredicted, waitForLine, waitUntilMoved, waitUntilReady } from './ready.ts';
+import {
+  check,
+  IS_SET_UP,
+  killAsPredicted,
+  waitForLine,
+  waitUntilMoved,
+  waitUntilReady,
+} from './setup-assertions.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 

@@ -7,8 +7,8 @@ import { forgetPacemaker } from '../configure.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { checkHistory, type Expected, markNow } from './invariants.ts';
-import { openOwnLab } from './open.ts';
-import { readStatus } from './ready.ts';
+import { openOwnLab } from './open-lab.ts';
+import { readStatus } from './setup-assertions.ts';
 
 /** Ganeti runs, and Pacemaker does not. No watcher starts a daemon that the product has forgotten. */
 export async function openLabWithoutPcs(hosts: number): Promise<Lab> {

@@ -3,7 +3,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { cacheDir, hashFiles, labSourceDir, newHash } from '../paths.ts';
-import { built, proxies } from './built.ts';
+import { built, proxies } from './build-once.ts';
 import { enterOverlay } from './enter.ts';
 import { checkSystem, debianMirror, machineFacts, releaseFor } from './machine.ts';
 

@@ -7,7 +7,7 @@ import { USAGE_ERROR } from '../../../src/cli/shared.ts';
 import { OBSERVE_ONLY } from '../../../src/permissions/rules/observe-only.ts';
 import { hostOf, parseCluster, type SimCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
-import { type Call, runOnH2 } from './person.ts';
+import { type Call, runOnH2 } from './interactive-command.ts';
 
 const CLUSTER = {
   hosts: 3,

@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import { runTool } from '../../../src/env/tools.ts';
 import { hostOf, parseCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
-import { runOnH2 } from './person.ts';
+import { runOnH2 } from './interactive-command.ts';
 
 it('gnt-ha resume keeps the maintenance mode if Pacemaker has stopped on the master during its question', async () => {
   const cluster = await startCluster(parseCluster('{"hosts": 3}', 'cluster.json'));

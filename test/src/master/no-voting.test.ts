@@ -18,7 +18,7 @@ import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
 import { DEFAULTS_BLOCK, DEFAULTS_FILE, keepDefaultsBlock } from '../../../src/master/defaults.ts';
 import { endNoVoting, keepNoVoting, startWithoutVote } from '../../../src/master/no-voting.ts';
 import { isNoVoting, restoreVoting } from '../../../src/state/run-state.ts';
-import { goneNode, HEALTHY_CLUSTER } from '../cluster/rules/gone.ts';
+import { goneNode, HEALTHY_CLUSTER } from '../cluster/rules/offline-node.ts';
 import { joinAnswer, snapshotOf } from '../cluster/rules/small-snapshot.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
 

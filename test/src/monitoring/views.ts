@@ -15,7 +15,7 @@ import type { RepairFacts } from '../../../src/repair/facts.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
 import type { Incident } from '../../../src/state/incident-tags.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
-import { goneNode } from '../cluster/rules/gone.ts';
+import { goneNode } from '../cluster/rules/offline-node.ts';
 import {
   joinAnswer,
   NOW as SNAPSHOT_MS,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Outcome } from '../../../src/env/env.ts';
 import { parseClusterState, parseCompleted, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
-import { goneNode } from '../cluster/rules/gone.ts';
+import { goneNode } from '../cluster/rules/offline-node.ts';
 import { summary } from '../env/results.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, printed, recordedState } from './fixtures.ts';

@@ -28,7 +28,7 @@ import { advise, formatRemedy } from '../../../../src/problems/remedy.ts';
 import type { RepairInstance } from '../../../../src/repair/facts.ts';
 import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
 import { FAULTS } from '../../../lab/drills/check-faults.ts';
-import { goneNode } from '../../cluster/rules/gone.ts';
+import { goneNode } from '../../cluster/rules/offline-node.ts';
 import { joinAnswer, NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 import { clusterOf, P, instance as repairInstance } from '../../repair/small-cluster.ts';
 import { SBD } from '../../setup/rules/hosts.ts';

@@ -9,7 +9,7 @@ import {
   type Observations,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
 import { type CrmMonNode, determineNodeStates } from '../../../../src/cluster/rules/node-state.ts';
-import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
+import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
 
 /**
  * A simulated cluster that knows the real state of each node, and the facts that an observer would read. As in

@@ -22,7 +22,7 @@ import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import { HOLD_TEXTS } from '../../../../src/pacemaker/holds.ts';
 import { parseNodeList } from '../../../../src/pacemaker/membership.ts';
 import { capture, recordedState } from '../../pacemaker/fixtures.ts';
-import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
+import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
 import { stateOf } from './small-snapshot.ts';
 
 const GANETI = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];

@@ -14,7 +14,7 @@ import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { ClusterAnswer, ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { Overrides } from '../../../../src/permissions/rules/overrides.ts';
 import type { Evidence } from '../../../../src/state/event-log.ts';
-import { goneNode, HEALTHY_CLUSTER } from './gone.ts';
+import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
 
 export const NO_OVERRIDES: Overrides = { kind: 'known', pauses: [], releases: [] };
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { findWhyNoAuthority, hasMajority } from '../../../../src/drbd/rules/authority.ts';
-import { goneNode, HEALTHY_CLUSTER } from '../../cluster/rules/gone.ts';
+import { goneNode, HEALTHY_CLUSTER } from '../../cluster/rules/offline-node.ts';
 import { clusterStateOf } from '../../cluster/rules/small-snapshot.ts';
 
 /** How Pacemaker shows a node, and whether Corosync still has it. */

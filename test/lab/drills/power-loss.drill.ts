@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { masterOf } from '../instances.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { blocksTraffic } from './blocked.ts';
 import { bootAndWait, bringBack, drillsOn, readmit, type Scene } from './drill-lab.ts';
+import { blocksTraffic } from './firewall.ts';
 import { loggedSince } from './invariants.ts';
 
 const { drill } = drillsOn({ hosts: 3 });

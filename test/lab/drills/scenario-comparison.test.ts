@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { agreesWithScenario, outcomeInScenario } from './agreement.ts';
+import { agreesWithScenario, outcomeInScenario } from './scenario-comparison.ts';
 
 describe('a drill that goes as its scenario', () => {
   const title = 'a hung luxid or noded of the master is restarted in place';

@@ -20,9 +20,9 @@ import { projectDir } from '../paths.ts';
 import { RECEIVER_PACKAGES, type Received, receiversOn } from '../receivers.ts';
 import { bringBack } from './drill-lab.ts';
 import { waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
-import { check } from './ready.ts';
+import { check } from './setup-assertions.ts';
 import { createSteps } from './steps.ts';
 
 /** It has the mailbox, the webhook and the browser. It never fails. */

@@ -15,9 +15,9 @@ import { addSecondNetwork } from '../links.ts';
 import { clusterName, fullName, hostNumber } from '../network.ts';
 import { readTimeline } from '../timeline.ts';
 import { killQemu, waitForStatus } from './guest-drills.ts';
-import { openOwnLab, prepare } from './open.ts';
+import { openOwnLab, prepare } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { waitForLine } from './ready.ts';
+import { waitForLine } from './setup-assertions.ts';
 
 async function run(lab: Lab, host: string, script: string): Promise<string> {
   return (await lab.exec(host, `{ ${script}\n} 2>&1`, { timeoutMs: 300_000 })).stdout;

@@ -10,7 +10,7 @@ import { bmcAddress, bmcPort } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { waitForOffline } from '../timeline.ts';
 import { closeAfterTests } from './own-lab.ts';
-import { IS_SET_UP, waitUntilMoved } from './ready.ts';
+import { IS_SET_UP, waitUntilMoved } from './setup-assertions.ts';
 import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
 
 const THREE = ['h1', 'h2', 'h3'];

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { actedOn } from './acted.ts';
-import type { Action, PowerCut } from './actions.ts';
+import { actedOn } from './compared-actions.ts';
 import { agree, decisionLines } from './decisions.ts';
+import type { Action, PowerCut } from './pacemaker-actions.ts';
 
 /**
  * Reads actions such as `h1 master stop` or `h2 node monitor 1 GNH201`. Each is one second later than the previous

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { assertNotified } from './notified.ts';
+import { assertNotified } from './pass-trigger.ts';
 
 const NOTIFIED = 1_000_000;
 const submitted = (trigger: string, afterMs: number) => [

@@ -6,6 +6,7 @@ import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, fullName } from '../network.ts';
 import { readmit, waitUntilHealthy } from './drill-lab.ts';
+import { assertNeverAway, assertNeverRestarted, guestDrillsOn, waitForStatus } from './guest-drills.ts';
 import {
   assertFilterHolds,
   DIAGNOSE_DIR,
@@ -15,8 +16,7 @@ import {
   waitForTag,
   watchStorage,
   watchUplinks,
-} from './faults.ts';
-import { assertNeverAway, assertNeverRestarted, guestDrillsOn, waitForStatus } from './guest-drills.ts';
+} from './node-faults.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
 

@@ -7,7 +7,7 @@ import type { Env } from '../../../src/env/env.ts';
 import { findScenario } from '../../scenarios/files.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';
 import { readScenarioFile } from '../../simulator/scenario/scenario-file.ts';
-import { runPrinting } from './printed.ts';
+import { runPrinting } from './scenario-output.ts';
 
 /** By scenario: a command, and its answer at each run. */
 const ANSWERS: Readonly<Record<string, Readonly<Record<string, readonly RegExp[]>>>> = {

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { assertTwoCopies } from './copies.ts';
 import { guestDrillsOn, killQemu } from './guest-drills.ts';
 import { loggedSince, type Mark } from './invariants.ts';
+import { assertTwoCopies } from './mirror-copies.ts';
 
 // ganeti-watcher would start the guests, too.
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true, watcher: false });

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { findScenario } from '../../scenarios/files.ts';
 import type { Scenario } from '../../simulator/scenario/scenario.ts';
-import { actedOn } from './acted.ts';
-import { actionsInScenario, powerCutsInScenario } from './actions.ts';
+import { actedOn } from './compared-actions.ts';
 import { agree, type Decision, decisionLines, decisionsOf, type EventLine } from './decisions.ts';
+import { actionsInScenario, powerCutsInScenario } from './pacemaker-actions.ts';
 
 /** Returns the scenario's file. Its name is the title in lower case, with dashes for all other characters. */
 function scenarioOf(title: string): string {

@@ -13,9 +13,9 @@ import { fullName, hostNames } from '../network.ts';
 import { failoverTimes } from '../timeline.ts';
 import { SETTLE } from './drill-lab.ts';
 import { fencingsSince, markNow } from './invariants.ts';
-import { openOwnLab } from './open.ts';
+import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { check, waitUntilMoved, waitUntilReady } from './ready.ts';
+import { check, waitUntilMoved, waitUntilReady } from './setup-assertions.ts';
 
 const REMOTE = ['h4', 'h5', 'h6'];
 

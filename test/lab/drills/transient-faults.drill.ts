@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { startedOn } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { drillsOn, SETTLE } from './drill-lab.ts';
-import { acceptWeaknesses, waitUntilReady } from './ready.ts';
+import { acceptWeaknesses, waitUntilReady } from './setup-assertions.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 

@@ -1,7 +1,7 @@
 // Selects the actions of Pacemaker that a drill and its scenario must have in common, and their order.
 
-import { type Action, isFine, type PowerCut } from './actions.ts';
 import type { Decision } from './decisions.ts';
+import { type Action, isFine, type PowerCut } from './pacemaker-actions.ts';
 
 /**
  * Longest time from the loss of a host to its power cut. In between, corosync agrees on the membership, Pacemaker

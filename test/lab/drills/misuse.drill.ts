@@ -7,7 +7,7 @@ import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { bringBack, drillsOn } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
-import { check, MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './ready.ts';
+import { check, MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './setup-assertions.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 

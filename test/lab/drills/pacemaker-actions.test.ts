@@ -9,7 +9,7 @@ import {
   isFine,
   powerCutsInScenario,
   resultsInLog,
-} from './actions.ts';
+} from './pacemaker-actions.ts';
 
 // pacemaker.log uses local time.
 process.env.TZ = 'UTC';

@@ -9,7 +9,7 @@ import { waitForOffline } from '../timeline.ts';
 import { bootAndWait, drillsOn, QUICK_MONITORS, readmit, type Scene } from './drill-lab.ts';
 import { hasResults, loggedSince, markNow } from './invariants.ts';
 import { inMaintenance, restartLuxid, restartLuxidBy } from './luxid.ts';
-import { waitUntilMoved } from './ready.ts';
+import { waitUntilMoved } from './setup-assertions.ts';
 
 // Of two hosts, the survivor cannot win Ganeti's vote: one of two is no majority, and an offline node still counts.
 // The master role then needs only Pacemaker's quorum and confirmed fencing, also when its daemons die later.
