@@ -1,4 +1,4 @@
-// The XML that `gnt-ha setup` adds to Pacemaker's configuration, and how it differs from what is there.
+// Builds the XML that `gnt-ha setup` adds to Pacemaker's configuration, and compares it with the current CIB.
 
 import { isWaitDevice, listFenceResources, WAIT_AGENT, waitDeviceId } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
@@ -8,8 +8,9 @@ import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
 
 /**
- * Pacemaker's configuration of our agents, as the documented `pcs` commands make it: the same ids, so that it makes no
- * difference who configured them. docs/how-to/pcs-crmsh.md explains the settings.
+ * Pacemaker's configuration for our two agents. The ids match those that the documented `pcs` commands
+ * create, so it does not matter which tool configured the agents. docs/how-to/pcs-crmsh.md explains the
+ * settings.
  */
 export const ROLE_CONFIGURATION = `<configuration>
   <crm_config>
@@ -72,26 +73,30 @@ export const ROLE_CONFIGURATION = `<configuration>
 `;
 
 /**
- * Returns `ROLE_CONFIGURATION` without the cluster properties that are set already: other resources may need them.
- * `conflicts` has a message for each that has another value than ours.
+ * Returns `ROLE_CONFIGURATION` without the cluster properties that are already set, because other resources
+ * may depend on them. `conflicts` has a message for each such property whose value differs from ours.
  */
 export function keepProperties(present: XmlElement | undefined): { xml: string; conflicts: string[] } {
   const properties = readClusterProperties(present);
   const conflicts: string[] = [];
+
   const property = /^ *<nvpair id="cib-bootstrap-options-.*" name="(.*)" value="(.*)"\/>\n/gm;
   const xml = ROLE_CONFIGURATION.replace(property, (line: string, name: string, wanted: string) => {
     const value = properties[name];
     if (value === undefined) return line;
+
     if (value !== wanted) {
       conflicts.push(`Your property ${name}=${value} stays. For ganeti-ha the value ${wanted} is better.`);
     }
     return '';
   });
+
   return { xml, conflicts };
 }
 
 /**
- * Keeps the master role from remote nodes. It is not even probed there, so that a dead one does not delay its start.
+ * A constraint that keeps the master role off remote nodes. The role is not even probed there, so a dead
+ * remote node does not delay its start.
  */
 export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
   <constraints>
@@ -105,37 +110,49 @@ export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
 `;
 
 /**
- * For a cluster with remote nodes. A member that dies may have held a connection. Pacemaker still sends the notification
- * for that remote node through it (`pcmk__connection_host_for_action`, 2.1.5 and 3.0.0). It starts no master until
- * the timeout of `notify` and `cluster-delay` have passed: two minutes. The next monitor is faster.
+ * The XML that disables clone notifications, for a cluster with remote nodes.
+ *
+ * If a dead member held the connection to a remote node, Pacemaker still routes that node's notification
+ * through the member (`pcmk__connection_host_for_action`, 2.1.5 and 3.0.0). No master then starts until the
+ * `notify` timeout and `cluster-delay` have passed, which takes two minutes. Waiting for the next monitor is
+ * faster.
  */
-export const NO_NOTIFY_CONFIGURATION = resourcesXml(
-  `    <clone id="ganeti-node-clone">\n${attributesXml('ganeti-node-clone', { notify: 'false' }, 'meta')}    </clone>\n`,
+export const NO_NOTIFY_CONFIGURATION = formatResourcesXml(
+  `    <clone id="ganeti-node-clone">\n${formatAttributesXml('ganeti-node-clone', { notify: 'false' }, 'meta')}    </clone>\n`,
 );
 
 /**
- * The connections to these remote nodes. While Pacemaker tries to connect to a dead node, the master role cannot start.
- * So an attempt is short and rare, and with `on-fail=stop` the other members do not repeat it.
+ * Returns the XML of the connection resources for the remote nodes.
+ *
+ * The master role cannot start while Pacemaker tries to connect to a dead node. Attempts are therefore short
+ * and rare, and `on-fail=stop` keeps the other members from repeating them.
  */
 export function remoteConfiguration(
   nodes: readonly { readonly name: string; readonly address: string }[],
 ): string {
   const connections = nodes.map(({ name, address }) => {
-    const options = attributesXml(name, { server: address, reconnect_interval: '120s' });
+    const options = formatAttributesXml(name, { server: address, reconnect_interval: '120s' });
+    const meta = formatAttributesXml(name, { 'resource-stickiness': '1' }, 'meta');
+
     return `    <primitive id="${name}" class="ocf" provider="pacemaker" type="remote" description="${OWN_CONNECTION}">
-${options}${attributesXml(name, { 'resource-stickiness': '1' }, 'meta')}      <operations>
+${options}${meta}      <operations>
         <op id="${name}-monitor-interval-10s" name="monitor" interval="10s" timeout="20s"/>
         <op id="${name}-start-interval-0s" name="start" interval="0s" timeout="15s" on-fail="stop"/>
       </operations>
     </primitive>
 `;
   });
-  return resourcesXml(connections.join(''));
+
+  return formatResourcesXml(connections.join(''));
 }
 
-/** Returns the ids of our agents that are configured under another name. A second one of them would do harm. */
+/**
+ * Returns the ids of resources that run our agents under a custom id. Setup must not add duplicates of them.
+ */
 export function findOtherAgents(configuration: XmlElement | undefined): readonly string[] {
-  return configuredAgents(configuration).flatMap(({ id }) => (/^ganeti-(?:node|master)$/.test(id) ? [] : id));
+  return configuredAgents(configuration)
+    .map(({ id }) => id)
+    .filter((id) => !/^ganeti-(?:node|master)$/.test(id));
 }
 
 export function hasFenceDevices(configuration: XmlElement | undefined): boolean {
@@ -146,24 +163,30 @@ export function isFencingEnabled(configuration: XmlElement | undefined): boolean
   return isTrue(readClusterProperties(configuration)['stonith-enabled'] ?? 'true');
 }
 
+/** Whether fencing is enabled and at least one fence device is configured. */
 export function usesFenceDevices(configuration: XmlElement | undefined): boolean {
   return isFencingEnabled(configuration) && hasFenceDevices(configuration);
 }
 
-/** Setup puts no device into a group or a clone. So those are not its own, and it copies none of them. */
+/**
+ * Lists the fence devices outside groups and clones. Setup never nests a device, so nested ones are foreign.
+ */
 function listTopDevices(configuration: XmlElement | undefined): readonly XmlElement[] {
   return childrenOf(childOf(configuration, 'resources'), 'primitive').filter(
     ({ attributes }) => attributes.class === 'stonith',
   );
 }
 
+/** Returns the resource id that setup gives to a fence device. */
 export function deviceId({ node, cord }: Pick<FenceDevice, 'node' | 'cord'>): string {
   return cord === undefined ? `fence-${node}` : `fence2-${node}-${cord}`;
 }
 
 /**
- * Reads what `fencingConfiguration` wrote.
- * Without `isOffIncluded` it is empty while fencing is off, so that no hook switches it on again.
+ * Reads the fence devices of one level that setup has created with `fencingConfiguration`.
+ *
+ * @param isOffIncluded Whether to list the devices while fencing is disabled. By default the list is then
+ *   empty, so that no hook enables fencing again.
  */
 export function readOwnDevices(
   configuration: XmlElement | undefined,
@@ -171,28 +194,30 @@ export function readOwnDevices(
   isOffIncluded = false,
 ): readonly FenceDevice[] {
   if (!isOffIncluded && !usesFenceDevices(configuration)) return [];
-  return listTopDevices(configuration).flatMap((element) => {
+
+  const devices: FenceDevice[] = [];
+  for (const element of listTopDevices(configuration)) {
     const { id = '', type: agent = '' } = element.attributes;
     const { pcmk_host_list: node = '', ...options } = pairsOf(element, 'instance_attributes');
-    const device = {
-      node,
-      agent,
-      options,
-      ...(level === 'second' && { cord: Number(id.split('-').at(-1)) }),
-    };
-    return id === deviceId(device) ? [device] : [];
-  });
+    const cord = Number(id.split('-').at(-1));
+    const device = level === 'second' ? { node, agent, options, cord } : { node, agent, options };
+
+    if (id === deviceId(device)) devices.push(device);
+  }
+
+  return devices;
 }
 
 function formatPairs(prefix: string, pairs: Readonly<Record<string, string>>, indent: string): string {
-  const lines = Object.entries(pairs).map(
-    ([name, value]) =>
-      `${indent}<nvpair id="${escapeXml(`${prefix}-${name}`)}" name="${escapeXml(name)}" value="${escapeXml(value)}"/>\n`,
-  );
+  const lines = Object.entries(pairs).map(([name, value]) => {
+    const id = escapeXml(`${prefix}-${name}`);
+    return `${indent}<nvpair id="${id}" name="${escapeXml(name)}" value="${escapeXml(value)}"/>\n`;
+  });
+
   return lines.join('');
 }
 
-function propertiesXml(properties: Readonly<Record<string, string>>): string {
+function formatPropertiesXml(properties: Readonly<Record<string, string>>): string {
   return `  <crm_config>
     <cluster_property_set id="cib-bootstrap-options">
 ${formatPairs('cib-bootstrap-options', properties, '      ')}    </cluster_property_set>
@@ -200,31 +225,38 @@ ${formatPairs('cib-bootstrap-options', properties, '      ')}    </cluster_prope
 `;
 }
 
-function attributesXml(id: string, pairs: FenceDevice['options'], kind = 'instance'): string {
+function formatAttributesXml(id: string, pairs: FenceDevice['options'], kind = 'instance'): string {
   const tag = `${kind}_attributes`;
-  return `      <${tag} id="${id}-${tag}">\n${formatPairs(`${id}-${tag}`, pairs, '        ')}      </${tag}>\n`;
+  const content = formatPairs(`${id}-${tag}`, pairs, '        ');
+  return `      <${tag} id="${id}-${tag}">\n${content}      </${tag}>\n`;
 }
 
-function resourcesXml(resources: string, properties = ''): string {
+function formatResourcesXml(resources: string, properties = ''): string {
   return `<configuration>\n${properties}  <resources>\n${resources}  </resources>\n</configuration>\n`;
 }
 
-/** Sets parameters of a resource that exists. */
+function formatParametersXml(id: string, parameters: FenceDevice['options']): string {
+  return `    <primitive id="${id}">\n${formatAttributesXml(id, parameters)}    </primitive>\n`;
+}
+
+/** Returns the XML that sets parameters of an existing resource. */
 export function parameterConfiguration(id: string, parameters: FenceDevice['options']): string {
-  return resourcesXml(`    <primitive id="${id}">\n${attributesXml(id, parameters)}    </primitive>\n`);
+  return formatResourcesXml(formatParametersXml(id, parameters));
 }
 
-/** The configuration of these fence devices. Without any, and without a watchdog, fencing is switched off. */
+/** Returns the XML for the fence devices. The XML disables fencing if there is no device and no watchdog. */
 export function fencingConfiguration(devices: readonly FenceDevice[], hasWatchdog = false): string {
-  const properties = propertiesXml({ 'stonith-enabled': String(hasWatchdog || devices.length > 0) });
-  return resourcesXml(devices.map(deviceXml).join(''), properties);
+  const properties = formatPropertiesXml({ 'stonith-enabled': String(hasWatchdog || devices.length > 0) });
+  return formatResourcesXml(devices.map(formatDeviceXml).join(''), properties);
 }
 
-function deviceXml(device: FenceDevice): string {
+function formatDeviceXml(device: FenceDevice): string {
   const { node, agent, options } = device;
   const id = deviceId(device);
+  const parameters = formatAttributesXml(id, { pcmk_host_list: node, ...options });
+
   return `    <primitive id="${id}" class="stonith" type="${escapeXml(agent)}">
-${attributesXml(id, { pcmk_host_list: node, ...options })}${retryXml(id)}      <operations>
+${parameters}${formatRetryXml(id)}      <operations>
         <op id="${id}-monitor-interval-60s" name="monitor" interval="60s"/>
       </operations>
     </primitive>
@@ -232,32 +264,37 @@ ${attributesXml(id, { pcmk_host_list: node, ...options })}${retryXml(id)}      <
 }
 
 /**
- * Without `failure-timeout` Pacemaker never tries a device again that has failed to start. Without stickiness the device
- * would then return, every ten minutes, to a node that cannot reach the BMC.
+ * Returns the meta attributes that make Pacemaker retry a device that failed to start. Without the
+ * stickiness, the device would return every ten minutes to a node that cannot reach the BMC.
  */
-function retryXml(id: string): string {
-  return attributesXml(id, { 'failure-timeout': '10min', 'resource-stickiness': '1' }, 'meta');
+function formatRetryXml(id: string): string {
+  return formatAttributesXml(id, { 'failure-timeout': '10min', 'resource-stickiness': '1' }, 'meta');
 }
 
-/** Pacemaker tries the levels of a node by their index. `devices`: ids. */
+/** A fencing level of a node. Pacemaker tries the levels in the order of their index. */
 export interface Level {
   readonly node: string;
   readonly index: number;
+  /** The resource ids of the level's devices. */
   readonly devices: readonly string[];
 }
 
-/** For a device that exists. */
+/** Options to add to an existing fence device. */
 export interface AddedOptions {
   readonly id: string;
   readonly options: FenceDevice['options'];
 }
 
+/** Returns the id that setup gives to a fencing level. */
 export function levelId({ node, index }: Pick<Level, 'node' | 'index'>): string {
   return `gnt-ha-level-${node}-${index}`;
 }
 
-/** Without a monitor, and with a start that cannot fail. With retries, the fencer would repeat each refusal. */
-function waitDeviceXml(index: number): string {
+/**
+ * Returns the XML of the wait device for a level. The device has no monitor, and its start cannot fail.
+ * Retries are disabled, because the fencer would repeat each refused request.
+ */
+function formatWaitDeviceXml(index: number): string {
   const id = waitDeviceId(index);
   const options = {
     level: String(index),
@@ -266,30 +303,37 @@ function waitDeviceXml(index: number): string {
     pcmk_off_retries: '1',
     pcmk_off_timeout: '60s',
   };
-  return `    <primitive id="${id}" class="stonith" type="${WAIT_AGENT}">\n${attributesXml(id, options)}${retryXml(id)}    </primitive>\n`;
+
+  return `    <primitive id="${id}" class="stonith" type="${WAIT_AGENT}">\n${formatAttributesXml(id, options)}${formatRetryXml(id)}    </primitive>\n`;
 }
 
+function formatLevelXml(level: Level): string {
+  const { node, index, devices } = level;
+  return `    <fencing-level id="${levelId(level)}" target="${node}" index="${index}" devices="${devices.join()}"/>\n`;
+}
+
+/** Returns the XML for the fencing levels, with the wait devices, options and properties that they need. */
 export function levelsConfiguration(
   levels: readonly Level[],
   added: readonly AddedOptions[],
   properties: Readonly<Record<string, string>>,
 ): string {
-  const devices = added
+  const changedDevices = added
     .filter(({ options }) => Object.keys(options).length > 0)
-    .map(({ id, options }) => `    <primitive id="${id}">\n${attributesXml(id, options)}    </primitive>\n`);
-  const waiting = levels.filter((level) => level.devices.some(isWaitDevice)).map(({ index }) => index);
-  devices.push(...[...new Set(waiting)].map(waitDeviceXml));
-  const lines = levels.map(
-    (level) =>
-      `    <fencing-level id="${levelId(level)}" target="${level.node}" index="${level.index}" devices="${level.devices.join()}"/>\n`,
-  );
-  const topology = `  <resources>\n${devices.join('')}  </resources>\n  <fencing-topology>\n${lines.join('')}  </fencing-topology>\n`;
-  return `<configuration>\n${propertiesXml(properties)}${levels.length > 0 ? topology : ''}</configuration>\n`;
+    .map(({ id, options }) => formatParametersXml(id, options));
+  const waitIndexes = levels.filter((level) => level.devices.some(isWaitDevice)).map(({ index }) => index);
+  const waitDevices = [...new Set(waitIndexes)].map(formatWaitDeviceXml);
+
+  const resources = `  <resources>\n${changedDevices.join('')}${waitDevices.join('')}  </resources>\n`;
+  const topology = `  <fencing-topology>\n${levels.map(formatLevelXml).join('')}  </fencing-topology>\n`;
+  const fencing = levels.length > 0 ? resources + topology : '';
+
+  return `<configuration>\n${formatPropertiesXml(properties)}${fencing}</configuration>\n`;
 }
 
 /**
- * Returns the ids of the elements of `wanted` that `present` does not have, or has with another value. Only the
- * outermost new element is named. Empty: nothing has to be changed.
+ * Returns the ids of the elements of `wanted` that are missing from `present` or have another value there.
+ * The children of such an element are not listed.
  */
 export function findDifferences(wanted: XmlElement, present: XmlElement | undefined): readonly string[] {
   const { id = wanted.name } = wanted.attributes;
@@ -297,6 +341,7 @@ export function findDifferences(wanted: XmlElement, present: XmlElement | undefi
     present !== undefined &&
     Object.entries(wanted.attributes).every(([name, value]) => present.attributes[name] === value);
   if (!isEqual) return [id];
+
   return wanted.children.flatMap((child) => {
     const candidates = childrenOf(present, child.name);
     const same = candidates.find(({ attributes }) => attributes.id === child.attributes.id);

@@ -1,4 +1,4 @@
-// Reads and edits the text of the configuration file. Import it with `await import()`: the YAML library is large.
+// Parses and edits the configuration file. Load this module with `await import()`: the YAML library is large.
 
 import { type Document, isCollection, isMap, isNode, isScalar, isSeq, parseDocument } from 'yaml';
 import { describeValues, isValidValue } from '../cluster/rules/setting-tags.ts';
@@ -12,15 +12,16 @@ import {
   splitKey,
 } from './rules/schema.ts';
 
-/** Each value is a text. Otherwise the plug 010 would become 10, and the user `null` nothing. */
+/** Parser options that keep every value a string, so that the plug `010` and the user `null` survive. */
 const AS_TEXT = { schema: 'failsafe', prettyErrors: false } as const;
 
 const DUPLICATE = 'this key appears earlier in the file. Merge the two entries';
 
-/** Checks the syntax, the keys and each value against the schema. */
+/** Parses the configuration file, and validates its syntax, keys and values against the schema. */
 export function parseFile(text: string): Pick<FileReader, 'entries' | 'mistakes' | 'lines'> {
   const document = parseDocument(text, AS_TEXT);
   const reader = new FileReader(text);
+
   const [error] = [...document.errors, ...document.warnings];
   reader.noteLine('', error?.pos[0]);
   if (error === undefined) {
@@ -28,15 +29,26 @@ export function parseFile(text: string): Pick<FileReader, 'entries' | 'mistakes'
   } else {
     reader.mistakes.push(mistake(error.code === 'DUPLICATE_KEY' ? DUPLICATE : error.message, ''));
   }
+
   return reader;
 }
 
+/** An item of a YAML list, or a pair of a YAML map. */
+interface YamlChild {
+  readonly name: string;
+  /** The full key, with the names of all parents. */
+  readonly key: string;
+  readonly node: unknown;
+}
+
 class FileReader {
-  /** Incomplete if there are mistakes. */
+  /** The parsed values. They are incomplete if the file has mistakes. */
   readonly entries: Entries & { devices: object[] } = { devices: [] };
-  /** No message repeats a value, which might be a secret. */
+  /** The validation errors. No message quotes a value, because the value might be a secret. */
   readonly mistakes: Mistake[] = [];
-  /** The line of each full key, from 1. The empty key stands for the file as a whole, or for its syntax error. */
+  /**
+   * The line number of each full key, from 1. The empty key stands for the whole file or its syntax error.
+   */
   readonly lines = new Map<string, number>();
   readonly #text: string;
 
@@ -48,19 +60,22 @@ class FileReader {
     this.lines.set(key, this.#text.slice(0, offset).split('\n').length);
   }
 
-  /** `device`: takes the values, if the group is a fence device. */
+  /** Reads the keys of a group into `entries`, or into `device` if the group describes a fence device. */
   readGroup(group: string, map: unknown, device?: object): void {
     for (const { name, key, node } of this.#listChildren(group, map, 'KEY: VALUE')) {
       const rule = KEY_RULES.get(key);
-      const unknown = name.includes('.') ? 'must be indented below its group' : explainUnknownKey(key);
-      if (unknown !== undefined) {
-        this.mistakes.push(mistake(unknown, key));
+      const keyError = name.includes('.') ? 'must be indented below its group' : explainUnknownKey(key);
+
+      if (keyError !== undefined) {
+        this.mistakes.push(mistake(keyError, key));
       } else if (key === DEVICES) {
         this.#readDevices(node);
       } else if (rule === undefined) {
         this.readGroup(key, node);
+      } else if (device === undefined) {
+        Object.assign(this.entries, { [key]: this.#readValue(key, rule, node) });
       } else {
-        Object.assign(device ?? this.entries, { [device ? name : key]: this.#readValue(key, rule, node) });
+        Object.assign(device, { [name]: this.#readValue(key, rule, node) });
       }
     }
   }
@@ -70,9 +85,11 @@ class FileReader {
     if (items.length > MAX_DEVICES) {
       this.mistakes.push(mistake(`can list at most ${MAX_DEVICES} devices`, DEVICES));
     }
+
     for (const { key, node } of items) {
-      this.entries.devices.push({});
-      this.readGroup(key, node, this.entries.devices.at(-1));
+      const device = {};
+      this.entries.devices.push(device);
+      this.readGroup(key, node, device);
     }
   }
 
@@ -81,6 +98,7 @@ class FileReader {
       const pairs = this.#listChildren(key, node, `${rule.mapOf}: VALUE`);
       return Object.fromEntries(pairs.map((pair) => [pair.name, this.#readText(pair.key, rule, pair.node)]));
     }
+
     return rule.type === 'list'
       ? this.#listChildren(key, node, '- VALUE').map((item) => this.#readText(item.key, rule, item.node))
       : this.#readText(key, rule, node);
@@ -88,24 +106,26 @@ class FileReader {
 
   #readText(key: string, rule: KeyRule, node: unknown): string {
     const written = isScalar(node) ? String(node.value ?? '') : '';
-    // Ansible's templates write True and False, and its users yes and no.
-    const text =
-      'pattern' in rule
-        ? written
-        : written.replace(/^(?:true|yes)$/i, 'true').replace(/^(?:false|no)$/i, 'false');
+    const text = 'pattern' in rule ? written : normalizeBoolean(written);
+
     if (/\p{Cc}/u.test(text) || !isValidValue(rule, text)) {
       this.mistakes.push(mistake(`must be ${describeValues(rule)}`, key));
     }
     return text;
   }
 
-  /** `form`: of each line. It begins with a dash for a list. A key with only comments below it has no children. */
-  #listChildren(parent: string, collection: unknown, form: string) {
-    const toChild = (name: string, start: unknown, node: unknown) => {
+  /**
+   * Lists the children of a list or map, and notes their lines. A key with only comments below it has none.
+   *
+   * @param form The expected form of each line, for the error message. A leading dash means a list.
+   */
+  #listChildren(parent: string, collection: unknown, form: string): readonly YamlChild[] {
+    const toChild = (name: string, start: unknown, node: unknown): YamlChild => {
       const key = parent === '' ? name : `${parent}.${name}`;
       this.noteLine(key, isNode(start) ? start.range?.[0] : 0);
       return { name, key, node };
     };
+
     const isList = form.startsWith('-');
     if (isList && isSeq(collection)) {
       return collection.items.map((item, index) => toChild(`${index}`, item, item));
@@ -113,17 +133,30 @@ class FileReader {
     if (!isList && isMap(collection)) {
       return collection.items.map(({ key, value }) => toChild(`${key}`, key, value));
     }
-    if (collection !== null && !(isScalar(collection) && !collection.value)) {
+
+    const isEmpty = collection === null || (isScalar(collection) && !collection.value);
+    if (!isEmpty) {
       this.mistakes.push(mistake(`must contain lines of the form "${form}"`, parent));
     }
     return [];
   }
 }
 
-/** Keeps the comments and the order. If no value changes, each byte stays. `text`: a file without mistakes. */
+/**
+ * Converts the booleans of Ansible's templates (True, False) and of its users (yes, no) to true and false.
+ */
+function normalizeBoolean(text: string): string {
+  return text.replace(/^(?:true|yes)$/i, 'true').replace(/^(?:false|no)$/i, 'false');
+}
+
+/**
+ * Applies edits to the text of a valid configuration file, and keeps its comments and the order of its keys.
+ * If no value changes, the text is returned as it is.
+ */
 export function editFile(text: string, edits: Edits): string {
   const document: Document = parseDocument(text, AS_TEXT);
   const before = JSON.stringify(document);
+
   for (const [key, value] of Object.entries(edits)) {
     if (key.endsWith('+')) {
       extendList(document, splitKey(key.slice(0, -1)), [value].flat());
@@ -133,6 +166,7 @@ export function editFile(text: string, edits: Edits): string {
       setKey(document, splitKey(key), value);
     }
   }
+
   return JSON.stringify(document) === before ? text : document.toString({ lineWidth: 0 });
 }
 
@@ -146,26 +180,36 @@ function extendList(document: Document, path: readonly string[], items: readonly
 }
 
 function setKey(document: Document, path: readonly string[], value: Edits[string]): void {
+  // Create the parent groups that are missing or empty.
   for (const group of path.map((_, length) => path.slice(0, length))) {
     const old = document.getIn(group, true);
     if (isCollection(old) && old.items.length > 0) continue;
+
     const created = document.createNode(group.join('.') === DEVICES ? [{}] : {});
-    // The comments below a group without keys belong to its empty value.
-    if (isNode(old)) created.commentBefore = [old.commentBefore ?? [], old.comment ?? []].flat().join('\n');
+    // The parser attaches the comments below a group without keys to the group's empty value.
+    if (isNode(old)) created.commentBefore = joinComments(old.commentBefore, old.comment);
     document.setIn(group, created);
   }
-  // Only a plain value keeps the comment of the one that it replaces.
+
+  // The YAML library keeps the comment of a replaced value only if the new value is a plain string.
   document.setIn(path, typeof value === 'string' ? value : document.createNode(value));
 }
 
-/** Also removes a group that becomes empty. The comment above a key goes with it, unless it is the first of the file. */
+function joinComments(...comments: readonly (string | null | undefined)[]): string {
+  return comments.filter((comment) => typeof comment === 'string').join('\n');
+}
+
+/** Removes a key with the comment above it, and every parent group that becomes empty. */
 function removeKey(document: Document, path: readonly string[]): void {
   const parent = document.getIn(path.slice(0, -1), true);
   if (path.length === 0 || !isCollection(parent) || !document.hasIn(path)) return;
+
+  // The comment above the first key is the header of the file, and must stay.
   const first = path.length === 1 && isMap(parent) ? parent.items[0]?.key : undefined;
   if (isScalar(first) && first.value === path[0] && first.commentBefore) {
-    document.commentBefore = [document.commentBefore ?? [], first.commentBefore].flat().join('\n');
+    document.commentBefore = joinComments(document.commentBefore, first.commentBefore);
   }
+
   document.deleteIn(path);
   if (parent.items.length === 0) removeKey(document, path.slice(0, -1));
 }

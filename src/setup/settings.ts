@@ -1,6 +1,7 @@
-// Loads the configuration file, applies the edits of one run, and reads the secrets that it names. Writes nothing.
+// Loads the configuration file, applies the edits of one run, and reads the secrets that it names. Writes
+// nothing.
 
-import { type Failure, failure } from '../env/attempt.ts';
+import { type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { hashContent, hashText } from '../env/hash.ts';
 import { EXAMPLE_FILE, SETUP_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
@@ -23,21 +24,25 @@ import { isTarget } from './rules/receivers.ts';
 import { deviceKey } from './rules/schema.ts';
 import { listWantedTags, planAdoption } from './rules/tags.ts';
 
+/** The settings that one run of setup applies. */
 export interface SetupSettings {
   readonly kind: 'settings';
-  /** Those of the file, after the options have changed them. */
+  /** The values of the configuration file, after the command-line options have been applied. */
   readonly entries: Entries;
-  /** What each node shall have: the file and the secrets. */
+  /** The files to distribute to the nodes: the configuration file and the secrets. */
   readonly copies: Copies;
-  /** Undefined only for a hook in a cluster without a file. */
+  /**
+   * The setup record of this run. Is undefined only when a hook runs in a cluster without a configuration
+   * file.
+   */
   readonly record: SetupRecord | undefined;
-  /** The paths of the copies whose content is new in this run. */
+  /** The paths of the distributed files whose content changes in this run. */
   readonly changed: readonly string[];
   /** The record of the last setup. */
   readonly previous: SetupRecord | undefined;
   /** The keys that a first setup has taken from cluster tags. */
   readonly adopted: readonly string[];
-  /** Returns the message, after the line and the key that it is about. */
+  /** Formats an error, prefixed with the line and the key that caused it. */
   explain(found: Mistake): string;
 }
 
@@ -52,8 +57,11 @@ const NEW_FILE = `# The configuration file of ganeti-ha. All settings: ${EXAMPLE
 `;
 
 /**
- * Returns what this run has to apply. `isForHook`: nobody reads the plan, so only the lines of nodes change, and a file
- * that was edited since the last setup is neither used nor copied. `isUsageError`: the mistake is in `options`.
+ * Loads the configuration file, applies the command-line options to it, and reads the secrets that it names.
+ *
+ * @param isForHook Whether setup runs from a hook, where nobody reviews the plan. Only the entries of nodes
+ *   then change, and a file that was edited since the last setup is neither used nor copied.
+ * @returns The settings, or a failure. `isUsageError` means that the mistake is in `options`.
  */
 export async function loadSettings(
   env: Env,
@@ -63,6 +71,7 @@ export async function loadSettings(
 ): Promise<SetupSettings | (Failure & { readonly isUsageError?: boolean })> {
   const stored = await readStored(env, facts, isForHook);
   if (stored.kind === 'failed') return stored;
+
   const { parseFile, editFile } = await import('./file.ts');
   const text = stored.texts.get(SETUP_FILE) ?? NEW_FILE;
   const previous = stored.record;
@@ -70,50 +79,57 @@ export async function loadSettings(
   if (before.mistakes.length > 0) {
     return failure(before.mistakes.map(explainWith(before.lines, {})).join('\n'));
   }
+
   const nodes = facts.nodes.map(({ name }) => name);
   const { given, urls } = prepareEdits(options, before.entries, nodes);
   const adoption = isForHook || previous !== undefined ? {} : planAdoption(before.entries, facts.tags);
-  const edited = editFile(text, {
-    ...(isForHook ? planForgetting(before.entries, facts) : adoption),
-    ...given,
-  });
+  const implicitEdits = isForHook ? planForgetting(before.entries, facts) : adoption;
+  const edited = editFile(text, { ...implicitEdits, ...given });
+
   const { entries, mistakes } = parseFile(edited);
   const explain = explainWith(before.lines, given);
-  const wrong = mistakes[0] ?? findDeviceMistake(entries, nodes);
-  if (wrong !== undefined) return { ...failure(explain(wrong)), isUsageError: isGiven(given, wrong.key) };
+  const error = mistakes[0] ?? findDeviceMistake(entries, nodes);
+  if (error !== undefined) return { ...failure(explain(error)), isUsageError: isGiven(given, error.key) };
+
   const adopted = Object.keys(adoption).filter((key) => !(key in given));
   const common = { kind: 'settings', entries, explain, previous, adopted } as const;
   const run = { nowMs: env.clock.now(), cluster: facts.clusterName };
   if (isForHook) return { ...common, ...keepCopies(stored, edited === text ? undefined : edited, run) };
+
   const secrets = readSecrets(env, { entries, given, nodes }, { ...stored, urls });
   if (secrets.kind === 'failed') return failure(explain(secrets));
+
   const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.copies]);
   const optionNames = listOptionNames(copies, [before.entries, entries]);
-  const record = planRecord(
-    previous,
-    copies,
-    { optionNames, tags: listWantedTags(entries, facts.tags) },
-    run,
-  );
+  const tags = listWantedTags(entries, facts.tags);
+  const record = planRecord(previous, copies, { optionNames, tags }, run);
   return { ...common, copies, record, changed: listChanged(stored, copies) };
 }
 
-async function readStored(env: Env, facts: SetupFacts, isForHook: boolean) {
+/** Reads the files of the last setup from the node that has the newest ones. */
+async function readStored(
+  env: Env,
+  facts: SetupFacts,
+  isForHook: boolean,
+): Promise<(StoredSetup & { readonly kind: 'read' }) | Failure> {
   const newest = chooseNewest(facts);
   if (newest.kind === 'failed') return newest;
+
   const read = await readCopiesOf(env, facts, newest.value);
   if (read.kind === 'failed') return read;
+
   const texts = new Map(read.texts);
   const { copies, record } = newest.value.report ?? {};
   if (isForHook && isEdited(copies?.[SETUP_FILE], record)) texts.delete(SETUP_FILE);
+
   return { ...read, texts, record };
 }
 
-/** An item of a list counts as given with its list. */
+/** Whether the command line sets this key, or the list that the key is an item of. */
 function isGiven(given: Edits, key = ''): boolean {
-  return Object.keys(given).some((edited) =>
-    [key, key.replace(/\.\d+$/, '')].includes(edited.replace('+', '')),
-  );
+  const listKey = key.replace(/\.\d+$/, '');
+  const givenKeys = Object.keys(given).map((edited) => edited.replace('+', ''));
+  return givenKeys.includes(key) || givenKeys.includes(listKey);
 }
 
 function explainWith(lines: ReadonlyMap<string, number>, given: Edits): SetupSettings['explain'] {
@@ -125,19 +141,29 @@ function explainWith(lines: ReadonlyMap<string, number>, given: Edits): SetupSet
 
 const RECEIVERS = 'notifications.receivers';
 
-/** Begins a receiver whose URL is the content of a file. */
+/** The prefix of a notification receiver whose URL is stored in a file. */
 const IN_FILE = 'file:';
 
-/** Spells nodes as the file does, and moves each URL of a webhook to a file of its own. `urls`: by the path of that file. */
-function prepareEdits(options: Edits, entries: Entries, nodes: readonly string[]) {
+interface PreparedEdits {
+  readonly given: Edits;
+  /** The webhook URLs from the command line, by the path of the file that will store each. */
+  readonly urls: ReadonlyMap<string, string>;
+}
+
+/**
+ * Spells node names as the configuration file does, and replaces each secret webhook URL with a file's path.
+ */
+function prepareEdits(options: Edits, entries: Entries, nodes: readonly string[]): PreparedEdits {
   const urls = new Map<string, string>();
   const hide = (target: string): string => {
     if (!isTarget(target) || target.startsWith('mailto:')) return target;
+
     const host = URL.parse(target)?.hostname.replaceAll(/[^\w.-]/g, '');
     const path = `${WEBHOOK_FILE_PREFIX}${host}-${hashText(target).slice(0, 8)}`;
     urls.set(path, target);
     return `${IN_FILE}${path}`;
   };
+
   const given: Edits = Object.fromEntries(
     Object.entries(options).map(([key, value]) => [
       respellKey(key, entries, nodes),
@@ -147,13 +173,13 @@ function prepareEdits(options: Edits, entries: Entries, nodes: readonly string[]
   return { given, urls };
 }
 
-/** Where each node has the URL that a target `file:PATH` names. */
+/** Returns the path at which the nodes store their copy of a file with a webhook URL. */
 function findWebhookCopy(source: string): string {
   const isOwn = source.startsWith(WEBHOOK_FILE_PREFIX) && COPY_PATH.test(source);
   return isOwn ? source : `${WEBHOOK_FILE_PREFIX}${hashText(source).slice(0, 8)}`;
 }
 
-/** The mail addresses and URLs that get notifications. */
+/** Lists the mail addresses and URLs that get notifications. */
 export function listTargets({ entries, copies }: SetupSettings): readonly string[] {
   const read = (target: string): string =>
     copies.get(findWebhookCopy(target.slice(IN_FILE.length)))?.content.trim() ?? '';
@@ -164,7 +190,11 @@ function toCopy(source: string, content: string): SharedFile {
   return { source, content, hash: hashContent(content) };
 }
 
-/** For a hook. `edited`: the new text of the file, if it changes. */
+/**
+ * Returns the stored files and the record for a run from a hook, which reads no secret again.
+ *
+ * @param edited The new text of the configuration file, if it changes.
+ */
 function keepCopies(
   { texts, record }: StoredSetup,
   edited: string | undefined,
@@ -173,6 +203,7 @@ function keepCopies(
   const kept = [...texts].filter(([path]) => record === undefined || path in record.copies);
   const copies = new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));
   if (edited === undefined || record === undefined) return { copies, record, changed: [] };
+
   const file = toCopy(SETUP_FILE, edited);
   const described = Object.entries({ ...record.copies, [SETUP_FILE]: file });
   return {
@@ -185,76 +216,124 @@ function keepCopies(
 interface SetupInput {
   readonly entries: Entries;
   readonly given: Edits;
-  /** Ganeti's names. */
+  /** The names of all nodes in Ganeti. */
   readonly nodes: readonly string[];
 }
 
-/** The files with secrets that the entries name. `path`: of the copy on each node. */
-function listSources({ entries: { devices, [RECEIVERS]: receivers = [] }, nodes }: SetupInput) {
-  const { nodes: addresses = {}, 'node-password-files': ownFiles = {} } = devices[0] ?? {};
-  return [
-    ...DEVICE_FILES.flatMap(({ password, options }, index) => [
-      { key: deviceKey(index, 'password-file'), source: devices[index]?.['password-file'], path: password },
-      { key: deviceKey(index, 'options-file'), source: devices[index]?.['options-file'], path: options },
-    ]),
-    ...Object.entries(ownFiles).map(([node, source]) => {
-      const [path] = listPasswordFiles(addresses[findKey(addresses, node, nodes) ?? '']);
-      return { key: deviceKey(0, 'node-password-files', node), source, path };
-    }),
-    ...receivers.flatMap((target, index) => {
-      const key = `${RECEIVERS}.${index}`;
-      const source = target.slice(IN_FILE.length);
-      return target.startsWith(IN_FILE) ? [{ key, source, path: findWebhookCopy(source) }] : [];
-    }),
-  ];
+/** A file with a secret that the configuration file names. */
+interface SecretSource {
+  /** The full key of the setting that names the file. */
+  readonly key: string;
+  /** The path that the administrator has given. */
+  readonly source: string;
+  /** The path of the copy on each node. */
+  readonly path: string;
+}
+
+function listSources({ entries, nodes }: SetupInput): readonly SecretSource[] {
+  const { devices } = entries;
+  const sources: SecretSource[] = [];
+  const add = (key: string, source: string | undefined, path: string | undefined): void => {
+    if (source !== undefined && path !== undefined) sources.push({ key, source, path });
+  };
+
+  for (const [index, { password, options }] of DEVICE_FILES.entries()) {
+    add(deviceKey(index, 'password-file'), devices[index]?.['password-file'], password);
+    add(deviceKey(index, 'options-file'), devices[index]?.['options-file'], options);
+  }
+
+  const addresses = devices[0]?.nodes ?? {};
+  for (const [node, source] of Object.entries(devices[0]?.['node-password-files'] ?? {})) {
+    const [path] = listPasswordFiles(addresses[findKey(addresses, node, nodes) ?? '']);
+    add(deviceKey(0, 'node-password-files', node), source, path);
+  }
+
+  for (const [index, target] of (entries[RECEIVERS] ?? []).entries()) {
+    if (!target.startsWith(IN_FILE)) continue;
+
+    const source = target.slice(IN_FILE.length);
+    add(`${RECEIVERS}.${index}`, source, findWebhookCopy(source));
+  }
+
+  return sources;
+}
+
+/** The secrets that setup has before it reads any source file. */
+type KnownSecrets = StoredSetup & Pick<PreparedEdits, 'urls'>;
+
+/** Reads and validates all secrets. Each run reads the source files again, so a new password takes effect. */
+function readSecrets(
+  env: Env,
+  input: SetupInput,
+  known: KnownSecrets,
+): { readonly kind: 'read'; readonly copies: Copies } | Mistake {
+  const copies = new Map<string, SharedFile>();
+
+  for (const { source, path, key } of listSources(input)) {
+    const secret = readSecret(env, source, input.given, known);
+    if (secret.kind === 'failed') return mistake(secret.message, key);
+
+    const text = secret.value.trim();
+    const message = findContentMistake(key, text);
+    if (message !== undefined) return mistake(`${source} ${message}`, key);
+
+    const other = copies.get(path);
+    if (other !== undefined && other.source !== source) {
+      return mistake('Two different password files are given for the same address', key);
+    }
+    copies.set(path, toCopy(source, `${text}\n`));
+  }
+
+  return { kind: 'read', copies: new Map([...keepUnnamedPasswords(input.entries, known), ...copies]) };
 }
 
 const OUTDATED = 'differs from the secret in use, and predates the last setup. If it is outdated, delete it.';
 
-/**
- * Reads each file again, so that a new password in it counts. A file that an earlier setup has read may exist only on
- * a former master. Then its copy serves, unless this command line names the file. A new master may also have an
- * outdated file, which must not replace a newer secret unasked.
- */
-function readSecrets(
+/** Reads one secret from its source file, or else from the copy that an earlier setup has made. */
+function readSecret(
   { files }: Env,
-  input: SetupInput,
-  { texts, record, urls }: StoredSetup & { readonly urls: ReadonlyMap<string, string> },
-): { readonly kind: 'read'; readonly copies: Copies } | Mistake {
-  const named = Object.values(input.given).flat();
-  const isNamed = (source: string): boolean => named.includes(source) || named.includes(IN_FILE + source);
-  const earlier = Object.entries(record?.copies ?? {}).filter(([, { source }]) => !isNamed(source));
-  // A device may use a password that no entry names: one from before the file, or one that a person has put there.
-  const unnamed = DEVICE_FILES.map(({ password }): string => password)
-    .concat(Object.values(input.entries.devices[0]?.nodes ?? {}).flatMap(listPasswordFiles))
-    .filter((path) => path.endsWith('-password') || (record?.copies[path]?.source ?? path) === path);
-  const kept = [...texts].filter(([path]) => unnamed.includes(path));
-  const copies = new Map<string, SharedFile>();
-  for (const { source, path, key } of listSources(input)) {
-    if (source === undefined || path === undefined) continue;
-    const fail = (message: string): Mistake => mistake(message, key);
-    const own = urls.get(source) ?? texts.get(source);
-    const read = own === undefined ? files.read(source) : undefined;
-    const [copied = '', applied] = earlier.find(([, copy]) => copy.source === source) ?? [];
-    const isOlder = read?.kind === 'text' && read.mtimeMs < (record?.timeMs ?? 0);
-    const isOutdated = isOlder && applied !== undefined && hashContent(read.text) !== applied.hash;
-    // Disarming may be urgent, so it continues with the secret in use.
-    if (isOutdated && input.given.mode !== 'observe') {
-      return fail(`${source} ${OUTDATED} To apply it, first run: touch ${source}`);
-    }
-    const text = own ?? (isOutdated ? undefined : read?.text) ?? texts.get(copied);
-    if (text === undefined) return fail(`${source} cannot be read`);
-    const message = findContentMistake(key, text.trim());
-    if (message !== undefined) return fail(`${source} ${message}`);
-    if ((copies.get(path)?.source ?? source) !== source) {
-      return fail('Two different password files are given for the same address');
-    }
-    copies.set(path, toCopy(source, `${text.trim()}\n`));
+  source: string,
+  given: Edits,
+  { texts, record, urls }: KnownSecrets,
+): Result<string> {
+  const knownText = urls.get(source) ?? texts.get(source);
+  if (knownText !== undefined) return { kind: 'ok', value: knownText };
+
+  // The source may exist only on a former master. Its copy is then used, unless the command line names the
+  // file.
+  const givenValues = Object.values(given).flat();
+  const isOnCommandLine = givenValues.includes(source) || givenValues.includes(IN_FILE + source);
+  const earlierCopies = isOnCommandLine ? [] : Object.entries(record?.copies ?? {});
+  const [copyPath = '', applied] = earlierCopies.find(([, copy]) => copy.source === source) ?? [];
+
+  // A new master may have an outdated source, which must not silently replace a newer secret.
+  const read = files.read(source);
+  const isOlder = read.kind === 'text' && read.mtimeMs < (record?.timeMs ?? 0);
+  const isOutdated = isOlder && applied !== undefined && hashContent(read.text) !== applied.hash;
+
+  // Disarming may be urgent, so it continues with the secret in use.
+  if (isOutdated && given.mode !== 'observe') {
+    return failure(`${source} ${OUTDATED} To apply it, first run: touch ${source}`);
   }
-  return {
-    kind: 'read',
-    copies: new Map([...kept.map(([path, text]) => [path, toCopy(path, text)] as const), ...copies]),
-  };
+
+  const text = (isOutdated ? undefined : read.text) ?? texts.get(copyPath);
+  return text === undefined ? failure(`${source} cannot be read`) : { kind: 'ok', value: text };
+}
+
+/**
+ * Returns the stored passwords that a device may use although no setting names them. Such a password predates
+ * the configuration file, or an administrator has put it in place.
+ */
+function keepUnnamedPasswords({ devices }: Entries, { texts, record }: StoredSetup): Copies {
+  const sharedPaths = DEVICE_FILES.map(({ password }) => password);
+  const nodePaths = Object.values(devices[0]?.nodes ?? {}).flatMap(listPasswordFiles);
+  const isOwnSource = (path: string): boolean => (record?.copies[path]?.source ?? path) === path;
+  const paths = [...sharedPaths, ...nodePaths].filter(
+    (path) => path.endsWith('-password') || isOwnSource(path),
+  );
+
+  const kept = [...texts].filter(([path]) => paths.includes(path));
+  return new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));
 }
 
 function findContentMistake(key: string, text: string): string | undefined {
@@ -265,7 +344,12 @@ function findContentMistake(key: string, text: string): string | undefined {
   return /\p{Cc}/u.test(text) ? 'has a line break or a control character' : undefined;
 }
 
-/** `versions`: the entries before and after this run. An option that leaves the file must leave the devices, too. */
+/**
+ * Lists the device options that setup manages, so that an option removed from the file also leaves the
+ * devices.
+ *
+ * @param versions The values of the configuration file before and after this run.
+ */
 function listOptionNames(copies: Copies, versions: readonly Entries[]): readonly string[] {
   const options = [
     ...versions.flatMap(({ devices }) => devices.map((device) => device.options)),
@@ -274,10 +358,15 @@ function listOptionNames(copies: Copies, versions: readonly Entries[]): readonly
   return options.flatMap((pairs) => Object.keys(pairs ?? {}));
 }
 
-/** Compares with the record, because a person may have written a new password right into its copy. */
+/**
+ * Lists the files whose content changes in this run. The recorded hash takes precedence over the stored text,
+ * because an administrator may have written a new password directly into the copy.
+ */
 function listChanged({ texts, record }: StoredSetup, copies: Copies): readonly string[] {
   const paths = new Set([...copies.keys(), ...Object.keys(record?.copies ?? {})]);
-  return [...paths].filter(
-    (path) => copies.get(path)?.hash !== (record?.copies[path]?.hash ?? hashContent(texts.get(path) ?? '')),
-  );
+
+  return [...paths].filter((path) => {
+    const oldHash = record?.copies[path]?.hash ?? hashContent(texts.get(path) ?? '');
+    return copies.get(path)?.hash !== oldHash;
+  });
 }

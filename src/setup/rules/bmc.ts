@@ -1,16 +1,17 @@
 // Proposes the BMC addresses that the nodes report about themselves.
-// A node could name any machine, which would then get the password and be powered off in its place. An address is
-// therefore used only after an administrator has confirmed it, or the network that it is in.
+// A node could name any machine, which would then get the password and be powered off in its place. An
+// address is therefore used only after an administrator has confirmed it, or the network that it is in.
 
 import { talksToBmc } from '../../fencing/rules.ts';
 import { toAgentName } from './devices.ts';
 import { type DeviceEntry, findKey, type Mistake, mistake } from './entries.ts';
 import type { HostReport } from './facts.ts';
 
+/** A BMC address that a node has reported, and that setup offers to use. */
 export interface BmcProposal {
   readonly node: string;
   readonly address: string;
-  /** It is in the device's `network`. */
+  /** Whether the address is in the device's `network`, and so needs no confirmation. */
   readonly isAccepted: boolean;
 }
 
@@ -23,46 +24,65 @@ interface BmcFacts {
   }[];
 }
 
-/** Returns an address for each node that has answered, and that has none in the first fence device. */
+/**
+ * Proposes a BMC address for each node that has answered and has no address in the first fence device.
+ * Fails if any of these nodes has not reported exactly one usable address.
+ */
 export function proposeBmcs(
   device: DeviceEntry | undefined,
   { nodes, masterIp }: BmcFacts,
 ): { readonly kind: 'proposed'; readonly proposals: readonly BmcProposal[] } | Mistake {
   if (device === undefined || !talksToBmc(toAgentName(device))) return { kind: 'proposed', proposals: [] };
+
   const names = nodes.map(({ name }) => name);
   const used = [
     masterIp,
     ...nodes.flatMap(({ addresses, report }) => [...addresses, ...(report?.bmcAddresses ?? [])]),
     ...Object.values(device.nodes ?? {}).map((address) => address.replace(/:\d+$/, '')),
   ];
-  const found = nodes.flatMap(({ name: node, report }) => {
-    if (report === undefined || findKey(device.nodes, node, names) !== undefined) return [];
+
+  const proposals: (BmcProposal & { readonly doubt: string | undefined })[] = [];
+  for (const { name: node, report } of nodes) {
+    if (report === undefined || findKey(device.nodes, node, names) !== undefined) continue;
+
     const [address = ''] = report.bmcAddresses;
     const doubt = findDoubt(report.bmcAddresses, used);
-    return [{ node, address, isAccepted: isInNetwork(address, device.network), doubt }];
+    proposals.push({ node, address, isAccepted: isInNetwork(address, device.network), doubt });
+  }
+
+  const refused = proposals.filter(({ doubt }) => doubt !== undefined);
+  if (refused.length === 0) return { kind: 'proposed', proposals };
+
+  const causes = [...Map.groupBy(refused, ({ doubt }) => doubt)].map(([doubt, group]) => {
+    const nodeList = group.map(({ node }) => node).join(', ');
+    return `Cannot determine the BMC address of ${nodeList}: ${doubt}`;
   });
-  const refused = found.filter(({ doubt }) => doubt !== undefined);
-  if (refused.length === 0) return { kind: 'proposed', proposals: found };
-  const causes = [...Map.groupBy(refused, ({ doubt }) => doubt)].map(
-    ([doubt, group]) =>
-      `Cannot determine the BMC address of ${group.map(({ node }) => node).join(', ')}: ${doubt}`,
-  );
-  return mistake(`${causes.join('. ')}. Add: --bmc ${refused.map(({ node }) => `${node}=ADDRESS`).join()}`);
+  const example = refused.map(({ node }) => `${node}=ADDRESS`).join();
+  return mistake(`${causes.join('. ')}. Add: --bmc ${example}`);
 }
 
-/** "This network", loopback, link-local, and multicast with all above it (RFC 6890). */
+/**
+ * The networks that no BMC can be in: "this network", loopback, link-local, multicast and above (RFC 6890).
+ */
 const RESERVED = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
 
-/** Without leading zeros, which some programs read as octal. */
+/** Matches an IPv4 address without leading zeros, which some programs read as octal. */
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?=\d)|$)){4}$/;
 
-/** `used`: all known addresses, including the reported ones. */
+function isUsable(address: string): boolean {
+  return IPV4.test(address) && !RESERVED.some((network) => isInNetwork(address, network));
+}
+
+/**
+ * Returns why the BMC addresses that a node has reported cannot be used, or undefined if they can.
+ *
+ * @param used All known addresses, including the reported ones.
+ */
 function findDoubt(reported: readonly string[], used: readonly string[]): string | undefined {
   if (reported.length === 0) return '"ipmitool lan print" shows none there';
-  if (reported.some((address) => !IPV4.test(address) || RESERVED.some((net) => isInNetwork(address, net)))) {
-    return 'the reported address is not usable';
-  }
+  if (!reported.every(isUsable)) return 'the reported address is not usable';
   if (reported.length > 1) return `the BMC has several (${reported.join(', ')})`;
+
   const isShared = used.filter((address) => address === reported[0]).length > 1;
   return isShared ? `${reported[0]} is also the address of a node or of another BMC` : undefined;
 }
@@ -74,7 +94,7 @@ function isInNetwork(address: string, network: string | undefined): boolean {
   return base !== undefined && prefixOf(address) === prefixOf(base);
 }
 
-/** The /24 network of these addresses, if they have only one. */
+/** Returns the /24 network that contains all proposed addresses, or undefined if there is none. */
 export function findCommonNetwork(proposals: readonly BmcProposal[]): string | undefined {
   const [network, ...others] = new Set(proposals.map(({ address }) => address.replace(/\d+$/, '0/24')));
   return others.length === 0 ? network : undefined;

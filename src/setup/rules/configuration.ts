@@ -1,4 +1,5 @@
-// Decides which parts Pacemaker's configuration must have after `gnt-ha setup`, and in which order they are added.
+// Decides which parts Pacemaker's configuration must have after `gnt-ha setup`, and in which order they are
+// added.
 
 import { formatCount, listSome } from '../../env/format.ts';
 import type { FenceDevice } from '../../fencing/rules.ts';
@@ -16,16 +17,19 @@ import type { MembershipPlan, SetupStep } from './facts.ts';
 
 /** A part of Pacemaker's configuration. */
 export interface ConfigurationPart {
-  /** What it does, for the administrator. */
+  /** The description that the plan shows to the administrator. */
   readonly text: string;
   readonly xml: string;
-  /** It is added only when all remote nodes are connected. */
+  /** Whether setup must wait for all remote nodes to connect before it adds this part. */
   readonly needsConnections?: boolean;
 }
 
 /**
- * `devices`: undefined if the fencing stays as it is. `present`: undefined if the cluster does not exist yet.
- * `remote`: Pacemaker's names of the remote nodes.
+ * Plans the parts of Pacemaker's configuration, in the order in which they are added.
+ *
+ * @param devices The fence devices, or undefined to leave fencing unchanged.
+ * @param present The current configuration, or undefined if the cluster does not exist yet.
+ * @returns The parts, and Pacemaker's names of the remote nodes.
  */
 export function planConfiguration(
   membership: Extract<MembershipPlan, { kind: 'planned' }>,
@@ -33,39 +37,47 @@ export function planConfiguration(
   present: XmlElement | undefined,
   isNodesOnly: boolean,
 ): { readonly wanted: readonly ConfigurationPart[]; readonly remote: readonly string[] } {
-  const connections = membership.remote.map(({ name, report, addresses: [address = name] }) => ({
+  const connections = membership.remote.map(({ name, report, addresses }) => ({
     name: report?.hostname ?? name,
-    address,
+    address: addresses[0] ?? name,
   }));
   const remote = connections.map(({ name }) => name);
   const kept = isNodesOnly ? configuredConnections(present).map(({ id }) => id) : [];
   const changed = connections.filter(({ name }) => !kept.includes(name));
-  // Pacemaker fences a new remote node that it cannot reach. So its device comes later: a firewall must not kill it.
+
+  // Pacemaker fences a new remote node that it cannot reach. The node's device is therefore added only after
+  // the node has connected, so that a firewall cannot get it powered off.
   const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
   const early = devices?.filter((device) => !late.includes(device));
   const hasWatchdog = membership.waitSeconds !== undefined;
-  const first = [
-    early !== undefined &&
-      (early.length > 0 || late.length === 0) && {
-        text: describeFencing(early, hasWatchdog),
-        xml: fencingConfiguration(early, hasWatchdog),
-      },
-    changed.length > 0 && {
-      text: `connect ${formatCount(changed.length, 'remote node')}`,
-      xml: remoteConfiguration(changed),
-    },
-  ];
-  const second = [
-    late.length > 0 && { text: describeFencing(late, false), xml: fencingConfiguration(late) },
-    ...planAgents(present, remote.length > 0, isNodesOnly),
-  ];
-  const wanted = [...first, ...second]
-    .filter((part) => part !== false)
-    .map((part) => ({ ...part, needsConnections: remote.length > 0 && second.includes(part) }));
+
+  const wanted: ConfigurationPart[] = [];
+  if (early !== undefined && (early.length > 0 || late.length === 0)) {
+    wanted.push({ ...planFencingPart(early, hasWatchdog), needsConnections: false });
+  }
+  if (changed.length > 0) {
+    const text = `connect ${formatCount(changed.length, 'remote node')}`;
+    wanted.push({ text, xml: remoteConfiguration(changed), needsConnections: false });
+  }
+
+  const needsConnections = remote.length > 0;
+  if (late.length > 0) wanted.push({ ...planFencingPart(late, false), needsConnections });
+  for (const part of planAgents(present, remote.length > 0, isNodesOnly)) {
+    wanted.push({ ...part, needsConnections });
+  }
+
   return { wanted, remote };
 }
 
-/** Surrounds the parts with the waits that they need. `remote`: Pacemaker's names of the remote nodes. */
+function planFencingPart(devices: readonly FenceDevice[], hasWatchdog: boolean): ConfigurationPart {
+  return { text: describeFencing(devices, hasWatchdog), xml: fencingConfiguration(devices, hasWatchdog) };
+}
+
+/**
+ * Turns configuration parts into setup steps, and adds the steps that wait for nodes and agents.
+ *
+ * @param remote Pacemaker's names of the remote nodes.
+ */
 export function addWaits(
   parts: readonly ConfigurationPart[],
   remote: readonly string[],
@@ -75,6 +87,7 @@ export function addWaits(
     until: 'joined',
     names: remote,
   } as const;
+
   return [
     { text: 'wait until all nodes are members', until: 'formed', names: remote },
     ...parts.flatMap((part) => (part.needsConnections ? [connect, part] : [part])),
@@ -82,13 +95,16 @@ export function addWaits(
   ];
 }
 
-/** Agents that the administrator has configured under other names stay as they are. */
+/**
+ * Plans the configuration of our agents. Agents that an administrator has given custom ids are left alone.
+ */
 function planAgents(
   present: XmlElement | undefined,
   getsRemoteNodes: boolean,
   isNodesOnly: boolean,
 ): readonly Pick<ConfigurationPart, 'text' | 'xml'>[] {
   if (findOtherAgents(present).length > 0) return [];
+
   const hasRemoteNodes = getsRemoteNodes || configuredConnections(present).length > 0;
   const roles = keepProperties(present).xml.replace(
     '"notify" value="true"',
@@ -97,11 +113,18 @@ function planAgents(
   const hasClone = configuredAgents(present).some(({ containers }) =>
     containers.some(({ attributes }) => attributes.id === 'ganeti-node-clone'),
   );
-  return [
-    !isNodesOnly && { text: AGENTS, xml: roles },
-    isNodesOnly && hasRemoteNodes && hasClone && { text: NO_NOTIFY, xml: NO_NOTIFY_CONFIGURATION },
-    getsRemoteNodes && { text: 'keep the master role on full members', xml: MEMBERS_ONLY_CONFIGURATION },
-  ].filter((part) => part !== false);
+
+  const parts: ConfigurationPart[] = [];
+  if (!isNodesOnly) {
+    parts.push({ text: AGENTS, xml: roles });
+  } else if (hasRemoteNodes && hasClone) {
+    parts.push({ text: NO_NOTIFY, xml: NO_NOTIFY_CONFIGURATION });
+  }
+  if (getsRemoteNodes) {
+    parts.push({ text: 'keep the master role on full members', xml: MEMBERS_ONLY_CONFIGURATION });
+  }
+
+  return parts;
 }
 
 const AGENTS = 'start the agents of ganeti-ha, which watch the nodes and the master role';
@@ -111,7 +134,9 @@ function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean):
   if (devices.length === 0) {
     return hasWatchdog ? 'rely on the watchdog for fencing' : 'run with fencing OFF: no node is powered off';
   }
+
   const targets = devices.map(({ node, options }) => (options.ip ? `${node} at ${options.ip}` : node));
   const agents = [...new Set(devices.map(({ agent }) => agent))].join(' and ');
-  return `let Pacemaker switch off a node that fails, with ${formatCount(devices.length, 'device')} of ${agents}: ${listSome(targets)}`;
+  const count = formatCount(devices.length, 'device');
+  return `let Pacemaker switch off a node that fails, with ${count} of ${agents}: ${listSome(targets)}`;
 }

@@ -1,31 +1,40 @@
-// Decides how the configuration file and the secrets that it names get to each node, and whose copies are the newest.
+// Decides how the configuration file and the secrets that it names get to each node, and whose copies are the
+// newest.
 
 import { failure, type Result } from '../../env/attempt.ts';
 import { listSome } from '../../env/format.ts';
 import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD, WEBHOOK_FILE_PREFIX } from '../../env/paths.ts';
 import { isEdited, type SetupRecord } from '../../state/setup-record.ts';
-import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
+import type { OutlinedSteps, SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { copyTo, isRemoteNow, reportOfMaster, runOn } from './remote.ts';
 
-/** A file that setup keeps equal on all nodes, as it shall be. */
+/** The desired content of a file that setup keeps identical on all nodes. */
 export interface SharedFile {
-  /** The file that an administrator has named. The path of the copy itself, if there is no other. */
+  /**
+   * The path that the administrator has given, or the path of the copy itself if there is no other source.
+   */
   readonly source: string;
   readonly content: string;
   readonly hash: string;
 }
 
-/** By path. */
+/** The files that setup distributes, by their path on the nodes. */
 export type Copies = ReadonlyMap<string, SharedFile>;
 
 /**
- * Returns the node whose files count. That is the master, unless it has no file, or was away during a setup. Its old
- * file would undo that setup. Fails if somebody has edited that old file, because one of two changes would be lost.
- * Only master candidates count: Ganeti trusts no other node to command the cluster, and a node can claim any time.
+ * Chooses the node that has the newest configuration file and secrets.
+ *
+ * The master is chosen unless it has no file or has missed a setup, which its old file would undo. Only
+ * master candidates qualify: Ganeti trusts no other node to command the cluster, and a node can claim any
+ * timestamp.
+ *
+ * @returns A failure if the master's old file was edited, because one of the two changes would be lost.
  */
 export function chooseNewest(facts: SetupFacts): Result<SetupNode> {
+  // Among equally new nodes, prefer one that has the file, and then the master.
   const rank = ({ name, report }: SetupNode): number =>
     (report?.copies[SETUP_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
+
   const master = reportOfMaster(facts);
   const cluster = master?.record?.cluster ?? facts.clusterName;
   const [node] = facts.nodes
@@ -33,15 +42,19 @@ export function chooseNewest(facts: SetupFacts): Result<SetupNode> {
     .filter(({ report }) => (report?.record?.cluster ?? cluster) === cluster)
     .toSorted((a, b) => timeOf(b) - timeOf(a) || rank(b) - rank(a));
   if (node === undefined || master === undefined) return failure(`${facts.self} did not answer`);
+
   const hash = master.copies[SETUP_FILE];
-  return isEdited(hash, master.record) && hash !== node.report?.copies[SETUP_FILE]
-    ? failure(
-        `${facts.self} has missed a setup, and its ${SETUP_FILE} was edited. ${node.name} has the file of that setup. To use that one, delete the file here. To use this one, copy it there`,
-      )
-    : { kind: 'ok', value: node };
+  const hasConflictingEdit = isEdited(hash, master.record) && hash !== node.report?.copies[SETUP_FILE];
+  if (hasConflictingEdit) {
+    return failure(
+      `${facts.self} has missed a setup, and its ${SETUP_FILE} was edited. ${node.name} has the file of that setup. To use that one, delete the file here. To use this one, copy it there`,
+    );
+  }
+
+  return { kind: 'ok', value: node };
 }
 
-/** The record of this run. It is `before` itself if nothing changes. Its time grows also with a wrong clock. */
+/** Returns the setup record of this run, which equals `before` if nothing changes. */
 export function planRecord(
   before: SetupRecord | undefined,
   copies: Iterable<readonly [path: string, copy: Omit<SharedFile, 'content'>]>,
@@ -56,50 +69,73 @@ export function planRecord(
     optionNames: [...new Set([...(before?.optionNames ?? []), ...optionNames])].toSorted(),
     tags,
   };
-  return JSON.stringify(record) === JSON.stringify(before)
-    ? record
-    : { ...record, timeMs: Math.max(nowMs, record.timeMs + 1) };
+  if (JSON.stringify(record) === JSON.stringify(before)) return record;
+
+  // The timestamp must increase even if the clock is wrong.
+  return { ...record, timeMs: Math.max(nowMs, record.timeMs + 1) };
 }
 
 /**
- * Gives each node the files before a device needs them. The record comes last, so a run after an interruption finds the
- * same difference. `hasDevices`: the file describes the first fence devices. Otherwise their passwords stay.
- * `remote`: the nodes that this run makes remote nodes. Remote nodes never fence, so they keep no secret of a fence device.
+ * Plans the distribution of the configuration file and the secrets, which must precede the fence devices.
+ *
+ * @param hasDevices Whether the file describes the first fence devices. If not, their passwords are kept.
+ * @param remote The nodes that this run makes remote nodes.
  */
 export function planCopies(
   facts: SetupFacts,
   { copies, record }: { readonly copies: Copies; readonly record: SetupRecord | undefined },
   hasDevices: boolean,
   remote: readonly SetupNode[],
-) {
+): OutlinedSteps {
+  // Remote nodes never fence, so they keep no secret of a fence device.
   const isWithheld = (node: SetupNode, path: string): boolean =>
     (remote.includes(node) || isRemoteNow(facts, node)) &&
     path !== SETUP_FILE &&
     !path.startsWith(WEBHOOK_FILE_PREFIX);
-  const online = facts.nodes.filter(({ report }) => report !== undefined);
-  const share = (file: string, content: string, isStale: (node: SetupNode) => boolean): SetupStep[] => {
-    const stale = online.filter(isStale);
-    const others = stale.filter(({ name }) => name !== facts.self);
-    const write = { text: `write ${file}`, file, content, ...(file !== SETUP_FILE && { isSecret: true }) };
-    return [...(stale.length > others.length ? [write] : []), ...copyTo(others, file)];
-  };
-  const files = [...copies].flatMap(([path, { content, hash }]) =>
-    share(path, content, (node) => node.report?.copies[path] !== hash && !isWithheld(node, path)),
+
+  const steps = [...copies].flatMap(([path, { content, hash }]) =>
+    shareFile(facts, path, content, (node) => node.report?.copies[path] !== hash && !isWithheld(node, path)),
   );
-  const removals = online.flatMap((node) => {
+
+  for (const node of facts.nodes) {
     const withheld = Object.keys(node.report?.copies ?? {}).filter((path) => isWithheld(node, path));
-    const unused = [...new Set([...listUnused(node, copies, hasDevices), ...withheld])];
-    const command = `rm -f ${unused.map((path) => `"${path}"`).join(' ')}`;
-    return unused.length === 0 ? [] : runOn('remove secrets that are not used', [node], command);
-  });
-  const recordText = JSON.stringify(record);
-  const isBehind = ({ report }: SetupNode): boolean => JSON.stringify(report?.record) !== recordText;
-  const steps = [...files, ...removals, ...(record ? share(SETUP_RECORD, recordText, isBehind) : [])];
+    const unused = new Set([...listUnused(node, copies, hasDevices), ...withheld]);
+    if (unused.size === 0) continue;
+
+    const quotedPaths = [...unused].map((path) => `"${path}"`).join(' ');
+    steps.push(...runOn('remove secrets that are not used', [node], `rm -f ${quotedPaths}`));
+  }
+
+  // The record comes last, so that a run after an interruption finds the same differences.
+  if (record !== undefined) {
+    const recordText = JSON.stringify(record);
+    const isBehind = ({ report }: SetupNode): boolean => JSON.stringify(report?.record) !== recordText;
+    steps.push(...shareFile(facts, SETUP_RECORD, recordText, isBehind));
+  }
+
   return { steps, outline: steps.length === 0 ? [] : outlineCopies(facts, copies) };
 }
 
+/**
+ * Plans the steps that update a file on each reachable node whose copy is stale, beginning with the master.
+ */
+function shareFile(
+  facts: SetupFacts,
+  file: string,
+  content: string,
+  isStale: (node: SetupNode) => boolean,
+): readonly SetupStep[] {
+  const stale = facts.nodes.filter((node) => node.report !== undefined && isStale(node));
+  const others = stale.filter(({ name }) => name !== facts.self);
+  const isMasterStale = stale.length > others.length;
+  if (!isMasterStale) return copyTo(others, file);
+
+  const write = { text: `write ${file}`, file, content };
+  return [file === SETUP_FILE ? write : { ...write, isSecret: true }, ...copyTo(others, file)];
+}
+
 function outlineCopies(facts: SetupFacts, copies: Copies): readonly string[] {
-  const lost = facts.nodes.filter(
+  const edited = facts.nodes.filter(
     ({ name, report }) =>
       name !== facts.self &&
       isEdited(report?.copies[SETUP_FILE], report?.record) &&
@@ -107,27 +143,34 @@ function outlineCopies(facts: SetupFacts, copies: Copies): readonly string[] {
   );
   const source = chooseNewest(facts).value;
   const ignored = facts.nodes.filter((node) => !node.isCandidate && source && timeOf(node) > timeOf(source));
-  const replace = (what: string, nodes: readonly SetupNode[]): readonly string[] =>
-    nodes.length === 0 ? [] : [`replace ${what} on ${listSome(nodes.map(({ name }) => name))}`];
-  return [
-    ...(source === undefined || source.name === facts.self
-      ? []
-      : [`take the settings of ${source.name}, because this node has missed them`]),
-    `save ${SETUP_FILE} on all nodes, with its secrets in files that only root can read`,
-    ...replace('local edits of that file', lost),
-    ...replace('newer settings that no master candidate has,', ignored),
-  ];
+  const listNames = (nodes: readonly SetupNode[]): string => listSome(nodes.map(({ name }) => name));
+
+  const outline: string[] = [];
+  if (source !== undefined && source.name !== facts.self) {
+    outline.push(`take the settings of ${source.name}, because this node has missed them`);
+  }
+  outline.push(`save ${SETUP_FILE} on all nodes, with its secrets in files that only root can read`);
+  if (edited.length > 0) outline.push(`replace local edits of that file on ${listNames(edited)}`);
+  if (ignored.length > 0) {
+    outline.push(`replace newer settings that no master candidate has, on ${listNames(ignored)}`);
+  }
+
+  return outline;
 }
 
 function timeOf({ report }: SetupNode): number {
   return report?.record?.timeMs ?? 0;
 }
 
-/** Only files that setup has made. A device that the file no longer describes may still need its password. */
+/** Lists the files that setup has created on a node and that are no longer needed. */
 function listUnused({ report }: SetupNode, copies: Copies, hasDevices: boolean): readonly string[] {
-  return Object.entries(report?.record?.copies ?? {}).flatMap(([path, { source }]) => {
-    const isOwn = source !== path || path.includes('/webhook-');
-    const isPassword = path.endsWith('-password') || (path.startsWith(BMC_PASSWORD_FILE) && !hasDevices);
-    return isOwn && !isPassword && !copies.has(path) && report?.copies[path] !== undefined ? [path] : [];
+  const unused = Object.entries(report?.record?.copies ?? {}).filter(([path, { source }]) => {
+    const isCreatedBySetup = source !== path || path.includes('/webhook-');
+    // A device that the configuration file no longer describes may still need its password.
+    const mayBeInUse = path.endsWith('-password') || (path.startsWith(BMC_PASSWORD_FILE) && !hasDevices);
+
+    return isCreatedBySetup && !mayBeInUse && !copies.has(path) && report?.copies[path] !== undefined;
   });
+
+  return unused.map(([path]) => path);
 }

@@ -1,4 +1,5 @@
-// Decides the text of corosync.conf. Setup owns the list of members. All else that a person has set there stays.
+// Plans the text of corosync.conf. Setup owns the member list, and keeps all other settings of the
+// administrator.
 
 import {
   type CorosyncNode,
@@ -26,30 +27,42 @@ import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
 import type { SetupFacts, SetupNode } from './facts.ts';
 import { isCalled, reportOfMaster } from './remote.ts';
 
-/** The token timeout grows by so many milliseconds with each member beyond two. Corosync's default is 650. */
+/** The time that each member beyond two adds to the token timeout. Corosync's default is 650 ms. */
 const TOKEN_COEFFICIENT_MS = 125;
 
-/** Reads the members from a file that `gnt-ha setup` wrote. Another file need not have names, so it gives none. */
+/**
+ * Reads the members from a corosync.conf that setup wrote. Returns none for other files, which may lack
+ * names.
+ */
 export function readEntries(conf: string): readonly CorosyncNode[] {
   return isOwnConf(conf) ? listEntries(conf) : [];
 }
 
 /**
- * Returns the new corosync.conf, made from the master's. `facts.nodes`: without the remote nodes. An offline node stays
- * in the list, because it may come back. If it never was in it, it is added when it is online.
+ * Returns the new corosync.conf, based on the master's file. An offline member stays in the list, because it
+ * may come back. An offline node that never was a member is added only once it is online.
+ *
+ * @param facts The setup facts, without the remote nodes.
  */
 export function planConf(facts: SetupFacts): string {
   const before = reportOfMaster(facts)?.corosyncConf ?? '';
   const oldEntries = readEntries(before);
+
   // Nodes keep their ids when others are added or removed: Corosync must not mix up two members.
   let lastId = Math.max(0, ...oldEntries.map(({ id }) => id));
-  const members = facts.nodes.flatMap((node) => {
+  const members: Section[] = [];
+  for (const node of facts.nodes) {
     const old = oldEntries.find(({ name }) => isCalled(name, node));
-    if (old === undefined && facts.offline.includes(node.name)) return [];
-    return planEntry(node, old ?? { name: node.name, id: ++lastId, addresses: [], items: [] });
-  });
+    if (old !== undefined) {
+      members.push(planEntry(node, old));
+    } else if (!facts.offline.includes(node.name)) {
+      lastId += 1;
+      members.push(planEntry(node, { name: node.name, id: lastId, addresses: [], items: [] }));
+    }
+  }
+
   // Running members reject another cluster name, so `gnt-cluster rename` must not change it.
-  let conf = isOwnConf(before) ? parseConf(before) : newConf(facts.clusterName);
+  let conf = isOwnConf(before) ? parseConf(before) : createConf(facts.clusterName);
   conf = changeSection(conf, 'totem', (totem) => planTimeouts(totem, facts.tokenMs));
   conf = changeSection(conf, 'nodelist', (list) => [
     ...list.filter(({ kind }) => kind !== 'section'),
@@ -58,10 +71,11 @@ export function planConf(facts: SetupFacts): string {
   conf = changeSection(conf, 'quorum', (quorum) =>
     planQuorum(withDevice(quorum, facts.qdevice), members.length),
   );
+
   return formatConf(conf);
 }
 
-function newConf(clusterName: string): readonly Item[] {
+function createConf(clusterName: string): readonly Item[] {
   return [
     { kind: 'text', text: SETUP_HEADER },
     section('totem', [
@@ -77,11 +91,17 @@ function newConf(clusterName: string): readonly Item[] {
   ];
 }
 
-/** A link that was copied from Ganeti follows Ganeti. Those of a person stay, unless the node was installed again. */
+/**
+ * Returns the `node` section of a member. Link addresses that were copied from Ganeti follow changes in
+ * Ganeti. Addresses that an administrator has set are kept, unless the node was reinstalled.
+ */
 function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): Section {
   const isFresh = report !== undefined && !isOwnConf(report.corosyncConf);
-  let items = withSetting(withSetting(old.items, 'name', report?.hostname ?? old.name), 'nodeid', old.id);
+
+  let items = withSetting(old.items, 'name', report?.hostname ?? old.name);
+  items = withSetting(items, 'nodeid', old.id);
   for (const { key, to } of listOutdatedLinks(old, addresses)) items = withSetting(items, key, to);
+
   for (const [link, address] of addresses.entries()) {
     const key = `ring${link}_addr`;
     const isUsed = listLinks(items).some(([, used]) => used === address);
@@ -89,12 +109,14 @@ function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): Section
       items = withSetting(items, key, address);
     }
   }
+
   return section('node', noteCopied(items, addresses));
 }
 
 /**
- * Whether a link has another address in the second file, or is gone. A running Corosync refuses another address
- * (exec/totemconfig.c, check_things_have_not_changed), and the link that goes may be the only one that works.
+ * Whether the new corosync.conf changes the address of a link or removes a link. Both need a restart: a
+ * running Corosync refuses a new address (exec/totemconfig.c, check_things_have_not_changed), and the removed
+ * link may be the only one that works.
  */
 export function hasMovedLinks(before: string, after: string): boolean {
   const entries = readEntries(after);
@@ -110,11 +132,15 @@ function planTimeouts(totem: readonly Item[], tokenMs: number | undefined): read
   return withSetting(withToken, 'token_coefficient', coefficient);
 }
 
-/** `ffsplit` gives its vote to exactly one half. With `tls: required` no other machine can pose as the device. */
+/** Adds, updates or removes the quorum device in the `quorum` section. */
 function withDevice(quorum: readonly Item[], qdevice: SetupFacts['qdevice']): readonly Item[] {
   if (qdevice === undefined) return quorum;
+
   const old: readonly Item[] = sectionsIn(quorum, 'device');
   if (qdevice === false) return quorum.filter((item) => !old.includes(item));
+
+  // `ffsplit` gives its vote to exactly one half. With `tls: required`, no other machine can pose as the
+  // device.
   const defaults = [
     setting('model', 'net'),
     setting('votes', 1),
@@ -127,14 +153,22 @@ function withDevice(quorum: readonly Item[], qdevice: SetupFacts['qdevice']): re
   );
 }
 
-/** Corosync does not start with `two_node` beside a quorum device. A 0 that a person has written stays. */
+/**
+ * Sets `two_node` for two members without a quorum device. Corosync does not start if it has both.
+ * An administrator's explicit `two_node: 0` is kept.
+ */
 function planQuorum(quorum: readonly Item[], members: number): readonly Item[] {
   if (readConfValue(quorum, 'two_node') === '0') return quorum;
+
   const isNeeded = members === 2 && sectionsIn(quorum, 'device').length === 0;
   return withSetting(quorum, 'two_node', isNeeded ? 1 : undefined);
 }
 
-/** Returns why this new file must not be used, and what to do. `tokenMs`: the value of `corosync.token`. */
+/**
+ * Returns why the new corosync.conf must not be used and what to do, or undefined if it is usable.
+ *
+ * @param tokenMs The value of the setting `corosync.token`.
+ */
 export function findConfObstacle(conf: string, tokenMs: number | undefined): string | undefined {
   const entries = readEntries(conf);
   const links = Math.max(...entries.map(({ addresses }) => addresses.length));
@@ -142,17 +176,21 @@ export function findConfObstacle(conf: string, tokenMs: number | undefined): str
   if (short.length > 0) {
     return `Corosync needs ${links} addresses of each member, and ${short.join(', ')} has fewer. Give it a secondary address in Ganeti. Or add its section to corosync.conf on the master`;
   }
+
   if (tokenMs === undefined) return undefined;
   if (tokenMs < DEFAULT_TOKEN_MS && links < 2) {
     return `A token timeout below ${DEFAULT_TOKEN_MS} needs two links. With one, a short network failure would fence a healthy node. Give the nodes secondary addresses in Ganeti`;
   }
+
   const consensus = readConfValue(parseConf(conf), 'totem.consensus');
   return consensus === undefined
     ? undefined
     : `corosync.conf has consensus: ${consensus}, which would not follow corosync.token. Delete that line on the master`;
 }
 
-/** Whether two files differ in more than their members. Setup would then replace a setting of one of them. */
+/**
+ * Whether two corosync.conf files differ in more than their members, so that setup would overwrite a setting.
+ */
 export function haveOtherSettings(first: string, second: string): boolean {
   const listOf = (conf: string): string =>
     listSettings(parseConf(conf))

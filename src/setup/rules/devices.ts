@@ -1,4 +1,5 @@
-// Decides which fence device each node gets: from the entries of the configuration file, or from the devices that exist.
+// Decides which fence device each node gets: from the entries of the configuration file, or from the devices
+// that exist.
 
 import { failure } from '../../env/attempt.ts';
 import {
@@ -37,96 +38,118 @@ interface DeviceInput {
   readonly copies: Copies;
 }
 
-/** Where each member has the secrets of the first and of the second device. `script` prints the password. */
+/**
+ * The paths of the secrets of the first and the second device on each member. `script` prints the password.
+ */
 export const DEVICE_FILES = [
   { password: BMC_PASSWORD_FILE, script: BMC_PASSWORD_SCRIPT, options: FENCE_OPTIONS_FILE },
   { password: SECOND_PASSWORD_FILE, script: SECOND_PASSWORD_SCRIPT, options: SECOND_OPTIONS_FILE },
 ] as const;
 
-/** The program of a device, such as `fence_ipmilan`. */
+/** Returns the program name of a device's fence agent, such as `fence_ipmilan`. */
 export function toAgentName({ agent = '' }: DeviceEntry): string {
   return agent === 'ganeti-oob' ? 'fence_ganeti' : agent.replace(/^(?!fence_)/, 'fence_');
 }
 
-/** Reads ADDRESS or ADDRESS:PORT. An IPv6 address has several colons, and no port. */
-function bmcOptions(address: string): Pairs {
+/** Parses ADDRESS or ADDRESS:PORT into agent options. An IPv6 address has several colons, and no port. */
+function parseAddress(address: string): Pairs {
   const [, ip, ipport] = /^([^:]+):(\d+)$/.exec(address) ?? [];
   return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
 }
 
-/** The reverse of `bmcOptions`. */
+/** Formats a device's `ip` and `ipport` options as ADDRESS or ADDRESS:PORT. */
 function formatAddress({ ip, ipport }: Pairs): string | undefined {
   return ipport === undefined || ip?.includes(':') !== false ? ip : `${ip}:${ipport}`;
 }
 
-/** Where a BMC may have a password of its own, in the order in which agents/fencing/bmc-password looks. */
+/**
+ * Lists the files that may hold one BMC's own password, in the search order of agents/fencing/bmc-password.
+ */
 export function listPasswordFiles(address: string | undefined): readonly string[] {
-  const names = address === undefined ? [] : [address, bmcOptions(address).ip];
+  const names = address === undefined ? [] : [address, parseAddress(address).ip];
   return [...new Set(names)].map((name) => `${BMC_PASSWORD_FILE}.${name}`);
 }
 
-/** The files in which a device looks for its password. The first that exists counts. */
+/** Lists the files in which a device looks for its password. The device uses the first one that exists. */
 export function listFilesOf(device: FenceDevice): readonly string[] {
   if (!needsPasswordFile(device)) return [];
   if (device.cord !== undefined) return [SECOND_PASSWORD_FILE];
   return [...listPasswordFiles(formatAddress(device.options)), BMC_PASSWORD_FILE];
 }
 
-/** Reads lines NAME=VALUE, and skips comments. Undefined if a line has another form. */
+/** Parses lines of the form NAME=VALUE, skipping comments. Returns undefined if any line has another form. */
 export function readOptionsFile(text = ''): Pairs | undefined {
   const lines = text.split('\n').filter((line) => !/^\s*(?:#|$)/.test(line));
   const pairs = lines.map((line) => /^(\w+)=(.*)$/s.exec(line)?.slice(1));
   return pairs.every((pair) => pair !== undefined) ? Object.fromEntries(pairs) : undefined;
 }
 
-/** `hidden`: the options in its `options-file`. No key may override another one. */
-function findAgentMistake(entry: DeviceEntry, index: number, hidden: Pairs): Mistake | undefined {
+/** Returns an error if the fence agent is unsafe, or does not suit the device's level or keys. */
+function findAgentMistake(entry: DeviceEntry, index: number): Mistake | undefined {
   const agent = toAgentName(entry);
   const unsafe = findUnsafeDevice([{ node: '', agent, options: {} }]);
   if (unsafe !== undefined) return mistake(unsafe, deviceKey(index, 'agent'));
+
   if (index > 0 && isInsideNode({ agent })) {
     return mistake(`${agent} talks to a BMC, which loses its power with the node`, deviceKey(index, 'agent'));
   }
+
   const login = (['nodes', 'user', 'password-file'] as const).find((key) => key in entry);
   if (agent === 'fence_ganeti' && login !== undefined) {
     return mistake('ganeti-oob needs no address and no login. Remove this key', deviceKey(index, login));
   }
-  const taken = [
-    ...(entry.nodes === undefined ? [] : ['ip', ...(index > 0 ? ['plug'] : [])]),
-    ...((entry.user ?? entry['node-users']) ? ['username', 'login'] : []),
-  ];
-  const twice = Object.keys(entry.options ?? {}).find((name) => taken.includes(name) || name in hidden);
-  if (twice !== undefined) {
-    return mistake(`another key also sets ${twice}`, deviceKey(index, 'options', twice));
-  }
-  const name = [...taken, 'password', 'passwd'].find((known) => known in hidden);
-  const wrong = name
-    ? `remove ${name} from that file, because it has a key of its own`
-    : findUnsafeDevice([{ node: '', agent, options: hidden }]);
-  return wrong === undefined ? undefined : mistake(wrong, deviceKey(index, 'options-file'));
+
+  return undefined;
 }
 
-/** The name of a node that is offline is not known. If it was set up before, it keeps its devices. */
-function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; readonly hostname: string }[] {
-  return nodes.flatMap(({ name, report }) =>
-    report === undefined ? [] : [{ name, hostname: report.hostname }],
+/**
+ * Returns an error if two settings would set the same agent option, or the `options-file` has an unsafe
+ * option.
+ *
+ * @param secretOptions The options in the device's `options-file`.
+ */
+function findOptionMistake(entry: DeviceEntry, index: number, secretOptions: Pairs): Mistake | undefined {
+  const taken: string[] = [];
+  if (entry.nodes !== undefined) taken.push('ip');
+  if (entry.nodes !== undefined && index > 0) taken.push('plug');
+  if (entry.user ?? entry['node-users']) taken.push('username', 'login');
+
+  const duplicate = Object.keys(entry.options ?? {}).find(
+    (name) => taken.includes(name) || name in secretOptions,
   );
+  if (duplicate !== undefined) {
+    return mistake(`another key also sets ${duplicate}`, deviceKey(index, 'options', duplicate));
+  }
+
+  const misplaced = [...taken, 'password', 'passwd'].find((name) => name in secretOptions);
+  const message = misplaced
+    ? `remove ${misplaced} from that file, because it has a key of its own`
+    : findUnsafeDevice([{ node: '', agent: toAgentName(entry), options: secretOptions }]);
+  return message === undefined ? undefined : mistake(message, deviceKey(index, 'options-file'));
 }
 
-/** `node`: Ganeti's name. */
+/** Lists the nodes that have reported their host name. An offline node keeps the devices that it has. */
+function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; readonly hostname: string }[] {
+  return nodes
+    .map(({ name, report }) => report && { name, hostname: report.hostname })
+    .filter((node) => node !== undefined);
+}
+
+/** Returns a node's value in a per-node map, by its Ganeti name. */
 function findValue(pairs: Pairs | undefined, node: string, { nodes }: SetupFacts): string | undefined {
   const names = nodes.map(({ name }) => name);
   return pairs?.[findKey(pairs, node, names) ?? ''];
 }
 
-/** The option of setup that gives a node its address in the first or the second device. */
+/** Returns the command-line option that sets a node's address in the first or the second device. */
 function adviseAddress(index: number, node: string, address = 'ADDRESS'): string {
   return index === 0 ? `--bmc ${node}=${address}` : `--set ${deviceKey(index, 'nodes', node)}=ADDRESS/PLUG`;
 }
 
 /**
- * Plans the resources for one item of `fencing.devices`: one for each node, and in the second item one for each plug.
- * `present`: undefined if the cluster does not exist yet.
+ * Plans the resources for one item of `fencing.devices`: one per node, or one per plug for the second item.
+ *
+ * @param present Pacemaker's configuration, or undefined if the cluster does not exist yet.
  */
 export function planDevices(
   { entries, copies }: DeviceInput,
@@ -135,39 +158,68 @@ export function planDevices(
   index: 0 | 1 = 0,
 ): DevicePlan {
   const entry = entries.devices[index];
-  const files = DEVICE_FILES[index];
   if (entry === undefined) return NO_DEVICES;
-  const [agent, hidden = {}] = [toAgentName(entry), readOptionsFile(copies.get(files.options)?.content)];
-  const wrong = findAgentMistake(entry, index, hidden);
-  if (wrong !== undefined) return wrong;
-  const without = listOnline(facts).filter(({ name }) => !findValue(entry.nodes, name, facts));
-  const advice = without.map(({ name }) => adviseAddress(index, name)).join(' ');
-  if (without.length > 0 && (index > 0 || entry.nodes || entry['node-password-files'])) {
+
+  const secretOptions = readOptionsFile(copies.get(DEVICE_FILES[index].options)?.content) ?? {};
+  const error = findAgentMistake(entry, index) ?? findOptionMistake(entry, index, secretOptions);
+  if (error !== undefined) return error;
+
+  const lacking = listOnline(facts).filter(({ name }) => !findValue(entry.nodes, name, facts));
+  const needsAddresses = index > 0 || entry.nodes !== undefined || entry['node-password-files'] !== undefined;
+  if (lacking.length > 0 && needsAddresses) {
+    const advice = lacking.map(({ name }) => adviseAddress(index, name)).join(' ');
     return mistake(`each node needs an address. Add: ${advice}`, deviceKey(index, 'nodes'));
   }
-  const devices = listOnline(facts).flatMap(({ name, hostname: node }) =>
-    (findValue(entry.nodes, name, facts) ?? '').split('+').map((target, cord) => {
-      const [, address, plug] = /^([^/]+)(?:\/(.+))?$/.exec(target) ?? [];
-      const username = findValue(entry['node-users'], name, facts) ?? entry.user;
-      const hasOwnPassword = index === 0 && listPasswordFiles(address).some((path) => copies.has(path));
-      const script = hasOwnPassword ? `${files.script} ${address}` : files.script;
-      const options = {
-        ...(index === 0 && headStart(facts, name, present)),
-        ...(agent === 'fence_ipmilan' && { lanplus: '1' }),
-        ...(username && { username }),
-        ...hidden,
-        ...entry.options,
-        ...(address && bmcOptions(address)),
-        ...(plug && { plug }),
-        ...((hasOwnPassword || entry['password-file']) && listPasswordOptions(agent, script)),
-      };
-      return { node, agent, options, ...(index > 0 && { cord: cord + 1 }) };
-    }),
-  );
+
+  const devices = listOnline(facts).flatMap(({ name, hostname }) => {
+    const targets = (findValue(entry.nodes, name, facts) ?? '').split('+');
+    const username = findValue(entry['node-users'], name, facts) ?? entry.user;
+    const delay = index === 0 ? planHeadStart(facts, name, present) : undefined;
+
+    return targets.map((target, position) => {
+      const options = buildOptions({ entry, index, copies, secretOptions }, target, username);
+      const device = { node: hostname, agent: toAgentName(entry), options: { ...delay, ...options } };
+      return index === 0 ? device : { ...device, cord: position + 1 };
+    });
+  });
+
   return { kind: 'planned', devices };
 }
 
-/** The key to which a message about this device points. `option`: the name of the option that it is about. */
+/** One item of `fencing.devices`, with its secrets. */
+interface DeviceTemplate {
+  readonly entry: DeviceEntry;
+  readonly index: 0 | 1;
+  readonly copies: Copies;
+  readonly secretOptions: Pairs;
+}
+
+/** Returns the agent options for one target, which has the form ADDRESS[:PORT][/PLUG] or is empty. */
+function buildOptions(
+  { entry, index, copies, secretOptions }: DeviceTemplate,
+  target: string,
+  username: string | undefined,
+): Pairs {
+  const agent = toAgentName(entry);
+  const [, address, plug] = /^([^/]+)(?:\/(.+))?$/.exec(target) ?? [];
+
+  const options: Record<string, string> = {};
+  if (agent === 'fence_ipmilan') options.lanplus = '1';
+  if (username) options.username = username;
+  Object.assign(options, secretOptions, entry.options);
+  if (address) Object.assign(options, parseAddress(address));
+  if (plug) options.plug = plug;
+
+  const { script } = DEVICE_FILES[index];
+  const hasOwnPassword = index === 0 && listPasswordFiles(address).some((path) => copies.has(path));
+  if (hasOwnPassword) return { ...options, ...listPasswordOptions(agent, `${script} ${address}`) };
+
+  return entry['password-file'] ? { ...options, ...listPasswordOptions(agent, script) } : options;
+}
+
+/**
+ * Returns the configuration key that a message about a device, or about one of its options, should point to.
+ */
 export function findDeviceKey(
   entries: Entries,
   facts: SetupFacts,
@@ -179,22 +231,27 @@ export function findDeviceKey(
   if (option !== undefined) {
     return option in options ? deviceKey(index, 'options', option) : deviceKey(index, 'options-file');
   }
+
   const names = facts.nodes.map(({ name }) => name);
   const node = listOnline(facts).find(({ hostname }) => hostname === device.node)?.name ?? '';
   const key = findKey(nodes, node, names);
   return key === undefined ? deviceKey(index, 'agent') : deviceKey(index, 'nodes', key);
 }
 
-/** What a planned device means for the one that Pacemaker has. */
+/** The difference between a planned fence device and the one that Pacemaker has. */
 export interface DeviceChange {
-  /** As it will be: with the options that a person has added. */
+  /** The device after setup, including the options that an administrator has added. */
   readonly device: FenceDevice;
   readonly isChanged: boolean;
-  /** `cibadmin --modify` removes no option. */
+  /** The steps that delete obsolete options, which `cibadmin --modify` would leave in place. */
   readonly removals: readonly SetupStep[];
 }
 
-/** `optionNames`: see `SetupRecord`. Another agent keeps only the options of Pacemaker. */
+/**
+ * Compares a planned device with Pacemaker's. If the agent changes, only the `pcmk_` options are kept.
+ *
+ * @param optionNames The options that the configuration file has ever set, and that setup therefore manages.
+ */
 export function compareDevice(
   planned: FenceDevice,
   present: XmlElement | undefined,
@@ -203,15 +260,20 @@ export function compareDevice(
   const id = deviceId(planned);
   const level = planned.cord === undefined ? 'first' : 'second';
   const old = readOwnDevices(present, level, true).find((device) => deviceId(device) === id);
-  const isRemoved = ([name, value]: readonly [string, string]): boolean =>
-    !(name in planned.options) &&
-    ([...optionNames, 'ip', 'ipport', 'username'].includes(name) ||
-      needsPasswordFile({ options: { [name]: value } }) ||
-      (needsPasswordFile(planned) && ['password', 'passwd'].includes(name)) ||
-      (old?.agent !== planned.agent && !name.startsWith('pcmk_')));
-  const { removed = [], kept = [] } = Object.groupBy(Object.entries(old?.options ?? {}), (pair) =>
-    isRemoved(pair) && !ADDED_BY_LEVELS.test(pair[0]) ? 'removed' : 'kept',
-  );
+
+  const isObsolete = ([name, value]: readonly [string, string]): boolean => {
+    if (name in planned.options || ADDED_BY_LEVELS.test(name)) return false;
+
+    const isManaged = [...optionNames, 'ip', 'ipport', 'username'].includes(name);
+    const isPasswordScript = needsPasswordFile({ options: { [name]: value } });
+    const isReplacedPassword = needsPasswordFile(planned) && ['password', 'passwd'].includes(name);
+    const isForOldAgent = old?.agent !== planned.agent && !name.startsWith('pcmk_');
+    return isManaged || isPasswordScript || isReplacedPassword || isForOldAgent;
+  };
+  const oldOptions = Object.entries(old?.options ?? {});
+  const removed = oldOptions.filter(isObsolete);
+  const kept = oldOptions.filter((option) => !isObsolete(option));
+
   const isSame =
     old?.agent === planned.agent &&
     Object.entries(planned.options).every(([name, value]) => old.options[name] === value);
@@ -226,25 +288,33 @@ export function compareDevice(
   };
 }
 
-/** The next run would add them again. */
+/**
+ * Matches the options that `planLevels` adds. They are never removed, because the next run would restore
+ * them.
+ */
 const ADDED_BY_LEVELS = /^pcmk_(?:off|reboot)_(?:retries|timeout)$/;
 
 /**
- * If two nodes lose contact, both fence each other at the same moment. The master gets a head start, unless a quorum
- * device decides. A head start stays with its node, or both would have one after a move of the master role.
+ * Returns the option that delays the fencing of the master in a two-node cluster without a quorum device.
+ *
+ * Without a delay, two nodes that lose contact would fence each other at the same moment. An existing delay
+ * stays with its node, or both nodes would have one after the master role has moved.
  */
-function headStart(facts: SetupFacts, name: string, present: XmlElement | undefined): Pairs | undefined {
+function planHeadStart(facts: SetupFacts, name: string, present: XmlElement | undefined): Pairs | undefined {
   const isDelayed = readOwnDevices(present, 'first', true).some(
     ({ node, options }) => 'pcmk_delay_base' in options && facts.nodes.some((known) => isCalled(node, known)),
   );
-  return facts.nodes.length === 2 && name === facts.self && !isDelayed && !hasQuorumDevice(planConf(facts))
-    ? { pcmk_delay_base: '5s' }
-    : undefined;
+  const isMasterOfTwo = facts.nodes.length === 2 && name === facts.self;
+  if (!isMasterOfTwo || isDelayed) return undefined;
+
+  return hasQuorumDevice(planConf(facts)) ? undefined : { pcmk_delay_base: '5s' };
 }
 
 /**
- * For a hook, or if the file lists no device: plans only the devices of new nodes, and a head start. `described`: the
- * devices that the file asks for.
+ * Plans only the devices of new nodes, and the fencing delay of a two-node cluster. Setup uses this in a
+ * hook, and when the configuration file lists no device.
+ *
+ * @param described The devices that the configuration file asks for.
  */
 export function deriveDevices(
   facts: SetupFacts,
@@ -252,49 +322,67 @@ export function deriveDevices(
   described: readonly FenceDevice[] = [],
 ): DevicePlan {
   if (!usesFenceDevices(present)) return NO_DEVICES;
+
   const ownDevices = readOwnDevices(present);
   const devices: FenceDevice[] = [];
   for (const { name, hostname } of listOnline(facts)) {
     const kept = deviceFor(ownDevices, hostname);
     const wanted = described.find(({ node }) => node === hostname);
-    // A new machine under an old name may have another BMC. The old address could switch off the wrong machine.
+
+    // A new machine under an old name may have another BMC. The old address could switch off the wrong
+    // machine.
     const isReplaced = ownDevices.some(({ node }) => node === hostname) && isNewMachine(facts, name);
     const differs = wanted !== undefined && compareDevice(wanted, present, []).isChanged;
     const device = isReplaced && differs ? wanted : (kept ?? wanted);
     if (device === undefined) {
       return failure(`The fence device of ${name} is not known. Run: gnt-ha setup --bmc ${name}=ADDRESS`);
     }
-    const delay = headStart(facts, name, present);
+
+    const delay = planHeadStart(facts, name, present);
     if (!ownDevices.includes(device) || delay !== undefined) {
       devices.push({ ...device, options: { ...delay, ...device.options } });
     }
   }
+
   return { kind: 'planned', devices };
 }
 
+/** What a hook knows about the BMC of a new node. */
+export interface ReportedBmc {
+  readonly address?: string;
+  /** Whether setup may use the node's reported address without confirmation. */
+  readonly isAccepted: boolean;
+}
+
 /**
- * Returns the options of setup without which a hook could not give this node its fence devices. The entries are those
- * that setup has applied. `node`: Pacemaker's name, or Ganeti's for a new node. `bmc`: what the node reports.
+ * Lists the options that `gnt-ha setup` must be run with before a hook can give a node its fence devices.
+ *
+ * @param applied The devices in the configuration file that setup has applied.
+ * @param node The node's name in Pacemaker, or its Ganeti name if it is new.
  */
 export function listMissingOptions(
-  [firstEntry, secondEntry]: Entries['devices'],
+  applied: Entries['devices'],
   present: XmlElement | undefined,
   node: string,
-  bmc?: { readonly address?: string; readonly isAccepted: boolean },
+  bmc?: ReportedBmc,
 ): readonly string[] {
   if (!usesFenceDevices(present)) return [];
+
+  const [firstEntry, secondEntry] = applied;
   const first = readOwnDevices(present);
   const second = readOwnDevices(present, 'second');
   const isIn = (pairs: Pairs | undefined): boolean => findKey(pairs, node, [node]) !== undefined;
   const hasAddress = isIn(firstEntry?.nodes) || bmc?.isAccepted === true;
   const hasFirst = deviceFor(first, node) !== undefined || (first.length > 0 && hasAddress);
   const hasSecond = secondEntry === undefined || second.length === 0 || isIn(secondEntry.nodes);
-  return [
-    ...(hasFirst ? [] : [adviseAddress(0, node, bmc?.address)]),
-    ...(hasSecond ? [] : [adviseAddress(1, node)]),
-  ];
+
+  const options: string[] = [];
+  if (!hasFirst) options.push(adviseAddress(0, node, bmc?.address));
+  if (!hasSecond) options.push(adviseAddress(1, node));
+  return options;
 }
 
+/** Whether a node is new or reinstalled: it has no corosync.conf from setup, and is not a remote node. */
 export function isNewMachine(facts: SetupFacts, name: string): boolean {
   return facts.nodes.some(
     (node) => node.name === name && !isOwnConf(node.report?.corosyncConf) && !isRemoteNow(facts, node),
@@ -302,15 +390,17 @@ export function isNewMachine(facts: SetupFacts, name: string): boolean {
 }
 
 /**
- * Returns the device of a node. A new node gets a copy, but only if several devices exist and all are alike. A copy of
- * the address of a BMC would switch off the wrong machine.
+ * Returns the device of a node. A node without one gets a copy, but only if several devices exist and all are
+ * identical: a copied BMC address would power off the wrong machine.
  */
 export function deviceFor(devices: readonly FenceDevice[], node: string): FenceDevice | undefined {
-  const copies = devices.map(({ agent, options: { pcmk_delay_base: _, ...options } }) => ({
-    node,
-    agent,
-    options,
-  }));
+  const existing = devices.find((device) => device.node === node);
+  if (existing !== undefined) return existing;
+
+  const copies = devices.map((device) => {
+    const { pcmk_delay_base: _, ...options } = device.options;
+    return { node, agent: device.agent, options };
+  });
   const areAlike = copies.length > 1 && new Set(copies.map((copy) => JSON.stringify(copy))).size === 1;
-  return devices.find((device) => device.node === node) ?? (areAlike ? copies[0] : undefined);
+  return areAlike ? copies[0] : undefined;
 }

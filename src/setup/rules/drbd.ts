@@ -1,4 +1,4 @@
-// Plans how setup gives DRBD its fence-peer handler in an armed cluster, and how it takes the handler away again.
+// Plans the steps that enable DRBD's fence-peer handler in an armed cluster, and those that disable it.
 
 import { FENCING_POLICY } from '../../drbd/rules/device.ts';
 import { HANDLER_PROPERTY } from '../../drbd/rules/records.ts';
@@ -9,14 +9,15 @@ import type { SetupFacts, SetupStep } from './facts.ts';
 import { listOnlineNodes, runOn } from './remote.ts';
 
 export interface DrbdFacts {
-  /** Undefined if Ganeti's configuration cannot be read. */
+  /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
   readonly parameters: DrbdParameters | undefined;
-  /** The usermode helper of the site, wherever it is found now. */
+  /** The path of the site's own usermode helper, which is restored when our handler is disabled. */
   readonly siteHelper: string;
-  /** Pacemaker runs, and has the cluster property that enables the handler. */
+  /** Whether Pacemaker runs and has the cluster property that enables the handler. */
   readonly hasProperty: boolean;
 }
 
+/** The disk option that makes DRBD call the fence-peer handler. */
 export const POLICY_OPTION = `--fencing=${FENCING_POLICY}`;
 
 const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha ganeti-drbd';
@@ -30,37 +31,54 @@ export function hasOwnFencing({ helper, diskOptions }: DrbdParameters): boolean 
   return diskOptions.some(({ options }) => isForeign(options));
 }
 
-/** The nodes get the helper before Ganeti gives a device the policy. With another helper, I/O would stay suspended. */
+/** Plans the steps that enable the fence-peer handler. */
 export function planHandlerOn(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;
   if (parameters?.isEnabled !== true || hasOwnFencing(parameters)) return [];
+
   const text = 'enable the fence-peer handler of DRBD, which prevents failovers to an outdated copy';
-  const lacking = parameters.diskOptions.filter(({ options }) => !options.includes(POLICY_OPTION));
-  const isNew = !hasProperty || parameters.helper !== DRBD_HELPER;
-  const enable = { text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--update', siteHelper] };
-  return [
-    ...(isNew
-      ? [enable, ...runOn(text, listOnlineNodes(facts), `${PROGRAM} sync`), setHelper(text, DRBD_HELPER)]
-      : []),
-    ...lacking.map(({ group, options }) => setOptions(text, group, `${options} ${POLICY_OPTION}`.trim())),
-  ];
+  const steps: SetupStep[] = [];
+
+  // The nodes get our helper before any device gets the policy. With another helper, I/O would stay
+  // suspended.
+  const isInstalled = hasProperty && parameters.helper === DRBD_HELPER;
+  if (!isInstalled) {
+    steps.push(
+      { text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--update', siteHelper] },
+      ...runOn(text, listOnlineNodes(facts), `${PROGRAM} sync`),
+      setHelper(text, DRBD_HELPER),
+    );
+  }
+
+  for (const { group, options } of parameters.diskOptions) {
+    if (!options.includes(POLICY_OPTION)) {
+      steps.push(setOptions(text, group, `${options} ${POLICY_OPTION}`.trim()));
+    }
+  }
+
+  return steps;
 }
 
-/** The reverse order: no new device gets the policy, nobody relies on the handler, and then the nodes remove it. */
+/**
+ * Plans the steps that disable the fence-peer handler. First new devices stop getting the policy, then the
+ * cluster stops relying on the handler, and only then do the nodes remove it.
+ */
 export function planHandlerOff(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;
   const isOurs = parameters?.helper === DRBD_HELPER;
   if (!isOurs && !hasProperty) return [];
+
   const text = 'disable the fence-peer handler of DRBD';
-  const having = isOurs
-    ? parameters.diskOptions.filter(({ options }) => options.includes(POLICY_OPTION))
-    : [];
-  return [
-    ...having.map(({ group, options }) => setOptions(text, group, removePolicy(options))),
-    ...(hasProperty ? [{ text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--delete'] }] : []),
-    ...runOn(text, listOnlineNodes(facts), `${PROGRAM} off`),
-    ...(isOurs ? [setHelper(text, siteHelper)] : []),
-  ];
+  const diskOptions = isOurs ? parameters.diskOptions : [];
+  const steps = diskOptions
+    .filter(({ options }) => options.includes(POLICY_OPTION))
+    .map(({ group, options }) => setOptions(text, group, removePolicy(options)));
+
+  if (hasProperty) steps.push({ text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--delete'] });
+  steps.push(...runOn(text, listOnlineNodes(facts), `${PROGRAM} off`));
+  if (isOurs) steps.push(setHelper(text, siteHelper));
+
+  return steps;
 }
 
 function removePolicy(options: string): string {
@@ -71,9 +89,12 @@ function setHelper(text: string, path: string): SetupStep {
   return { text, program: 'gnt-cluster', args: ['modify', `--drbd-usermode-helper=${path}`] };
 }
 
-/** Ganeti splits the option at each comma without a backslash (lib/cli_opts.py, _SplitKeyVal). */
+/** Returns the step that sets the custom DRBD disk options of a node group, or else of the cluster. */
 function setOptions(text: string, group: string | undefined, options: string): SetupStep {
-  const option = `--disk-parameters=drbd:disk-custom=${options.replaceAll(/[\\,]/g, '\\$&')}`;
+  // Ganeti splits the option at each unescaped comma (lib/cli_opts.py, _SplitKeyVal).
+  const escaped = options.replaceAll(/[\\,]/g, '\\$&');
+  const option = `--disk-parameters=drbd:disk-custom=${escaped}`;
+
   return group === undefined
     ? { text, program: 'gnt-cluster', args: ['modify', option] }
     : { text, program: 'gnt-group', args: ['modify', option, group] };

@@ -1,10 +1,11 @@
-// The content of the configuration file, and the mistakes in it that the rule of a single key cannot find.
+// The parsed content of the configuration file, and the validation that involves more than one key.
 
 import type { Failure } from '../../env/attempt.ts';
 import { findUnsafeDevice, isHarmless } from '../../fencing/rules.ts';
 import { resolveName } from '../../ganeti/names.ts';
 import { type DEVICE_KEYS, deviceKey, KEY_RULES, type KEYS, splitKey } from './schema.ts';
 
+/** A map in the configuration file, from the name of a node or an option to its value. */
 export type Pairs = Readonly<Record<string, string>>;
 
 type ValuesOf<Rules> = {
@@ -15,16 +16,20 @@ type ValuesOf<Rules> = {
       : string;
 };
 
+/** The settings of one fence device in the configuration file. */
 export type DeviceEntry = ValuesOf<typeof DEVICE_KEYS>;
 
-/** The values of a valid file, as text. */
+/** The values of a valid configuration file, as strings. */
 export type Entries = ValuesOf<typeof KEYS> & { readonly devices: readonly DeviceEntry[] };
 
-/** Changes to the file, by full key. An empty value removes the key. A key that ends in + extends its list. */
+/**
+ * Edits to the configuration file, by full key. An empty value removes the key, and `KEY+` extends a list.
+ */
 export type Edits = Readonly<Record<string, string | readonly string[]>>;
 
-/** `key`: the full key that causes the failure, so that the message can name its line. */
+/** An error in the configuration file or in the command-line options. */
 export interface Mistake extends Failure {
+  /** The full key that causes the error, so that the message can name its line. */
   readonly key?: string | undefined;
 }
 
@@ -32,7 +37,11 @@ export function mistake(message: string, key?: string): Mistake {
   return { kind: 'failed', message, key };
 }
 
-/** The name with which these pairs refer to a node. A node that is not in Ganeti has a short and a full name, too. */
+/**
+ * Returns the key under which a map refers to a node, by its short or its full name.
+ *
+ * @param nodes The names of all nodes in Ganeti. `node` need not be among them.
+ */
 export function findKey(
   pairs: Pairs | undefined,
   node: string,
@@ -42,11 +51,22 @@ export function findKey(
   const full = [...keys, node].filter((name) => name.includes('.') && resolveName(name, nodes) === undefined);
   const toName = (key: string): string =>
     resolveName(key, nodes) ?? resolveName(key, [...new Set(full)]) ?? key;
+
   return keys.find((key) => toName(key) === toName(node));
 }
 
-/** All pairs of the file whose name is a node. */
-export function listNodePairs({ devices }: Entries) {
+/** One entry of a fence device's per-node maps. */
+export interface NodePair {
+  readonly device: DeviceEntry;
+  readonly map: 'nodes' | 'node-users' | 'node-password-files';
+  /** The node's name as the configuration file spells it. */
+  readonly node: string;
+  /** The full key of the entry. */
+  readonly key: string;
+}
+
+/** Lists all per-node settings of the fence devices. */
+export function listNodePairs({ devices }: Entries): readonly NodePair[] {
   return devices.flatMap((device, index) =>
     (['nodes', 'node-users', 'node-password-files'] as const).flatMap((map) =>
       Object.keys(device[map] ?? {}).map((node) => ({ device, map, node, key: deviceKey(index, map, node) })),
@@ -54,23 +74,30 @@ export function listNodePairs({ devices }: Entries) {
   );
 }
 
-/** Returns the key of an edit, with the name of its node spelled as in the file. `nodes`: Ganeti's names. */
+/** Returns the key of an edit, with its node name spelled as in the configuration file. */
 export function respellKey(key: string, entries: Entries, nodes: readonly string[]): string {
-  const [group, name = ''] = [splitKey(key).slice(0, -1).join('.'), splitKey(key).at(-1)];
+  const parts = splitKey(key);
+  const group = parts.slice(0, -1).join('.');
+  const name = parts.at(-1) ?? '';
   if (KEY_RULES.get(group)?.mapOf !== 'NODE') return key;
+
   const pair = listNodePairs(entries).find((known) => known.key.startsWith(`${group}.`));
-  return `${group}.${findKey(pair?.device[pair.map], name, nodes) ?? name}`;
+  const spelling = findKey(pair?.device[pair.map], name, nodes) ?? name;
+  return `${group}.${spelling}`;
 }
 
-/** Finds a key of a device that is unsafe, or that would have no effect. `nodes`: Ganeti's names. */
+/** Returns the first setting of a fence device that is unsafe or would have no effect. */
 export function findDeviceMistake(entries: Entries, nodes: readonly string[]): Mistake | undefined {
   for (const { device, map, node, key } of listNodePairs(entries)) {
     const first = findKey(device[map], node, nodes);
     if (first !== node) return mistake(`${node} and ${first} are the same node`, key);
-    if ((findKey(device.nodes, node, nodes) ?? resolveName(node, nodes)) === undefined) {
+
+    const hasAddress = findKey(device.nodes, node, nodes) !== undefined;
+    if (!hasAddress && resolveName(node, nodes) === undefined) {
       return mistake(`${node} is not a node of this cluster, and has no address`, key);
     }
   }
+
   return entries.devices.map(checkDevice).find((found) => found !== undefined);
 }
 
@@ -81,22 +108,32 @@ function checkDevice(device: DeviceEntry, index: number): Mistake | undefined {
   if (device.agent === undefined) {
     return mistake(`is required${index === 0 ? '. Add: --fence AGENT' : ''}`, deviceKey(index, 'agent'));
   }
+
   const unused = (['network', 'node-password-files'] as const).find((key) => index > 0 && key in device);
   if (unused !== undefined) {
     return mistake('only the first device can have this key', deviceKey(index, unused));
   }
+
   for (const [node, address] of Object.entries(device.nodes ?? {})) {
     if (!ADDRESS_FORMS[index]?.test(address)) {
       return mistake(`must be ADDRESS[:PORT]${index > 0 ? '/PLUG' : ''}`, deviceKey(index, 'nodes', node));
     }
   }
+
+  return checkOptions(device, index);
+}
+
+function checkOptions(device: DeviceEntry, index: number): Mistake | undefined {
   for (const [name, value] of Object.entries(device.options ?? {})) {
+    const key = deviceKey(index, 'options', name);
+    const danger = findUnsafeDevice([{ node: '', agent: '', options: { [name]: value } }]);
+    if (danger !== undefined) return mistake(danger, key);
+
     // Agents have many names for secrets, so the file accepts only options that are known to be harmless.
-    const secret = isHarmless(name)
-      ? undefined
-      : `${name} may be a secret. Move it to the device's options-file`;
-    const message = findUnsafeDevice([{ node: '', agent: '', options: { [name]: value } }]) ?? secret;
-    if (message !== undefined) return mistake(message, deviceKey(index, 'options', name));
+    if (!isHarmless(name)) {
+      return mistake(`${name} may be a secret. Move it to the device's options-file`, key);
+    }
   }
+
   return undefined;
 }

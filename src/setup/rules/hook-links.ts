@@ -4,10 +4,14 @@ import { HOOKS_DIR, SHIPPED_HOOKS_DIR } from '../../env/paths.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
 import { runOn } from './remote.ts';
 
-/** `ln -f` replaces a link in one step, so a job that runs meanwhile misses no hook. */
+/**
+ * A script that links all shipped hooks. `ln -f` replaces a link atomically, so no running job misses a hook.
+ */
 const LINK_ALL = `cd ${SHIPPED_HOOKS_DIR} && for hook in */*; do mkdir -p "${HOOKS_DIR}/$(dirname "$hook")" && ln -sfT "$PWD/$hook" "${HOOKS_DIR}/$hook" || exit; done`;
 
-/** Returns no step if all nodes have all hooks. The hooks of the site stay as they are. */
+/**
+ * Plans the step that restores our hooks on the nodes that lack some. The site's own hooks are left alone.
+ */
 export function planHookLinks({ nodes }: SetupFacts): readonly SetupStep[] {
   const lacking = nodes.filter(({ report }) => report?.lacksHooks);
   return runOn(`restore the hooks of ganeti-ha in ${HOOKS_DIR}`, lacking, LINK_ALL);

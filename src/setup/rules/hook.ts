@@ -7,13 +7,16 @@ import { COMMAND_NOT_FOUND } from '../../ganeti/ssh.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { advise, formatRemedy, type Remedy } from '../../problems/remedy.ts';
 
-/** What a job does to a node. `demote`: the node is no master candidate afterwards. */
+/** What a job does to a node. After `demote`, the node is no longer a master candidate. */
 export type NodeChange = 'offline' | 'demote' | 'remove';
 
-/** Reads the variables of a hook. Undefined: the job takes nothing away from the cluster. */
+/**
+ * Reads the change from a hook's variables. Returns undefined if the job takes nothing away from the cluster.
+ */
 export function readNodeChange(vars: Readonly<Record<string, string | undefined>>): NodeChange | undefined {
   if (vars.GANETI_HOOKS_PATH === 'node-remove') return 'remove';
   if (vars.GANETI_OFFLINE === 'True') return 'offline';
+
   const isDemoted = [vars.GANETI_MASTER_CANDIDATE, vars.GANETI_MASTER_CAPABLE].includes('False');
   return isDemoted || vars.GANETI_DRAINED === 'True' ? 'demote' : undefined;
 }
@@ -27,34 +30,43 @@ function formatRefusal(because: string, remedy: Remedy): string {
 
 interface HookFacts {
   readonly nodes: readonly Pick<GanetiNode, 'name' | 'role' | 'masterCapable'>[];
-  /** By Ganeti's names. Empty if Pacemaker does not answer, and then nothing is refused. */
+  /**
+   * The Ganeti names of the members. If Pacemaker does not answer, the set is empty and nothing is refused.
+   */
   readonly members: ReadonlySet<string>;
-  /** How many master candidates Ganeti wants, with the master. */
+  /** Ganeti's candidate pool size, which includes the master. */
   readonly poolSize: number;
 }
 
-/** Returns why an administrator should not make this change, and the ways around. */
+/**
+ * Returns the refusal for a change that removes the master's last successor, or marks a running node offline.
+ */
 export function findChangeRefusal(node: string, change: NodeChange, facts: HookFacts): string | undefined {
   const role = facts.nodes.find(({ name }) => name === node)?.role;
   if (!facts.members.has(node) || role === 'offline') return undefined;
+
   if (role === 'candidate' && !hasSuccessorWithout(node, facts)) {
     return formatRefusal(
       `only ${node} could take the master role`,
       advise('First make another candidate', 'gnt-node modify -C yes NODE'),
     );
   }
+
   if (change === 'offline') {
     return formatRefusal(
       `${node} is up. If it is offline, a failover starts its instances a second time`,
       advise('To switch it off', `gnt-ha maintenance ${node}`),
     );
   }
+
   return undefined;
 }
 
-/** Ganeti promotes a regular node if too few candidates remain. Candidates that are down count there, too. */
+/** Whether another member could take the master role once this node is no longer a candidate. */
 function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFacts): boolean {
   const others = nodes.filter(({ name }) => name !== node);
+
+  // Ganeti promotes a regular node if too few candidates remain, and it also counts candidates that are down.
   const isRefilled = others.filter(({ role }) => role === 'candidate' || role === 'master').length < poolSize;
   return others.some(
     ({ name, role, masterCapable }) =>
@@ -62,14 +74,17 @@ function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFac
   );
 }
 
-/** What Pacemaker needs to follow a removal by itself. */
+/** The facts that decide whether a removed node can leave Pacemaker unattended. */
 interface RemovalFacts {
-  /** The other two members would reset themselves at the next failure. */
+  /** Whether the two remaining members would reset themselves at the next failure. */
   readonly isNeededForWatchdog: boolean;
   readonly mayLeave: boolean;
 }
 
-/** For a member of a cluster from `gnt-ha setup`. After its removal the master has no ssh to it, and could not stop it. */
+/**
+ * Returns the refusal for removing a member that could not leave a cluster created by setup on its own.
+ * After the removal, the master can no longer reach the node by ssh to stop Pacemaker there.
+ */
 export function findRemovalRefusal(node: string, facts: RemovalFacts): string | undefined {
   if (facts.isNeededForWatchdog) {
     return formatRefusal(
@@ -86,27 +101,30 @@ export function findRemovalRefusal(node: string, facts: RemovalFacts): string | 
   ]);
 }
 
-/** What Pacemaker needs to follow an addition by itself. */
+/** The facts that decide whether a new node can join Pacemaker unattended. */
 interface AdditionFacts {
-  /** See `listMissingOptions`. */
+  /** The options that setup needs for the node's fence devices. See `listMissingOptions`. */
   readonly missingOptions: readonly string[];
-  /** Of ganeti-ha on the master, such as `0.2.0`. */
+  /** The version of ganeti-ha on the master, such as `0.2.0`. */
   readonly version: string;
-  /** Of `gnt-ha --version` on the node. A node that does not answer in time is added. */
+  /** The outcome of `gnt-ha --version` on the new node. A timeout does not cause a refusal. */
   readonly answer: Outcome;
 }
 
-/** For a cluster from `gnt-ha setup`. Ganeti would put instances on a node whose failure nobody handles. */
+/**
+ * Returns the refusal for adding a node that could not join a cluster created by setup.
+ * Ganeti would place instances on a node whose failure nothing handles.
+ */
 export function findAdditionRefusal(node: string, facts: AdditionFacts): string | undefined {
   const { missingOptions, version, answer } = facts;
   const lacksVersion =
     answer.kind === 'exited' &&
     (answer.code === COMMAND_NOT_FOUND || (answer.code === 0 && !answer.stdout.includes(`-ha ${version}\n`)));
   const options = missingOptions.join(' ');
-  const steps = [
-    ...(lacksVersion ? [`install the package ganeti-ha ${version} there`] : []),
-    ...(options === '' ? [] : ['apply the configuration with its fence device']),
-  ];
+
+  const steps: string[] = [];
+  if (lacksVersion) steps.push(`install the package ganeti-ha ${version} there`);
+  if (options !== '') steps.push('apply the configuration with its fence device');
   if (steps.length === 0) return undefined;
 
   const command = options === '' ? undefined : `gnt-ha setup ${options}`;
@@ -120,7 +138,9 @@ const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherw
 
 /**
  * Returns what is left to do if Pacemaker's nodes differ from Ganeti's after a hook.
- * `seen`: the node in Pacemaker, if it is there. After `--readd` it is, but a new machine has not joined.
+ *
+ * @param seen The node in Pacemaker, if any. After `--readd` the entry exists, but a new machine has not
+ *   joined.
  */
 export function findAdvice(
   hook: string,
@@ -142,8 +162,10 @@ interface LeaveFacts {
 }
 
 /**
- * Whether a removed member may stop its Pacemaker. All nodes must be up, and no other one about to leave. So the
- * quorum stays. `inService`: how many nodes are online in Ganeti, with this one.
+ * Whether a removed member may stop its Pacemaker. To keep quorum, all nodes must be up and none may be
+ * leaving.
+ *
+ * @param inService How many nodes are online in Ganeti, including the removed one.
  */
 export function mayLeave({ nodes, maintenanceMode }: LeaveFacts, inService: number): boolean {
   const areAllUp = nodes.length === inService && nodes.every(({ online, shutdown }) => online && !shutdown);

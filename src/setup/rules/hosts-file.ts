@@ -1,4 +1,5 @@
-// Decides which lines setup adds to /etc/hosts, so that Ganeti finds the nodes and the cluster without a name server.
+// Decides which lines setup adds to /etc/hosts, so that Ganeti finds the nodes and the cluster without a name
+// server.
 
 import {
   HOSTS_FILE,
@@ -17,11 +18,13 @@ interface HostsPlan {
   readonly steps: readonly SetupStep[];
   /** The lines that these steps write on any node. */
   readonly lines: readonly string[];
-  /** For the files that setup leaves alone: what the administrator has to do. Empty if they lack nothing. */
+  /** Instructions for the files that another tool manages, or an empty string if they lack nothing. */
   readonly advice: string;
 }
 
-/** Whether an administrator has agreed to these lines before. Then each run keeps them current. */
+/**
+ * Whether setup has added lines to /etc/hosts before. An administrator agreed then, so each run updates them.
+ */
 export function hasOwnLines({ nodes }: SetupFacts): boolean {
   return nodes.some((node) => listOwn(node).length > 0);
 }
@@ -31,55 +34,82 @@ function listOwn({ report }: SetupNode): readonly HostsEntry[] {
 }
 
 /**
- * Gives each node the lines that it lacks, and changes no line of others. Files that were equal stay equal: with
- * `modify_etc_hosts`, Ganeti copies the file of the master to all nodes, and `gnt-cluster verify` compares them.
+ * Plans the steps that add missing names to /etc/hosts on each node. Only setup's own lines ever change.
  *
- * The names of BMCs are left out. Their addresses are not Ganeti's, and an outdated one could fence another machine.
+ * Identical files stay identical, because with `modify_etc_hosts` Ganeti copies the master's file to all
+ * nodes and `gnt-cluster verify` compares them. BMC names are left out: Ganeti does not know their addresses,
+ * and an outdated address could fence another machine.
  */
 export function planHostsFiles(facts: SetupFacts): HostsPlan {
   const wanted = listWanted(facts);
-  const changes = facts.nodes.flatMap((node) => {
-    if (node.report === undefined) return [];
-    const { entries, isByTool } = node.report.hosts;
-    const others = entries.filter(({ isOwn }) => !isOwn);
-    const lines = wanted
-      .filter(({ address, names }) => names.some((name) => !isListed(others, name, address)))
-      .map(formatLine);
-    return lines.join() === listOwn(node).map(formatLine).join() ? [] : [{ node, lines, isByTool }];
-  });
+  const changes = facts.nodes
+    .map((node) => findChange(node, wanted))
+    .filter((change) => change !== undefined);
+
   const written = changes.filter(({ isByTool }) => !isByTool);
-  const steps = [...Map.groupBy(written, ({ lines }) => toCommand(lines))].flatMap(([command, group]) =>
-    runOn(
-      `keep the names of the nodes and the cluster in ${HOSTS_FILE}`,
-      group.map(({ node }) => node),
-      command,
-    ),
-  );
-  const left = changes.filter(({ isByTool, lines }) => isByTool && lines.length > 0);
-  const advice = [
-    `A tool writes ${HOSTS_FILE} on ${listSome(left.map(({ node }) => node.name))}, so setup does not change it there.`,
-    'To keep failovers independent of DNS, add these lines with that tool:',
-    ...joinLines(left).map((line) => `  ${line}`),
-  ];
-  return { steps, lines: joinLines(written), advice: left.length === 0 ? '' : `${advice.join('\n')}\n` };
+  const steps: SetupStep[] = [];
+  for (const [command, group] of Map.groupBy(written, ({ lines }) => toCommand(lines))) {
+    const nodes = group.map(({ node }) => node);
+    steps.push(...runOn(`keep the names of the nodes and the cluster in ${HOSTS_FILE}`, nodes, command));
+  }
+
+  const manual = changes.filter(({ isByTool, lines }) => isByTool && lines.length > 0);
+  return { steps, lines: joinLines(written), advice: describeManualChanges(manual) };
 }
 
-/** Removes the lines of setup. */
+interface HostsChange {
+  readonly node: SetupNode;
+  /** The lines that replace all earlier lines of setup. */
+  readonly lines: readonly string[];
+  readonly isByTool: boolean;
+}
+
+function findChange(node: SetupNode, wanted: readonly HostsLine[]): HostsChange | undefined {
+  if (node.report === undefined) return undefined;
+
+  const { entries, isByTool } = node.report.hosts;
+  const others = entries.filter(({ isOwn }) => !isOwn);
+  const lines = wanted
+    .filter(({ address, names }) => names.some((name) => !isListed(others, name, address)))
+    .map(formatLine);
+
+  const isCurrent = lines.join() === listOwn(node).map(formatLine).join();
+  return isCurrent ? undefined : { node, lines, isByTool };
+}
+
+function describeManualChanges(changes: readonly HostsChange[]): string {
+  if (changes.length === 0) return '';
+
+  const nodes = listSome(changes.map(({ node }) => node.name));
+  const lines = [
+    `A tool writes ${HOSTS_FILE} on ${nodes}, so setup does not change it there.`,
+    'To keep failovers independent of DNS, add these lines with that tool:',
+    ...joinLines(changes).map((line) => `  ${line}`),
+  ];
+  return `${lines.join('\n')}\n`;
+}
+
+/** Plans the step that removes setup's lines from /etc/hosts. */
 export function planHostsUndo({ nodes }: SetupFacts): readonly SetupStep[] {
   const changed = nodes.filter((node) => listOwn(node).length > 0);
   return runOn(`remove the lines of setup from ${HOSTS_FILE}`, changed, toCommand([]));
 }
 
-/** Ganeti's name comes first, because a node takes the first name of its address for its own (socket.getfqdn). */
+/** Lists the entries that every node needs: one for each node, and one for the cluster name. */
 function listWanted({ nodes, clusterName, masterIp }: SetupFacts): readonly HostsLine[] {
   const before = nodes.flatMap(listOwn);
-  const ofNodes = nodes.map(({ name, addresses: [address = ''], report }) => {
+  const nodeLines = nodes.map(({ name, addresses, report }) => {
     // An offline node cannot be asked for its `uname -n`.
     const aliases = report ? [report.hostname] : (before.find(({ names }) => names[0] === name)?.names ?? []);
-    return { address, names: [...new Set([name, ...aliases].map((alias) => alias.toLowerCase()))] };
+
+    // Ganeti's name comes first, because a node takes the first name of its address as its own
+    // (socket.getfqdn).
+    const names = new Set([name, ...aliases].map((alias) => alias.toLowerCase()));
+    return { address: addresses[0] ?? '', names: [...names] };
   });
-  // Each word becomes a part of a command.
-  return [...ofNodes, { address: masterIp, names: [clusterName] }].filter(
+
+  // Validate every address and name, because they become part of a shell command.
+  return [...nodeLines, { address: masterIp, names: [clusterName] }].filter(
     ({ address, names }) => /^[\da-f.:]+$/.test(address) && names.every(isHostName),
   );
 }
@@ -92,9 +122,13 @@ function joinLines(changes: readonly { readonly lines: readonly string[] }[]): r
   return [...new Set(changes.flatMap(({ lines }) => lines))];
 }
 
-/** The node edits its file itself, so a change since its report is kept. No lookup ever sees half a file. */
+/**
+ * Returns the shell command that atomically replaces setup's lines in /etc/hosts. The node edits its own
+ * file, so changes made since its report are kept.
+ */
 function toCommand(lines: readonly string[]): string {
   const quoted = lines.map((line) => `"${line} ${OWN_MARK}"`).join(' ');
+
   return [
     `file=$(readlink -f ${HOSTS_FILE})`,
     'new="$file.gnt-ha"',

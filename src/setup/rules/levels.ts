@@ -20,89 +20,120 @@ import { isCalled } from './remote.ts';
 import { deletionStep, propertyStep } from './services.ts';
 import { WAIT_PROPERTY } from './watchdog.ts';
 
-/** Each kind keeps its index, so that another kind can be added later. */
+/** The level index of each fencing method. The indexes are fixed, so that a method can be added later. */
 const INDEX = { first: 1, second: 2, watchdog: 3 } as const;
 
 /**
- * Pacemaker 2.1.5 gives a whole fencing 1.2 times the timeouts of its devices, and nothing for the watchdog
- * (fenced_remote.c, get_op_total_timeout). So the wait fits in also after a device that hangs.
+ * The minimum timeout of a node's first device, as a multiple of the wait for the watchdog.
+ *
+ * Pacemaker 2.1.5 allows a fencing operation 1.2 times the timeouts of its devices, and nothing for the
+ * watchdog (fenced_remote.c, get_op_total_timeout). With this factor, the wait still fits in after a device
+ * that hangs.
  */
 const WAITS_PER_TIMEOUT = 6;
 
-/** Pacemaker's default for a device. */
-const SECOND_TIMEOUT_SECONDS = 60;
+/** Pacemaker's default timeout for a fence device. */
+const DEFAULT_TIMEOUT_SECONDS = 60;
 
 interface LevelFacts {
   readonly facts: SetupFacts;
   /** The devices that this run adds or changes. */
   readonly devices: readonly FenceDevice[];
-  /** Undefined if the cluster does not exist yet. */
+  /** Pacemaker's current configuration, or undefined if the cluster does not exist yet. */
   readonly present: XmlElement | undefined;
-  /** Undefined without a watchdog. */
+  /** How long Pacemaker waits for a watchdog reset, or undefined without a watchdog. */
   readonly waitSeconds: number | undefined;
-  /** The configuration file lists only one device. */
+  /** Whether to remove the second devices, because the configuration file lists only one device. */
   readonly dropsSecond?: boolean;
 }
 
 export interface LevelPlan {
   /** The devices of this run, with the options that their levels need. */
   readonly devices: readonly FenceDevice[];
-  /** Undefined if no node needs a level, and there is no watchdog. */
+  /** The XML of the levels, or undefined if no node needs a level and there is no watchdog. */
   readonly xml: string | undefined;
-  /** They delete our levels and second devices that are not needed any more. */
+  /** The steps that delete our levels and second devices that are no longer needed. */
   readonly removals: readonly SetupStep[];
-  /** Nodes that would need our levels, but have those of a person. They stay as they are. */
+  /** The nodes that need our levels but have an administrator's own, which setup leaves alone. */
   readonly foreign: readonly string[];
 }
 
+/** Plans the fencing levels of all nodes, and the removal of obsolete levels and devices. */
 export function planLevels({ facts, devices, present, waitSeconds, dropsSecond }: LevelFacts): LevelPlan {
-  const isNode = (name: string): boolean => facts.nodes.some((node) => isCalled(name, node));
-  // Also while fencing is off. Otherwise the run that arms the cluster would take our devices for those of a person.
+  // Read our devices even while fencing is off, or the run that arms the cluster would consider them foreign.
   const old = [...readOwnDevices(present, 'first', true), ...readOwnDevices(present, 'second', true)];
-  const kept = old.filter(({ node, cord }) => isNode(node) && !(dropsSecond && cord));
+  const kept = old.filter(({ node, cord }) => isGanetiNode(facts, node) && !(dropsSecond && cord));
   const all = [...kept.filter((device) => !isReplaced(device, devices)), ...devices];
-  const nodes = [...new Set(all.map(({ node }) => node))];
-  const { own = [], other = [] } = Object.groupBy(
-    readFencingSetup(present).levels.map(({ target }) => target),
-    ({ id, target: node = '', index }) => (id === levelId({ node, index: Number(index) }) ? 'own' : 'other'),
-  );
+
   const hasWatchdog = waitSeconds !== undefined;
+  const nodes = [...new Set(all.map(({ node }) => node))];
   const needed = nodes.flatMap((node) =>
     listLevels(node, all, hasWatchdog, hasOtherDevice(node, old, present)),
   );
-  // A level for a pattern or an attribute may be for any node.
-  const levels = needed.filter(({ node }) => !other.some(({ target = node }) => target === node));
-  const oldLevels = own.filter(
-    ({ id, target = '' }) =>
-      !isNode(target) || (nodes.includes(target) && !needed.some((level) => levelId(level) === id)),
+
+  // A level without `target` selects by pattern or attribute, so it may apply to any node.
+  const configured = readFencingSetup(present).levels.map(({ target }) => target);
+  const hasForeignLevel = (node: string): boolean =>
+    configured.some((level) => !isOwnLevel(level) && (level.target ?? node) === node);
+  const levels = needed.filter(({ node }) => !hasForeignLevel(node));
+  const foreign = [...new Set(needed.map(({ node }) => node))].filter(hasForeignLevel);
+
+  const oldLevels = configured.filter(isOwnLevel).filter(({ id, target = '' }) => {
+    const isNeeded = needed.some((level) => levelId(level) === id);
+    return !isGanetiNode(facts, target) || (nodes.includes(target) && !isNeeded);
+  });
+  const keptIds = all.map(deviceId);
+  const oldDevices = old.filter((device) => device.cord && !keptIds.includes(deviceId(device)));
+
+  const withFallback = all.filter(({ node }) =>
+    levels.some((level) => level.node === node && level.index > 1),
   );
-  const oldDevices = old.filter(
-    (device) => device.cord && !all.some((other) => deviceId(other) === deviceId(device)),
-  );
-  const leveled = all.filter(({ node }) => levels.some((level) => level.node === node && level.index > 1));
-  const [added, properties] = planTimes(leveled, present, waitSeconds);
+  const { added, properties } = planTimeouts(withFallback, present, waitSeconds);
+
   return {
-    devices: devices.map((device) => ({
-      ...device,
-      options: { ...device.options, ...added.find(({ id }) => id === deviceId(device))?.options },
-    })),
+    devices: devices.map((device) => addOptions(device, added)),
     xml: levels.length > 0 || hasWatchdog ? levelsConfiguration(levels, added, properties) : undefined,
     removals: [
       ...(hasWatchdog ? planWaitRemoval(present, levels.map(levelId)) : []),
-      ...oldLevels.map(({ id = '' }) => deletionStep(`delete the fencing level ${id}`, 'fencing-level', id)),
-      ...oldDevices.map(deviceId).map((id) => deletionStep(`delete the fence device ${id}`, 'primitive', id)),
+      ...oldLevels.map(({ id = '' }) => planLevelDeletion(id)),
+      ...oldDevices.map(deviceId).map(planDeviceDeletion),
     ],
-    foreign: [...new Set(needed.flatMap((level) => (levels.includes(level) ? [] : [level.node])))],
+    foreign,
   };
 }
 
+function isGanetiNode({ nodes }: SetupFacts, name: string): boolean {
+  return nodes.some((node) => isCalled(name, node));
+}
+
+/** Whether setup has created the fencing level with these attributes. */
+function isOwnLevel({ id, target = '', index }: XmlElement['attributes']): boolean {
+  return id === levelId({ node: target, index: Number(index) });
+}
+
+function addOptions(device: FenceDevice, added: readonly AddedOptions[]): FenceDevice {
+  const extra = added.find(({ id }) => id === deviceId(device));
+  return { ...device, options: { ...device.options, ...extra?.options } };
+}
+
+function planLevelDeletion(id: string): SetupStep {
+  return deletionStep(`delete the fencing level ${id}`, 'fencing-level', id);
+}
+
+function planDeviceDeletion(id: string): SetupStep {
+  return deletionStep(`delete the fence device ${id}`, 'primitive', id);
+}
+
+/** Whether `devices` has a device for the same node and the same level. */
 function isReplaced({ node, cord }: FenceDevice, devices: readonly FenceDevice[]): boolean {
   return devices.some(
     (device) => device.node === node && (device.cord === undefined) === (cord === undefined),
   );
 }
 
-/** With a level, Pacemaker would no longer use a device that an administrator has made for this node. */
+/**
+ * Whether an administrator's own device may fence the node. Our levels would keep Pacemaker from using it.
+ */
 function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlElement | undefined): boolean {
   const ids = own.map(deviceId);
   return readFencingSetup(present).devices.some(
@@ -111,39 +142,47 @@ function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlE
 }
 
 /**
- * Takes our waiting devices out of all levels, and only then deletes them: Pacemaker skips a level with a device that
- * does not exist. `rewritten`: ids of levels that have lost them already.
+ * Plans the removal of our wait devices. They are taken out of all levels before they are deleted, because
+ * Pacemaker skips a level with a device that does not exist.
+ *
+ * @param rewritten The ids of the levels that this run already rewrites without a wait device.
  */
 export function planWaitRemoval(
   present: XmlElement | undefined,
   rewritten: readonly string[] = [],
 ): readonly SetupStep[] {
   const { levels } = readFencingSetup(present);
-  const changes = levels.flatMap(({ target: { id = '', target: node = '' }, devices }): SetupStep | [] => {
-    const kept = devices.filter((device) => !isWaitDevice(device));
-    if (kept.length === devices.length || rewritten.includes(id)) return [];
+  const steps: SetupStep[] = [];
+
+  for (const level of levels) {
+    const { id = '', target: node = '' } = level.target;
+    const kept = level.devices.filter((device) => !isWaitDevice(device));
+    if (kept.length === level.devices.length || rewritten.includes(id)) continue;
+
     const isOnlyMethod =
       id === levelId({ node, index: INDEX.first }) &&
       levels.filter(({ target }) => target.target === node).length === 1;
     if (isOnlyMethod || kept.length === 0) {
-      return deletionStep(`delete the fencing level ${id}`, 'fencing-level', id);
+      steps.push(planLevelDeletion(id));
+    } else {
+      const args = ['--modify', '--xml-text', `<fencing-level id="${id}" devices="${kept.join()}"/>`];
+      steps.push({ text: `remove the delay from the fencing level ${id}`, program: 'cibadmin', args });
     }
-    const args = ['--modify', '--xml-text', `<fencing-level id="${id}" devices="${kept.join()}"/>`];
-    return { text: `remove the delay from the fencing level ${id}`, program: 'cibadmin', args };
-  });
-  const devices = configuredResources(present).filter(({ id }) => isWaitDevice(id));
-  if (devices.length === 0) return changes;
+  }
+
+  const waitDevices = configuredResources(present).filter(({ id }) => isWaitDevice(id));
+  if (waitDevices.length === 0) return steps;
+
   return [
-    ...changes,
-    ...devices.map(({ id }) => deletionStep(`delete the fence device ${id}`, 'primitive', id)),
+    ...steps,
+    ...waitDevices.map(({ id }) => planDeviceDeletion(id)),
     propertyStep(`reset ${MAX_ATTEMPTS.property}`, MAX_ATTEMPTS.property, '--delete'),
   ];
 }
 
 /**
- * All cords of a node are in one level: it is off only when none of them has power. Each level begins with a waiting
- * device, because Pacemaker tries the next level after a refusal. With a watchdog there is none: a node that has lost
- * the cluster resets itself, so a wait would only keep its instances down.
+ * Lists the fencing levels that a node needs. All its power cords share one level, because the node is off
+ * only when none of them has power.
  */
 function listLevels(
   node: string,
@@ -157,37 +196,58 @@ function listLevels(
     { node, index: INDEX.second, devices: own.filter(({ cord }) => cord !== undefined).map(deviceId) },
     { node, index: INDEX.watchdog, devices: hasWatchdog ? [WATCHDOG] : [] },
   ].filter(({ devices }) => devices.length > 0);
+
+  // With a watchdog, a node that has lost the cluster resets itself. A delay would only keep its instances
+  // down.
   if (hasWatchdog) return levels;
   if (hasOther && own.length === 1) return [];
+
+  // Every level begins with a wait device, because Pacemaker tries the next level after a refusal.
   return levels.map((level) => ({ ...level, devices: [waitDeviceId(level.index), ...level.devices] }));
 }
 
-/** Returns the options and the cluster properties that let Pacemaker reach the last level. Larger values stay. */
-function planTimes(
+interface TimeoutPlan {
+  readonly added: readonly AddedOptions[];
+  readonly properties: Readonly<Record<string, string>>;
+}
+
+/**
+ * Plans the device options and cluster properties that let Pacemaker reach the last level. Lowers no timeout.
+ */
+function planTimeouts(
   devices: readonly FenceDevice[],
   present: XmlElement | undefined,
   waitSeconds: number | undefined,
-): readonly [readonly AddedOptions[], Readonly<Record<string, string>>] {
+): TimeoutPlan {
   const properties = readClusterProperties(present);
   const action = properties['stonith-action'] ?? 'off';
   const timeout = `pcmk_${action}_timeout`;
   const retries = `pcmk_${action}_retries`;
   const configured = readFencingSetup(present).devices;
-  const timed = devices.map((device) => {
+
+  const added = devices.map((device) => {
     const id = deviceId(device);
     const given = { ...configured.find((known) => known.id === id)?.options, ...device.options };
-    const least = device.cord === undefined ? WAITS_PER_TIMEOUT * (waitSeconds ?? 0) : 0;
-    const seconds = Math.max(least, parseSeconds(given[timeout]) ?? SECOND_TIMEOUT_SECONDS);
-    // A BMC without power takes 20 s for each attempt. The next level is the second attempt.
-    const once = device.cord === undefined ? { [retries]: given[retries] ?? '1' } : {};
-    const options = { ...once, ...(waitSeconds === undefined ? {} : { [timeout]: `${seconds}s` }) };
+    const isFirst = device.cord === undefined;
+    const minSeconds = isFirst ? WAITS_PER_TIMEOUT * (waitSeconds ?? 0) : 0;
+    const seconds = Math.max(minSeconds, parseSeconds(given[timeout]) ?? DEFAULT_TIMEOUT_SECONDS);
+
+    // Each attempt on a BMC without power takes 20 s, so the next level serves as the retry.
+    const options: Record<string, string> = {};
+    if (isFirst) options[retries] = given[retries] ?? '1';
+    if (waitSeconds !== undefined) options[timeout] = `${seconds}s`;
+
     return { node: device.node, id, seconds, options };
   });
-  if (waitSeconds === undefined) return [timed, { [MAX_ATTEMPTS.property]: String(MAX_ATTEMPTS.value) }];
-  // After `stonith-timeout` Pacemaker does not begin to wait for a watchdog (fenced_remote.c, query_timer).
-  const sums = [...Map.groupBy(timed, ({ node }) => node).values()].map((own) =>
-    own.reduce((sum, { seconds }) => sum + seconds, 0),
-  );
+
+  if (waitSeconds === undefined) {
+    return { added, properties: { [MAX_ATTEMPTS.property]: String(MAX_ATTEMPTS.value) } };
+  }
+
+  // Once `stonith-timeout` has passed, Pacemaker no longer starts a watchdog wait (fenced_remote.c,
+  // query_timer).
+  const devicesByNode = [...Map.groupBy(added, ({ node }) => node).values()];
+  const sums = devicesByNode.map((group) => group.reduce((sum, { seconds }) => sum + seconds, 0));
   const total = Math.max(2 * waitSeconds, ...sums, parseSeconds(properties['stonith-timeout']) ?? 0);
-  return [timed, { [WAIT_PROPERTY]: `${waitSeconds}s`, 'stonith-timeout': `${total}s` }];
+  return { added, properties: { [WAIT_PROPERTY]: `${waitSeconds}s`, 'stonith-timeout': `${total}s` } };
 }

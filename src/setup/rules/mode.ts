@@ -13,7 +13,7 @@ import type { SetupFacts, SetupStep } from './facts.ts';
 import { reportOfMaster } from './remote.ts';
 import { propertyStep } from './services.ts';
 
-/** A file without `mode` leaves the mode as it is. */
+/** Whether the cluster should be armed after setup. A file without `mode` leaves the mode unchanged. */
 export function wantsArmed({ mode }: Pick<Entries, 'mode'>, { tags }: SetupFacts): boolean {
   return mode === undefined ? !isObserveOnly(tags) : mode === 'armed';
 }
@@ -24,27 +24,34 @@ export function findModeObstacle(present: XmlElement | undefined): string | unde
   if (agents.length > 0) {
     return `Observe mode needs the agents as setup configures them. First delete these resources: ${listSome(agents)}`;
   }
+
   const connections = configuredConnections(present).map(({ id }) => id);
   const others = configuredResources(present)
     .filter(
       ({ settings: { attributes } }) => attributes.class !== 'stonith' && attributes.provider !== 'ganeti',
     )
-    .flatMap(({ id }) => (connections.includes(id) ? [] : [id]));
+    .map(({ id }) => id)
+    .filter((id) => !connections.includes(id));
+
   return others.length > 0 && isFencingEnabled(present)
     ? `Observe mode would disable fencing also for ${listSome(others)}. If that is safe, first set Pacemaker's property stonith-enabled to false`
     : undefined;
 }
 
 /**
- * Returns why the fencing must not be switched on now. Pacemaker would at once cut the power of a node that it has lost,
- * although somebody may be repairing that node. Without a device for it, each later failover would wait for that fencing.
- * `offline`: Ganeti's names. All other nodes are members before the fencing begins.
+ * Returns why fencing must not be enabled now, or undefined if it may be.
+ *
+ * Pacemaker would immediately power off a lost node, although somebody may be repairing it. If that node has
+ * no fence device, every later failover would wait for its fencing.
+ *
+ * @param offline The nodes that are offline in Ganeti. All others are members before fencing is enabled.
  */
 export function findArmingObstacle(
   offline: readonly string[],
   cluster: Pick<ClusterSnapshot, 'answer' | 'states'>,
 ): string | undefined {
   if (cluster.answer.kind !== 'ok' || cluster.answer.state.stonithEnabled) return undefined;
+
   const settled = nodesWithState(cluster, 'member', 'fenced');
   const away = offline.filter((node) => !settled.has(node) && findNode(cluster, node).pacemaker);
   return away.length === 0
@@ -52,6 +59,7 @@ export function findArmingObstacle(
     : `With fencing, Pacemaker may at once cut the power of ${listSome(away)}. First bring each node back, or make sure that it is off, and run: gnt-ha recover ${away.join(' ')}`;
 }
 
+/** The step that removes the observe-mode tag from the cluster. */
 export const REMOVE_TAG: SetupStep = {
   text: `remove the tag ${OBSERVE_ONLY}`,
   program: 'gnt-cluster',
@@ -60,31 +68,38 @@ export const REMOVE_TAG: SetupStep = {
 
 interface ModePlan {
   readonly outline: readonly string[];
-  /** Before all other steps. */
+  /** The steps to run before all others. */
   readonly first: readonly SetupStep[];
-  /** Disables fencing, once DRBD no longer relies on it. */
+  /** The steps that disable fencing, to run once DRBD no longer relies on it. */
   readonly disable: readonly SetupStep[];
-  /** After all other steps. */
+  /** The steps to run after all others. */
   readonly last: readonly SetupStep[];
 }
 
 /**
- * The tag is added before fencing is disabled, and removed after fencing is enabled. With neither, the master role would
- * move without proof, so this order makes an interrupted setup safe. Disarming comes before setup copies any file, so
- * that one node with a read-only disk cannot keep the cluster armed.
+ * Plans the switch between armed mode and observe mode.
+ *
+ * The observe-mode tag is added before fencing is disabled, and removed after fencing is enabled. This order
+ * makes an interruption safe: with neither the tag nor fencing, the master role would move without proof.
+ * Disarming precedes all file copies, so that one node with a read-only disk cannot keep the cluster armed.
  */
 export function planMode(facts: SetupFacts, entries: Pick<Entries, 'mode'>, present?: XmlElement): ModePlan {
   const isObserving = isObserveOnly(facts.tags);
+
   if (!wantsArmed(entries, facts)) {
     const addTag = { text: OBSERVE, program: 'gnt-cluster', args: ['add-tags', OBSERVE_ONLY] };
     const off = propertyStep('switch fencing off', 'stonith-enabled', '--update', 'false');
     const disable = reportOfMaster(facts)?.isRunning && usesFenceDevices(present) ? [off] : [];
     return { outline: isObserving ? [] : [OBSERVE], first: isObserving ? [] : [addTag], disable, last: [] };
   }
-  // Devices that an administrator has made are in no other part of the plan.
+
+  // No other part of the plan enables fencing for devices that an administrator has created.
   const enable = propertyStep('switch fencing on', 'stonith-enabled', '--update', 'true');
   const isDisabled = entries.mode === 'armed' && hasFenceDevices(present) && !isFencingEnabled(present);
-  const last = isObserving ? [enable, REMOVE_TAG, ...admitCandidates(facts)] : isDisabled ? [enable] : [];
+  const last: SetupStep[] = [];
+  if (isObserving || isDisabled) last.push(enable);
+  if (isObserving) last.push(REMOVE_TAG, ...admitCandidates(facts));
+
   const isFirstSetup = reportOfMaster(facts)?.isRunning === false;
   return { outline: last.length > 0 || isFirstSetup ? [ARM] : [], first: [], disable: [], last };
 }
@@ -93,11 +108,19 @@ const OBSERVE = 'switch to observe mode: nothing is fenced, moved or started unt
 
 const ARM = 'ARM the cluster: ganeti-ha then handles failures without asking';
 
-/** Their next monitor would do the same, but only after the check. */
+/**
+ * Plans the steps that let the candidates become master. Their monitors would do so too late for setup's
+ * check.
+ */
 function admitCandidates({ nodes, self }: SetupFacts): readonly SetupStep[] {
-  return nodes.flatMap(({ name, isCandidate, report }) => {
-    if (!isCandidate || name === self || report === undefined) return [];
+  const steps: SetupStep[] = [];
+
+  for (const { name, isCandidate, report } of nodes) {
+    if (!isCandidate || name === self || report === undefined) continue;
+
     const args = ['--name', CANDIDATE_ATTRIBUTE, '--update', 'true', '--node', report.hostname];
-    return [{ text: `let ${name} become the master if the master fails`, program: 'attrd_updater', args }];
-  });
+    steps.push({ text: `let ${name} become the master if the master fails`, program: 'attrd_updater', args });
+  }
+
+  return steps;
 }

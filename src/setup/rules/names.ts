@@ -1,4 +1,4 @@
-// Tells Pacemaker which Ganeti node a host is, where its host name does not show that.
+// Records a node's Ganeti name in Pacemaker if the name cannot be derived from the host name.
 
 import { GANETI_NAME_ATTRIBUTE, isSameNode, mapNames, pacemakerNameOf } from '../../ganeti/names.ts';
 import { pairsOf } from '../../pacemaker/cib.ts';
@@ -7,8 +7,11 @@ import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { isCalled } from './remote.ts';
 
 /**
- * Setup has reached each node by its name in Ganeti, so it knows both names. `nodes`: those that have joined, or are about to.
- * `present`: undefined if the cluster does not exist yet.
+ * Plans the steps that store a node's Ganeti name in a Pacemaker attribute, where the two names do not match.
+ * Setup knows both, because it has reached each node by its Ganeti name.
+ *
+ * @param nodes The nodes that have joined or are about to.
+ * @param present Pacemaker's configuration, or undefined if the cluster does not exist yet.
  */
 export function planNames(
   facts: SetupFacts,
@@ -25,15 +28,21 @@ export function planNames(
     all,
     facts.nodes.map(({ name }) => name),
   );
-  return nodes.flatMap(({ name: node, report }) => {
+
+  const steps: SetupStep[] = [];
+  for (const { name: node, report } of nodes) {
     const entry = all.find(({ name }) => isSameNode(name, report?.hostname ?? ''));
-    if (entry === undefined || pacemakerNameOf(names, node) !== undefined) return [];
-    const given: Readonly<Record<string, string>> = entry.attributes;
-    if (given[GANETI_NAME_ATTRIBUTE] === node) return [];
+    if (entry === undefined || pacemakerNameOf(names, node) !== undefined) continue;
+
+    const attributes: Readonly<Record<string, string>> = entry.attributes;
+    if (attributes[GANETI_NAME_ATTRIBUTE] === node) continue;
+
     const args = [`--node=${entry.name}`, `--name=${GANETI_NAME_ATTRIBUTE}`, `--update=${node}`];
-    return [
+    steps.push(
       { text: `wait until ${entry.name} has joined`, until: 'joined', names: [entry.name] },
       { text: `tell Pacemaker that ${entry.name} is ${node}`, program: 'crm_attribute', args },
-    ];
-  });
+    );
+  }
+
+  return steps;
 }

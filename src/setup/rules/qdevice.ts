@@ -5,33 +5,37 @@ import type { ServicePlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { copyTo, reportOfMaster, runOn } from './remote.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
-/** The default of corosync-qnetd(8). */
+/** The default TCP port of corosync-qnetd(8). */
 export const QNETD_PORT = 5403;
 
-/** On the host of the quorum device. Debian's package makes it. */
+/** The CA certificate on the quorum device's host. Debian's package creates it. */
 export const QNETD_AUTHORITY = '/etc/corosync/qnetd/nssdb/qnetd-cacert.crt';
 
-const DATABASE = '/etc/corosync/qdevice/net/nssdb';
+const NSS_DATABASE_DIR = '/etc/corosync/qdevice/net/nssdb';
 
-/** Our copy of `QNETD_AUTHORITY`. It is written last, so it shows that the key is complete. */
-export const OWN_AUTHORITY = `${DATABASE}/qnetd-cacert.crt`;
+/**
+ * A member's copy of `QNETD_AUTHORITY`. Setup writes it last, so its presence shows that the key is complete.
+ */
+export const OWN_AUTHORITY = `${NSS_DATABASE_DIR}/qnetd-cacert.crt`;
 
 export const QDEVICE_KEY_FILES = ['pwdfile.txt', 'pkcs11.txt', 'key4.db', 'cert9.db'].map(
-  (name) => `${DATABASE}/${name}`,
+  (name) => `${NSS_DATABASE_DIR}/${name}`,
 );
 
 const MAKE_KEY = { directory: '/usr/share/ganeti-ha', program: 'qdevice-certificate' };
 
-/** `conf`: the new corosync.conf. */
+/** Returns a message if the new corosync.conf has a quorum device and a member lacks the client package. */
 export function findQdeviceObstacle(members: readonly SetupNode[], conf: string): string | undefined {
   const lacking = members
     .filter(({ report }) => report?.qdevice.isInstalled !== true)
     .map(({ name }) => name);
+
   return hasQuorumDevice(conf) && lacking.length > 0
     ? `The package corosync-qdevice is missing on ${lacking.join(', ')}. Run there: apt-get install corosync-qdevice`
     : undefined;
 }
 
+/** Serializes the quorum device settings of a corosync.conf, for comparison. */
 function describeDevice(conf: string): string | undefined {
   if (!hasQuorumDevice(conf)) return undefined;
   return JSON.stringify(
@@ -39,12 +43,15 @@ function describeDevice(conf: string): string | undefined {
   );
 }
 
-/** `conf`: the new corosync.conf. */
+/**
+ * Plans the steps that create and distribute the key for the quorum device in `conf`, or disable the client.
+ */
 export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], conf: string): ServicePlan {
   const { qdevice, self, hasSystemd } = facts;
   const master = reportOfMaster(facts)?.qdevice;
   const wanted = describeDevice(conf);
   const changed = members.filter(({ report }) => describeDevice(report?.corosyncConf ?? '') !== wanted);
+
   if (!hasQuorumDevice(conf)) {
     const disable = hasSystemd
       ? 'systemctl disable corosync-qdevice'
@@ -52,27 +59,32 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
     const used = changed.filter(({ report }) => report?.qdevice.isInstalled);
     return { changed, before: [], stopped: runOn('switch the quorum device off', used, disable) };
   }
-  const cluster = readConfValue(parseConf(conf), 'totem.cluster_name') ?? '';
-  const make: readonly SetupStep[] =
-    qdevice && qdevice.authorityHash !== master?.authorityHash
-      ? [{ text: `let ${qdevice.host} sign a key`, ...MAKE_KEY, args: [qdevice.host, cluster] }]
-      : [];
-  // A device that a person has set up may have no TLS, or a key for each node.
-  const keyless = members.filter(
-    ({ name, report }) =>
-      name !== self &&
-      (make.length > 0 || (master?.authorityHash && report?.qdevice.keyHash !== master.keyHash)),
-  );
+
+  const before: SetupStep[] = [];
+  const needsNewKey = qdevice && qdevice.authorityHash !== master?.authorityHash;
+  if (needsNewKey) {
+    const cluster = readConfValue(parseConf(conf), 'totem.cluster_name') ?? '';
+    before.push({ text: `let ${qdevice.host} sign a key`, ...MAKE_KEY, args: [qdevice.host, cluster] });
+  }
+
+  // Only a key that setup has created is copied. An administrator's device may use no TLS, or one key per
+  // node.
+  const lacksMasterKey = ({ report }: SetupNode): boolean =>
+    Boolean(master?.authorityHash) && report?.qdevice.keyHash !== master?.keyHash;
+  const keyless = members.filter((node) => node.name !== self && (needsNewKey || lacksMasterKey(node)));
+
   return {
     changed: [...changed, ...keyless],
-    before: make,
+    before,
     stopped: [...QDEVICE_KEY_FILES, OWN_AUTHORITY].flatMap((path) => copyTo(keyless, path)),
   };
 }
 
 /**
- * systemd stops it with Corosync. Without `add-wants` it would not start again with it. Without systemd the daemon
- * fails if it starts right after Corosync, and nothing makes its folder.
+ * Plans the step that starts the quorum device client.
+ *
+ * systemd stops the client with Corosync, and needs `add-wants` to start it again. Without systemd, the
+ * client fails if it starts right after Corosync, and nothing creates its runtime directory.
  */
 export function startQdevice({ hasSystemd }: SetupFacts, nodes: readonly SetupNode[]): readonly SetupStep[] {
   const start = hasSystemd
@@ -81,6 +93,7 @@ export function startQdevice({ hasSystemd }: SetupFacts, nodes: readonly SetupNo
   return runOn('start the client of the quorum device', nodes, start);
 }
 
+/** Plans the step that waits up to a minute for each node to connect to the quorum device. */
 export function waitForQdevice(nodes: readonly SetupNode[]): readonly SetupStep[] {
   const isConnected = 'corosync-qdevice-tool -s | grep -q "^State:.*Connected"';
   const wait = `for i in $(seq 60); do ${isConnected} && exit; sleep 1; done; corosync-qdevice-tool -s; exit 1`;

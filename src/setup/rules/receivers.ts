@@ -1,76 +1,99 @@
-// Decides which receivers of notifications setup writes, copies and removes. Those of an administrator stay.
+// Plans which notification receivers setup writes, copies and removes. An administrator's own are left alone.
 
 import { formatCount } from '../../env/format.ts';
 import { NOTIFY_DIR } from '../../env/paths.ts';
-import type { SetupFacts, SetupStep } from './facts.ts';
+import type { OutlinedSteps, SetupFacts, SetupStep } from './facts.ts';
 import { copyTo, reportOfMaster, runOn } from './remote.ts';
 
-const SHIPPED = '/usr/share/ganeti-ha/notify';
+const SHIPPED_DIR = '/usr/share/ganeti-ha/notify';
 
 const MAIL = /^mailto:(\w[\w.+-]*(?:@[\w.-]+)?)$/;
 
-/** Without quotes and backslashes: it becomes a part of a script, and of curl's configuration. */
+/**
+ * Matches a webhook URL without quotes or backslashes, which is safe in a script and in curl's configuration.
+ */
 const WEBHOOK = /^https?:\/\/(?:[^/@'"\\]*@)?([\w.:[\]-]+)(?:[/?][\w.~:/?#@!$&()*+,;=%-]*)?$/;
 
+/** Whether the text is a valid `mailto:` address or webhook URL. */
 export function isTarget(text: string): boolean {
   return /^[!-~]+$/.test(text) && (MAIL.test(text) || WEBHOOK.test(text));
 }
 
 interface ReceiverTarget {
   readonly target: string;
-  /** Of the target, in hexadecimal. */
+  /** The hash of the target, in hexadecimal. */
   readonly hash: string;
 }
 
-/** The URL is in the environment, because each user can read the arguments of a program. */
-function toReceiver({ target, hash }: ReceiverTarget) {
+interface ReceiverScript {
+  readonly name: string;
+  /** The target as the plan shows it, without the secret parts of a URL. */
+  readonly label: string;
+  readonly content: string;
+}
+
+function toReceiver({ target, hash }: ReceiverTarget): ReceiverScript {
   const address = MAIL.exec(target)?.[1];
-  const [kind, setting] =
-    address === undefined ? ['webhook', `URL='${target}'`] : ['mail', `TO='${address}'`];
+  const kind = address === undefined ? 'webhook' : 'mail';
+  // The URL is passed in the environment, because every user can read the arguments of a program.
+  const variable = address === undefined ? `URL='${target}'` : `TO='${address}'`;
+
   return {
     name: `setup-${kind}-${hash.slice(0, 8)}`,
-    shown: address ?? `the webhook at ${WEBHOOK.exec(target)?.[1]}`,
-    content: `#!/bin/sh\n# Written by gnt-ha setup.\n${setting} exec ${SHIPPED}/${kind}\n`,
+    label: address ?? `the webhook at ${WEBHOOK.exec(target)?.[1]}`,
+    content: `#!/bin/sh\n# Written by gnt-ha setup.\n${variable} exec ${SHIPPED_DIR}/${kind}\n`,
   };
 }
 
-/** `targets`: they replace the receivers of earlier runs. Undefined: those of the master stay, and each node gets them. */
+/**
+ * Plans the steps that give all nodes the same notification receivers.
+ *
+ * @param targets The targets that replace those of earlier runs, or undefined to distribute the master's
+ *   receivers.
+ */
 export function planReceivers(
   facts: SetupFacts,
   targets: readonly ReceiverTarget[] | undefined,
-): { readonly steps: readonly SetupStep[]; readonly outline: readonly string[] } {
+): OutlinedSteps {
   const present = reportOfMaster(facts)?.receivers ?? [];
-  const given = [...new Map(targets?.map(toReceiver).map((receiver) => [receiver.name, receiver])).values()];
-  const wanted = targets === undefined ? present : given.map(({ name }) => name);
+  const given = new Map(targets?.map(toReceiver).map((receiver) => [receiver.name, receiver]));
+  const wanted = targets === undefined ? present : [...given.keys()];
+  const steps: SetupStep[] = [];
+
+  for (const { name, label, content } of given.values()) {
+    if (present.includes(name)) continue;
+
+    const file = `${NOTIFY_DIR}/${name}`;
+    steps.push({ text: `write the receiver for ${label}`, file, content, isSecret: true, isProgram: true });
+  }
+
   const others = facts.nodes.filter(({ name }) => name !== facts.self);
-  const old = [...new Set(facts.nodes.flatMap(({ report }) => report?.receivers ?? []))].filter(
-    (name) => targets !== undefined && !wanted.includes(name),
+  for (const name of wanted) {
+    const lacking = others.filter(({ report }) => report?.receivers.includes(name) === false);
+    steps.push(...copyTo(lacking, `${NOTIFY_DIR}/${name}`));
+  }
+
+  if (targets === undefined) {
+    return { steps, outline: steps.length === 0 ? [] : ['install the notification receivers on each node'] };
+  }
+
+  const installed = new Set(facts.nodes.flatMap(({ report }) => report?.receivers ?? []));
+  const old = [...installed].filter((name) => !wanted.includes(name));
+  const nodesWithOld = facts.nodes.filter(({ report }) =>
+    report?.receivers.some((name) => old.includes(name)),
   );
-  const steps = [
-    ...given
-      .filter(({ name }) => !present.includes(name))
-      .map(({ name, shown, content }): SetupStep => {
-        const file = `${NOTIFY_DIR}/${name}`;
-        return { text: `write the receiver for ${shown}`, file, content, isSecret: true, isProgram: true };
-      }),
-    ...wanted.flatMap((name) =>
-      copyTo(
-        others.filter(({ report }) => report?.receivers.includes(name) === false),
-        `${NOTIFY_DIR}/${name}`,
-      ),
-    ),
-    ...runOn(
-      'remove old receivers of notifications',
-      facts.nodes.filter(({ report }) => report?.receivers.some((name) => old.includes(name))),
-      `rm -f ${old.map((name) => `${NOTIFY_DIR}/${name}`).join(' ')}`,
-    ),
-  ];
-  const told = given.map(({ shown }) => shown).join(' and ') || 'nobody';
-  const text =
-    targets === undefined ? 'install the notification receivers on each node' : `notify ${told} of failures`;
-  const dropped =
-    old.length === 0 || given.length === 0
-      ? ''
-      : `, in place of ${formatCount(old.length, 'earlier receiver')}`;
-  return { steps, outline: steps.length === 0 ? [] : [text + dropped] };
+  const oldPaths = old.map((name) => `${NOTIFY_DIR}/${name}`).join(' ');
+  steps.push(...runOn('remove old receivers of notifications', nodesWithOld, `rm -f ${oldPaths}`));
+
+  return { steps, outline: steps.length === 0 ? [] : [describeReceivers([...given.values()], old.length)] };
+}
+
+function describeReceivers(receivers: readonly ReceiverScript[], replacedCount: number): string {
+  if (receivers.length === 0) return 'notify nobody of failures';
+
+  const labels = receivers.map(({ label }) => label).join(' and ');
+  const text = `notify ${labels} of failures`;
+  return replacedCount === 0
+    ? text
+    : `${text}, in place of ${formatCount(replacedCount, 'earlier receiver')}`;
 }

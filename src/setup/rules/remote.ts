@@ -3,19 +3,22 @@
 import { isSameNode, resolveName } from '../../ganeti/names.ts';
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 
-/** Corosync needs longer to notice a failure with each member. Further nodes become Pacemaker Remote nodes. */
+/** The default limit on full members. Each additional member makes Corosync slower to detect a failure. */
 export const DEFAULT_MEMBERS = 16;
 
 /** The TCP port of Pacemaker Remote. */
 export const REMOTE_PORT = 3121;
 
-/** Members and remote nodes prove themselves to each other with this key. */
+/** The key file with which members and remote nodes authenticate each other. */
 export const REMOTE_KEY = '/etc/pacemaker/authkey';
 
-/** On a node that was master capable before it became a remote node. `--undo` needs to know this. */
+/**
+ * The tag of a node that was master capable before it became a remote node. `--undo` restores the flag from
+ * it.
+ */
 export const WAS_CAPABLE_TAG = 'ocf:setup:was-master-capable';
 
-/** Pacemaker may have the short name of the node, or the full one. */
+/** Whether a Pacemaker node name, short or fully qualified, refers to this node. */
 export function isCalled(name: string, { name: ganetiName, report }: SetupNode): boolean {
   return isSameNode(name, report?.hostname ?? '') || resolveName(name, [ganetiName]) !== undefined;
 }
@@ -34,23 +37,32 @@ export function isRemoteNow(facts: SetupFacts, node: SetupNode): boolean {
 }
 
 /**
- * Chooses the remote nodes among the nodes that are online. A node in the cluster keeps its kind, because a change
- * would stop Pacemaker there. `memberNames`: the members so far.
+ * Chooses the remote nodes among the online nodes. Current members and remote nodes keep their role, because
+ * a change would stop Pacemaker there.
  */
 export function chooseRemoteNodes(facts: SetupFacts, memberNames: readonly string[]): readonly SetupNode[] {
   const online = listOnlineNodes(facts);
   const members = facts.nodes.filter((node) => memberNames.some((name) => isCalled(name, node)));
-  const fresh = online.filter((node) => !members.includes(node) && !isRemoteNow(facts, node));
-  // Candidates come first. Then come nodes that need no other package, and nodes that Ganeti can make candidates.
-  const rank = ({ isCandidate, isMasterCapable, report }: SetupNode): number =>
-    isCandidate ? 0 : (report?.canBeMember === true ? 1 : 3) + (isMasterCapable ? 0 : 1);
-  const free = Math.max(0, facts.maxMembers - members.length);
-  const rest = fresh.toSorted((a, b) => rank(a) - rank(b)).slice(free);
-  return online.filter((node) => rest.includes(node) || isRemoteNow(facts, node));
+  const newNodes = online.filter((node) => !members.includes(node) && !isRemoteNow(facts, node));
+
+  const freeSlots = Math.max(0, facts.maxMembers - members.length);
+  const surplus = newNodes.toSorted((a, b) => rankAsMember(a) - rankAsMember(b)).slice(freeSlots);
+  return online.filter((node) => surplus.includes(node) || isRemoteNow(facts, node));
 }
 
 /**
- * Returns what an administrator has to do first. Debian's packages pacemaker and pacemaker-remote exclude each other.
+ * Ranks a node for full membership, lowest first: by candidacy, then installed package, then master
+ * capability.
+ */
+function rankAsMember({ isCandidate, isMasterCapable, report }: SetupNode): number {
+  if (isCandidate) return 0;
+  if (report?.canBeMember === true) return isMasterCapable ? 1 : 2;
+  return isMasterCapable ? 3 : 4;
+}
+
+/**
+ * Returns why the nodes cannot become members and remote nodes as planned, and what to do.
+ * Debian's packages pacemaker and pacemaker-remote conflict, so each node needs the right one.
  */
 export function findRemoteObstacle(
   members: readonly SetupNode[],
@@ -59,23 +71,30 @@ export function findRemoteObstacle(
   const names = (nodes: readonly SetupNode[]): string => nodes.map(({ name }) => name).join(', ');
   const install = (nodes: readonly SetupNode[], name: string): string =>
     `The package ${name} is missing on ${names(nodes)}. Run: gnt-cluster command ${onNodes(nodes).join(' ')} 'apt-get install -y ${name}'`;
+
   const candidates = remote.filter(({ isCandidate }) => isCandidate);
   if (candidates.length > 0) {
     return `A master candidate cannot be a remote node: ${names(candidates)}. Raise corosync.members. Or lower Ganeti's --candidate-pool-size, and run: gnt-node modify -C no NODE`;
   }
+
   const noMembers = members.filter(({ report }) => report?.canBeMember !== true);
   if (noMembers.length > 0) return install(noMembers, 'pacemaker');
+
   const noRemotes = remote.filter(({ report }) => report?.canBeRemote !== true);
   return noRemotes.length > 0 ? install(noRemotes, 'pacemaker-remote') : undefined;
 }
 
-/** The key is made with the first remote nodes. A member without it cannot connect, and fences a healthy node. */
+/**
+ * Returns a message if an offline member would miss the key that is created for the first remote nodes.
+ * A member without that key cannot connect, and fences a healthy node.
+ */
 export function findMemberWithoutKey(
   facts: SetupFacts,
   memberNames: readonly string[],
   remote: readonly SetupNode[],
 ): string | undefined {
   if (remote.length === 0 || remote.some((node) => isRemoteNow(facts, node))) return undefined;
+
   const offline = facts.nodes.filter(({ name }) => facts.offline.includes(name));
   const member = offline.find((node) => memberNames.some((name) => isCalled(name, node)));
   return (
@@ -88,26 +107,30 @@ function onNodes(nodes: readonly SetupNode[]): readonly string[] {
   return nodes.flatMap(({ name }) => ['-n', name]);
 }
 
+/** Plans a step that runs a shell command on the nodes. Returns no step for an empty list. */
 export function runOn(text: string, nodes: readonly SetupNode[], command: string): readonly SetupStep[] {
   if (nodes.length === 0) return [];
   return [{ text, nodes: nodes.map(({ name }) => name), command }];
 }
 
+/** Plans a step that copies a file from the master to the nodes. Returns no step for an empty list. */
 export function copyTo(nodes: readonly SetupNode[], path: string): readonly SetupStep[] {
   return nodes.length === 0
     ? []
     : [{ text: `copy ${path}`, nodes: nodes.map(({ name }) => name), copy: path }];
 }
 
-/** Makes the remote nodes ready for the connection from a member. */
+/** Plans the steps that prepare the remote nodes for a connection from a member. */
 export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[]): readonly SetupStep[] {
   if (remote.length === 0) return [];
+
   const key = reportOfMaster(facts)?.remoteKeyHash;
   const keyless = facts.nodes.filter(
     ({ report }) => report !== undefined && (key === '' || report.remoteKeyHash !== key),
   );
   const fresh = remote.filter((node) => !isRemoteNow(facts, node));
   const down = remote.filter((node) => !fresh.includes(node) && node.report?.isRunning !== true);
+
   const stop = facts.hasSystemd
     ? 'systemctl disable --now pacemaker; systemctl disable --now corosync'
     : 'service pacemaker stop; service corosync stop';
@@ -116,6 +139,7 @@ export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[])
       ? `systemctl enable pacemaker_remote && systemctl ${action} pacemaker_remote`
       : `service pacemaker_remote ${action}`;
   const files = '/etc/corosync/corosync.conf /var/lib/pacemaker/cib/cib*';
+
   return [
     ...remote.filter(({ isMasterCapable }) => isMasterCapable).flatMap(forbidCandidacy),
     ...shareKey(keyless, facts.self),
@@ -126,7 +150,10 @@ export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[])
   ];
 }
 
-/** Ganeti replaces a dead candidate by any master capable node. In the end no member would be a candidate. */
+/**
+ * Plans the steps that clear `master_capable` on a remote node. Ganeti replaces a dead candidate with any
+ * master capable node, so eventually no full member would be a candidate.
+ */
 function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
   const program = 'gnt-node';
   return [
@@ -135,29 +162,36 @@ function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
   ];
 }
 
-/** The file is made before the copy, so that it has the group that Pacemaker's controller needs. */
+/**
+ * Plans the distribution of the remote key. Each node creates the file first, so it has Pacemaker's group.
+ */
 function shareKey(keyless: readonly SetupNode[], self: string): readonly SetupStep[] {
   const others = keyless.filter(({ name }) => name !== self);
   const make = `head -c 4096 /dev/urandom | install -D -m 640 -g haclient /dev/stdin ${REMOTE_KEY}`;
   return [...runOn(`make ${REMOTE_KEY}`, keyless, make), ...copyTo(others, REMOTE_KEY)];
 }
 
-/** Ends connections cleanly. Pacemaker 2.1.5 fences a connected node even if its daemon is stopped in the normal way. */
+/**
+ * Plans a clean disconnect of remote nodes. Pacemaker 2.1.5 fences a connected node even if it stops
+ * normally.
+ */
 function disconnect(names: readonly string[]): readonly SetupStep[] {
   if (names.length === 0) return [];
+
   const program = 'crm_resource';
   const stopped = ['--meta', '-p', 'target-role', '-v', 'Stopped'];
   return [
     ...names.map((name) => ({ text: `disconnect ${name}`, program, args: ['-r', name, ...stopped] })),
-    { text: 'wait until the connections have ended', until: 'left', names: names },
+    { text: 'wait until the connections have ended', until: 'left', names },
   ];
 }
 
-/** Forgets our remote nodes that were removed from Ganeti. */
+/** Plans the removal of the remote nodes that setup has added and that have left Ganeti. */
 export function planRemoteRemovals(facts: SetupFacts): readonly SetupStep[] {
   const removed = (reportOfMaster(facts)?.connections ?? []).filter(
     ({ name, isOwn }) => isOwn && !facts.nodes.some((node) => isCalled(name, node)),
   );
+
   const program = 'crm_resource';
   return removed.flatMap(({ name }) => [
     ...disconnect([name]),
@@ -167,31 +201,40 @@ export function planRemoteRemovals(facts: SetupFacts): readonly SetupStep[] {
   ]);
 }
 
-/** The fence device goes, too. It would fail for ever, or switch off a machine that has another use now. */
+/**
+ * Returns the step that deletes a removed node's fence device, which would fail or power off a reused
+ * machine.
+ */
 export function deleteDevice(name: string): SetupStep {
   const args = ['--delete', '--xml-text', `<primitive id="fence-${name}"/>`];
   return { text: `delete the fence device of ${name}`, program: 'cibadmin', args };
 }
 
+/** Returns the step that removes a node from Pacemaker. */
 export function forgetNode(name: string): SetupStep {
   return { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] };
 }
 
-/** Undoes `planRemoteNodes`. Offline nodes are left out: Ganeti might make them candidates, and so set them online. */
+/**
+ * Plans the reverse of `planRemoteNodes`. Skips offline nodes, which Ganeti might promote and so set online.
+ */
 export function planRemoteUndo(facts: SetupFacts): readonly SetupStep[] {
   const online = listOnlineNodes(facts);
   const remote = online.filter((node) => isRemoteNow(facts, node));
   const stop = facts.hasSystemd
     ? 'systemctl disable --now pacemaker_remote'
     : 'service pacemaker_remote stop';
+
   const program = 'gnt-node';
   const restore = ({ name }: SetupNode): readonly SetupStep[] => [
     { text: `make ${name} master capable`, program, args: ['modify', '--master-capable=yes', name] },
     { text: `remove the tag of ${name}`, program, args: ['remove-tags', name, WAS_CAPABLE_TAG] },
   ];
+
   const masterReport = reportOfMaster(facts);
+  const connections = masterReport?.isRunning === true ? masterReport.connections : [];
   return [
-    ...disconnect(masterReport?.isRunning === true ? masterReport.connections.map(({ name }) => name) : []),
+    ...disconnect(connections.map(({ name }) => name)),
     ...runOn('stop Pacemaker Remote', remote, stop),
     ...online.filter(({ wasMasterCapable }) => wasMasterCapable).flatMap(restore),
   ];

@@ -1,26 +1,27 @@
-// All keys of the configuration file: the settings that are stored as cluster tags, and those that only setup needs.
-// The validation, docs/reference/settings.md, the example file and the JSON Schema are derived from these tables.
+// All keys of the configuration file: the settings that are stored as cluster tags, and those that only setup
+// needs. The validation, docs/reference/settings.md, the example file and the JSON Schema are derived from
+// these tables.
 
 import { SETTINGS, type SettingRule } from '../../cluster/rules/settings.ts';
 import { EXAMPLE_FILE } from '../../env/paths.ts';
 import { MIN_TOKEN_MS } from '../../pacemaker/detection.ts';
 import { DEFAULT_MEMBERS } from './remote.ts';
 
-/** With `mapOf`, the key holds pairs of such a name and a value. */
+/** The validation rule of a key. With `mapOf`, the key holds a map from node or option names to values. */
 export type KeyRule = SettingRule & { readonly mapOf?: 'NODE' | 'OPTION' };
 
-function text(pattern: RegExp, expected: string) {
-  return { type: 'text', pattern, expected } as const;
+function text(pattern: RegExp, expected: string): { type: 'text'; pattern: RegExp; expected: string } {
+  return { type: 'text', pattern, expected };
 }
 
 const ANY_TEXT = text(/^.+$/, 'one line of text');
 
 const PATH = text(/^\/.+$/, 'an absolute path');
 
-/** By key. A dot separates a group from its key. */
+/** The rules of all keys except those of the fence devices. A dot separates a group from its key. */
 export const KEYS = {
   ...SETTINGS,
-  // A configuration tool whose file lacks this key must not arm a cluster that a person has disarmed.
+  // A configuration tool whose file lacks this key must not arm a cluster that an administrator has disarmed.
   mode: { ...SETTINGS.mode, unset: 'unchanged; armed in a new cluster' },
   'fencing.watchdog': {
     type: 'choice',
@@ -68,7 +69,7 @@ export const DEVICES = 'fencing.devices';
 
 export const MAX_DEVICES = 2;
 
-/** The keys of each item of that list. */
+/** The rules of the keys of one fence device. */
 export const DEVICE_KEYS = {
   agent: {
     ...text(/^(?:\w+|ganeti-oob)$/, 'the name of a fence agent, such as ipmilan'),
@@ -100,9 +101,12 @@ export const DEVICE_KEYS = {
   'options-file': { ...PATH, description: 'A file with lines NAME=VALUE, for options that are secret.' },
 } as const satisfies Record<string, KeyRule>;
 
-/** For example `fencing.devices.0.nodes.node1`. `name`: of one pair in a map. */
+/**
+ * Returns the full key of a device setting, such as `fencing.devices.0.nodes.node1`. `name` is a map entry.
+ */
 export function deviceKey(index: number, key: keyof typeof DEVICE_KEYS, name?: string): string {
-  return [DEVICES, index, key, name ?? []].flat().join('.');
+  const fullKey = `${DEVICES}.${index}.${key}`;
+  return name === undefined ? fullKey : `${fullKey}.${name}`;
 }
 
 /** The rule of each full key. */
@@ -113,32 +117,40 @@ export const KEY_RULES: ReadonlyMap<string, KeyRule> = new Map<string, KeyRule>(
   ),
 ]);
 
-/** Splits a full key at its dots. The name of a pair stays whole, because the name of a node may have dots. */
+/**
+ * Splits a full key at its dots. The name of a map entry stays whole, because a node name may contain dots.
+ */
 export function splitKey(key: string): readonly string[] {
   const [map] = [...KEY_RULES].find(([known, { mapOf }]) => mapOf && key.startsWith(`${known}.`)) ?? [];
   return map === undefined ? key.split('.') : [...map.split('.'), key.slice(map.length + 1)];
 }
 
-/** Each key, and each group above it. */
+/** All valid keys, and all groups that contain them. */
 const KNOWN = [...KEY_RULES.keys()].flatMap((key) =>
   key.split('.').map((_, index, words) => words.slice(0, index + 1).join('.')),
 );
 
-/** Undefined if the file may have this key. Otherwise suggests the key that was probably meant. */
+/** Returns an error message with the most similar key, or undefined if the key is valid. */
 export function explainUnknownKey(key: string): string | undefined {
-  if (KNOWN.includes(key) || KEY_RULES.get(splitKey(key).slice(0, -1).join('.'))?.mapOf) return undefined;
+  const parent = splitKey(key).slice(0, -1).join('.');
+  if (KNOWN.includes(key) || KEY_RULES.get(parent)?.mapOf) return undefined;
+
   const indexed = key.replace(/^fencing\.devices\.(?=\D)/, `${DEVICES}.0.`);
   if (indexed !== key && !explainUnknownKey(indexed)) return `unknown key (did you mean ${indexed}?)`;
+
   // A correct name in the wrong group counts as one typing mistake.
   const distanceTo = (known: string): number =>
     Math.min(countEdits(key, known), 1 + countEdits(key.replace(/.*\./, ''), known.replace(/.*\./, '')));
   const [nearest = ''] = KNOWN.toSorted((left, right) => distanceTo(left) - distanceTo(right));
-  return `unknown key (${distanceTo(nearest) <= 2 ? `did you mean ${nearest}?` : `see ${EXAMPLE_FILE}`})`;
+
+  const hint = distanceTo(nearest) <= 2 ? `did you mean ${nearest}?` : `see ${EXAMPLE_FILE}`;
+  return `unknown key (${hint})`;
 }
 
-/** The Levenshtein distance. */
+/** Returns the Levenshtein distance between two strings. */
 function countEdits(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, index) => index);
+
   for (const letter of from) {
     let left = Infinity;
     row = row.map((above, index, previous) => {
@@ -147,5 +159,6 @@ function countEdits(from: string, to: string): number {
       return left;
     });
   }
+
   return row.at(-1) ?? 0;
 }

@@ -3,13 +3,18 @@
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { runOn } from './remote.ts';
 
-/** systemd starts and stops sbd together with Corosync, and stops `corosync-qdevice` with it. */
+/** Returns the shell command that starts the cluster on a node. systemd starts sbd together with Corosync. */
 export function startCommand(hasSystemd: boolean, hasSbd: boolean): string {
-  return hasSystemd
-    ? 'systemctl enable --now corosync pacemaker'
-    : `service corosync start && ${hasSbd ? 'service sbd start && ' : ''}service pacemaker start`;
+  if (hasSystemd) return 'systemctl enable --now corosync pacemaker';
+
+  const services = hasSbd ? ['corosync', 'sbd', 'pacemaker'] : ['corosync', 'pacemaker'];
+  return services.map((name) => `service ${name} start`).join(' && ');
 }
 
+/**
+ * Returns the shell command that stops the cluster on a node. systemd stops sbd and the qdevice with
+ * Corosync.
+ */
 export function stopCommand(hasSystemd: boolean): string {
   return hasSystemd
     ? 'systemctl stop pacemaker corosync'
@@ -17,27 +22,33 @@ export function stopCommand(hasSystemd: boolean): string {
 }
 
 /**
- * Do this before Corosync stops on any node. The last nodes lose their quorum then, and sbd resets a node without quorum
- * while Pacemaker runs there.
+ * Plans the step that stops Pacemaker, which must run before Corosync stops on any node. The last nodes lose
+ * quorum at that point, and sbd resets a node without quorum while Pacemaker runs there.
  */
 export function stopPacemaker({ hasSystemd }: SetupFacts, nodes: readonly SetupNode[]): readonly SetupStep[] {
   return runOn('stop Pacemaker', nodes, hasSystemd ? 'systemctl stop pacemaker' : 'service pacemaker stop');
 }
 
-/** The id of the property `maintenance-mode` if setup has set it. So a later run ends it, but never that of a person. */
+/**
+ * The id that setup gives to the `maintenance-mode` property, so that it never ends an administrator's mode.
+ */
 export const OWN_MAINTENANCE = 'gnt-ha-setup-maintenance-mode';
 
+/** Returns a step that runs `crm_attribute` on the cluster property `name`. */
 export function propertyStep(text: string, name: string, ...args: readonly string[]): SetupStep {
   return { text, program: 'crm_attribute', args: ['--name', name, ...args] };
 }
 
+/** Returns a step that deletes the CIB element with the tag `name` and this id. */
 export function deletionStep(text: string, name: string, id: string): SetupStep {
   return { text, program: 'cibadmin', args: ['--delete', '--xml-text', `<${name} id="${id}"/>`] };
 }
 
 /**
- * Stops the cluster on these nodes. In maintenance mode the master role stays where it is, and no node is fenced.
- * `mode`: who has switched that on already.
+ * Plans the steps that stop the cluster in maintenance mode, where the master role stays and no node is
+ * fenced.
+ *
+ * @param mode Who has already enabled maintenance mode.
  */
 export function planStop(
   facts: SetupFacts,
@@ -49,6 +60,7 @@ export function planStop(
     propertyStep(text, 'maintenance-mode', '--delete'),
     propertyStep('begin maintenance mode', 'maintenance-mode', '--update', 'true', '--id', OWN_MAINTENANCE),
   ];
+
   return [
     ...(mode === 'off' ? begin : []),
     ...stopPacemaker(facts, nodes),

@@ -10,36 +10,52 @@ import { SETTINGS, type Setting, type SettingKey } from '../../cluster/rules/set
 import type { Edits, Entries } from './entries.ts';
 import type { SetupStep } from './facts.ts';
 
-/** The tag of the mode must change in step with the fencing: see `planMode`. */
+/** All settings except `mode`, whose tag `planMode` changes together with fencing. */
 const WITHOUT_MODE = SETTING_KEYS.filter((key) => key !== 'mode');
 
-/** The tags that the file asks for. `present`: the cluster tags, whose mode counts if the file names none. */
+/**
+ * Lists the cluster tags that represent the settings of the configuration file.
+ *
+ * @param present The current cluster tags. Their mode is kept if the file sets none.
+ */
 export function listWantedTags(entries: Entries, present: readonly string[]): readonly string[] {
   const values = { mode: readSetting(present, 'mode'), ...entries };
-  return SETTING_KEYS.flatMap((key) => {
+  const nonDefaultKeys = SETTING_KEYS.filter((key) => {
     const rule: Setting = SETTINGS[key];
-    return values[key] === String(rule.default) ? [] : [...new Set(tagsForSetting(key, values[key]))];
+    return values[key] !== String(rule.default);
   });
+
+  return nonDefaultKeys.flatMap((key) => [...new Set(tagsForSetting(key, values[key]))]);
 }
 
-/** For the first setup: copies each setting that was made with a tag into the file, unless the file has that key. */
+/**
+ * Returns the edits with which the first setup copies settings from cluster tags into a file that lacks them.
+ */
 export function planAdoption(entries: Entries, present: readonly string[]): Edits {
-  const adopted = SETTING_KEYS.flatMap((key) => {
+  const edits: Record<string, Edits[string]> = {};
+
+  for (const key of SETTING_KEYS) {
     const value = readSetting(present, key);
-    if (key in entries || tagsForSetting(key, value).length === 0) return [];
-    return [[key, typeof value === 'object' ? value : String(value)]];
-  });
-  return Object.fromEntries(adopted);
+    if (key in entries || tagsForSetting(key, value).length === 0) continue;
+
+    edits[key] = typeof value === 'object' ? value : String(value);
+  }
+
+  return edits;
 }
 
-/** For the plan. A value that can destroy data says so, because this is the last line before the confirmation. */
+/** Describes a changed setting for the plan, with a last warning if the new value can destroy data. */
 function describeChange(key: SettingKey, present: readonly string[], wanted: readonly string[]): string {
   const rule: Setting = SETTINGS[key];
-  const [from, to] = [present, wanted].map(
-    (tags) => String(readSetting(tags, key) ?? '') || `unset (${rule.unset})`,
-  );
+  const describeValue = (tags: readonly string[]): string =>
+    String(readSetting(tags, key) ?? '') || `unset (${rule.unset})`;
+
+  const from = describeValue(present);
+  const to = describeValue(wanted);
   if (from === to) return `remove the tags of ${key} that have no effect`;
-  return `change ${key} from ${from} to ${to}${DANGERS[`${key}=${to}`] ?? ''}`;
+
+  const warning = DANGERS[`${key}=${to}`] ?? '';
+  return `change ${key} from ${from} to ${to}${warning}`;
 }
 
 const DANGERS: Readonly<Record<string, string>> = {
@@ -47,15 +63,19 @@ const DANGERS: Readonly<Record<string, string>> = {
   'repairs.prefer-availability=true': ': a failover to an outdated DRBD copy LOSES THE NEWER WRITES',
 };
 
-/** New tags come first. While a setting has two tags the safer one counts, so its default never applies in between. */
+/** Plans the steps that change the tags of all settings, except the mode, from `present` to `wanted`. */
 export function planTags(wanted: readonly string[], present: readonly string[]): readonly SetupStep[] {
-  const change = (key: SettingKey, verb: string, from: readonly string[], without: readonly string[]) => {
-    const tags = tagsOfSetting(from, key).filter((tag) => !without.includes(tag));
+  const steps: SetupStep[] = [];
+
+  for (const key of WITHOUT_MODE) {
     const text = describeChange(key, present, wanted);
-    return tags.length === 0 ? [] : [{ text, program: 'gnt-cluster', args: [verb, ...tags] }];
-  };
-  return WITHOUT_MODE.flatMap((key) => [
-    ...change(key, 'add-tags', wanted, present),
-    ...change(key, 'remove-tags', present, wanted),
-  ]);
+    const added = tagsOfSetting(wanted, key).filter((tag) => !present.includes(tag));
+    const removed = tagsOfSetting(present, key).filter((tag) => !wanted.includes(tag));
+
+    // Add before removing, so that the default never applies in between. Of two tags, the safer one counts.
+    if (added.length > 0) steps.push({ text, program: 'gnt-cluster', args: ['add-tags', ...added] });
+    if (removed.length > 0) steps.push({ text, program: 'gnt-cluster', args: ['remove-tags', ...removed] });
+  }
+
+  return steps;
 }
