@@ -1,4 +1,4 @@
-// The maintenance daemon notes each crash of a guest in the logbook and in the event log.
+// The maintenance daemon's task that records guest crashes in the logbook and in the event log.
 
 import type { Env } from '../env/env.ts';
 import { SEEN_GUESTS } from '../env/paths.ts';
@@ -24,30 +24,36 @@ import {
 
 const LUXI_TIMEOUT_MS = 30_000;
 
-/** A pass comes every five minutes. After a longer gap another master may have counted the crash. */
-const KEPT_MS = 600_000;
+/**
+ * How long the stored list of running guests stays valid. A pass runs every five minutes; after a longer gap,
+ * another master may already have counted a crash.
+ */
+const SEEN_VALID_MS = 600_000;
 
+/** Detects guest crashes by comparing consecutive repair passes, and reports instances that keep crashing. */
 export class CrashTask implements Task<RepairSnapshot> {
   readonly name = 'crashes';
   problems: readonly Problem[] = [];
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
-  /** Each pass is noted in its turn, so that a restart comes after its crash. */
+  /** The passes that are yet to be processed. None is skipped, so a restart is recorded after its crash. */
   readonly #passes: RepairSnapshot[] = [];
   #seen: ReadonlyMap<string, SeenGuest>;
 
   constructor(env: Env, logbook: OwnLogbook) {
     this.#env = env;
     this.#logbook = logbook;
+
     // Scenario: `a-crash-while-the-daemon-restarts-is-told`.
     const stored = readStateFile<{ guests: [string, SeenGuest][] }>(env, SEEN_GUESTS, {
       guests: Array.isArray,
     });
-    this.#seen = new Map(stored?.guests.filter(([, { seenMs }]) => env.clock.now() - seenMs < KEPT_MS));
+    this.#seen = new Map(stored?.guests.filter(([, { seenMs }]) => env.clock.now() - seenMs < SEEN_VALID_MS));
   }
 
   follow(pass: PassOutcome<RepairSnapshot>): void {
     if (pass.kind !== 'done') return;
+
     this.problems = findRepeatedCrashes(this.#logbook.content.crashes, pass.facts);
     this.#passes.push(pass);
   }
@@ -57,14 +63,15 @@ export class CrashTask implements Task<RepairSnapshot> {
   }
 
   async run(): Promise<boolean> {
-    for (const pass of this.#passes.splice(0)) await this.#note(pass);
+    for (const pass of this.#passes.splice(0)) await this.#recordCrashes(pass);
     return true;
   }
 
-  async #note(pass: RepairSnapshot): Promise<void> {
+  async #recordCrashes(pass: RepairSnapshot): Promise<void> {
     const { seen, ended } = followGuests(this.#seen, pass);
     this.#seen = seen;
     this.#env.files.write(SEEN_GUESTS, JSON.stringify({ guests: [...seen] }));
+
     const crashed = ended.length === 0 ? [] : await this.#selectCrashes(ended, pass);
     const running = new Map([...seen].filter(([, { seenMs }]) => seenMs === pass.observation.askedMs));
     const { content } = this.#logbook;
@@ -72,6 +79,7 @@ export class CrashTask implements Task<RepairSnapshot> {
       ...content,
       crashes: noteCrashes(content.crashes, crashed, running, pass.facts.nowMs),
     });
+
     // The new line in the event log also starts the pass that reports a repeated crash.
     logEvents(this.#env, 'maintd', crashed.map(toEvent));
   }
@@ -81,10 +89,11 @@ export class CrashTask implements Task<RepairSnapshot> {
     { observation, facts }: RepairSnapshot,
   ): Promise<readonly Crash[]> {
     const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, queryInstanceJobs);
-    // Without the jobs nobody knows whether an administrator has restarted these guests.
+    // Without the job list, a crash cannot be distinguished from a restart by an administrator.
     if (answer.kind !== 'ok') return [];
+
     const jobs = answer.value.map(createNameExpander(observation.cluster));
-    return ended.flatMap((guest) => findCrash(guest, jobs, facts.nowMs) ?? []);
+    return ended.map((guest) => findCrash(guest, jobs, facts.nowMs)).filter((crash) => crash !== undefined);
   }
 }
 

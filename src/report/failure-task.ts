@@ -1,4 +1,5 @@
-// The maintenance daemon notes each failure in the logbook, and sends the logbook to the other candidates.
+// The maintenance daemon's tasks that record node failures in the logbook and copy it to the other
+// candidates.
 
 import { isDeepStrictEqual } from 'node:util';
 import { predictHold } from '../cluster/hold-fencing.ts';
@@ -22,7 +23,7 @@ import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 import { askForReasons } from './fencing-reason.ts';
 import { OwnLogbook } from './logbook.ts';
-import type { FailedNode, FailureRecord } from './records.ts';
+import type { FailedNode, FailureRecord, Withheld } from './records.ts';
 import { type FailureFacts, followFailures, RECENT_MS } from './rules/follow.ts';
 
 const LUXI_TIMEOUT_MS = 3_000;
@@ -30,8 +31,9 @@ const LUXI_TIMEOUT_MS = 3_000;
 const RETRY_MS = 10_000;
 
 /**
- * While ganeti-ha only observes, no other node replaces a lost master. So the monitor of one candidate notes that
- * failure for all candidates, and cron sends the message. Scenario: `a-dead-master-is-recovered-from-another-node`.
+ * Records the loss of the master in observe mode, where no other node takes over. The monitor of one
+ * candidate writes the record for all candidates, and cron sends the notification.
+ * Scenario: `a-dead-master-is-recovered-from-another-node`.
  */
 export async function noteLostMaster(
   env: Env,
@@ -39,23 +41,31 @@ export async function noteLostMaster(
   cluster: ClusterSnapshot,
 ): Promise<void> {
   if (findRequester(ssconf, cluster) !== me) return;
+
   const logbook = new OwnLogbook(env);
   await new FailureTask(env, logbook).note(undefined, env.clock.now());
+
   const others = ssconf.masterCandidates.filter(
     (node) => node !== me && findNodeState(cluster, node) === 'member',
   );
-  const addresses = others.flatMap((node) => ssconf.primaryIps.get(node) ?? []);
+  const addresses = others
+    .map((node) => ssconf.primaryIps.get(node))
+    .filter((address) => address !== undefined);
   await Promise.all(addresses.map((address) => logbook.exchangeWith(address)));
 }
 
+/** Updates the failure records in the logbook after each repair pass. */
 export class FailureTask implements Task<RepairSnapshot> {
   readonly name = 'failures';
-  /** As the last note saw them. */
+  /** The cluster's state at the last update. */
   cluster: ClusterSnapshot | undefined;
+  /** Ganeti's ssconf at the last update. */
   ssconf: Ssconf | undefined;
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
-  /** Each pass is noted in its turn: the next one may no longer show what ran on a dead node. */
+  /**
+   * The passes that are yet to be processed. None is skipped: the next may not show what ran on a dead node.
+   */
   readonly #passes: { readonly pass: RepairSnapshot | 'off' | undefined; readonly nowMs: number }[] = [];
   readonly #jobEnds = new Map<number, number>();
 
@@ -65,8 +75,8 @@ export class FailureTask implements Task<RepairSnapshot> {
   }
 
   follow(pass: PassOutcome<RepairSnapshot>): void {
-    const seen = pass.kind === 'done' ? pass : undefined;
-    this.#passes.push({ pass: pass.kind === 'off' ? 'off' : seen, nowMs: this.#env.clock.now() });
+    const snapshot = pass.kind === 'done' ? pass : undefined;
+    this.#passes.push({ pass: pass.kind === 'off' ? 'off' : snapshot, nowMs: this.#env.clock.now() });
   }
 
   isDue(): boolean {
@@ -78,16 +88,27 @@ export class FailureTask implements Task<RepairSnapshot> {
     return this.cluster !== undefined;
   }
 
-  /** Updates the records of failures. `pass` is undefined if none has learned anything. `nowMs` is when it ended. */
+  /**
+   * Updates the failure records.
+   *
+   * @param pass What the repair pass observed, `off` if repairs are disabled, or undefined if there is no
+   *   result.
+   * @param nowMs When the pass ended.
+   */
   async note(pass: RepairSnapshot | 'off' | undefined, nowMs: number): Promise<void> {
     const env = this.#env;
     const read = readSsconf(env.files);
     if (read.kind !== 'ok') return;
+
     const ssconf = typeof pass === 'object' ? withNodesOf(pass, read.ssconf) : read.ssconf;
-    const seen = typeof pass === 'object' ? pass.membership.view : undefined;
-    const cluster = seen ?? (isInPacemaker(env) ? await observeForCommand(env, ssconf.nodeList) : undefined);
-    [this.cluster, this.ssconf] = [cluster, ssconf];
+    let cluster = typeof pass === 'object' ? pass.membership.view : undefined;
+    if (cluster === undefined && isInPacemaker(env)) {
+      cluster = await observeForCommand(env, ssconf.nodeList);
+    }
+    this.cluster = cluster;
+    this.ssconf = ssconf;
     if (cluster === undefined) return;
+
     // A pass may wait long for a node that has just died. Newer facts would not fit what it saw.
     // Scenario: `a-pass-from-before-a-death-does-not-end-its-report`.
     const observedMs = env.clock.now() - (env.clock.monotonic() - cluster.observedMs);
@@ -96,45 +117,60 @@ export class FailureTask implements Task<RepairSnapshot> {
     await this.#loadJobEnds(entries, ssconf);
     const taken = readTakenRole(env, ssconf);
     const facts = { nowMs, ssconf, cluster, entries, ringMs, taken, jobEnds: this.#jobEnds, pass };
+
     const before = this.#logbook.content.failures;
     let failures = followFailures(before, facts);
-    const news = listNews(before, failures);
-    if (news.length > 0) {
+
+    // Details that take time to fetch are needed only for a new failure or a new fencing request.
+    const changed = listChangedNodes(before, failures);
+    if (changed.length > 0) {
       const [time, reasons, withheld] = await Promise.all([
         queryDetectionTime(env),
-        askForReasons(env, news, cluster, ssconf),
-        predictFencings(env, news, cluster, ssconf),
+        askForReasons(env, changed, cluster, ssconf),
+        predictFencings(env, changed, cluster, ssconf),
       ]);
       const detectionMs = time.kind === 'known' ? time.detectionMs : undefined;
       failures = followFailures(this.#logbook.content.failures, { ...facts, detectionMs, reasons, withheld });
     }
+
     this.#logbook.replace({ ...this.#logbook.content, failures });
   }
 
-  /** The agent logs the end of its job only at its next monitor. */
+  /**
+   * Asks luxid when the jobs that marked nodes offline ended. The agent logs that only at its next monitor.
+   */
   async #loadJobEnds(entries: readonly LogEntry[], { offlineNodes }: Ssconf): Promise<void> {
     const ids = entries
       .filter((entry) => entry.event === 'offline-submitted')
       .filter(({ node, job }) => offlineNodes.includes(node) && !this.#jobEnds.has(job))
       .map(({ job }) => job);
     if (ids.length === 0) return;
+
     const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, (call) => queryInstanceJobsById(call, ids));
-    for (const { id, status, endedMs } of answer.kind === 'ok' ? answer.value.jobs : []) {
+    if (answer.kind !== 'ok') return;
+
+    for (const { id, status, endedMs } of answer.value.jobs) {
       if (status === 'success' && endedMs !== undefined) this.#jobEnds.set(id, endedMs);
     }
   }
 }
 
-/** Sends the logbook to each other candidate after a change, here or in the membership. */
+/** The state at which a candidate got its copy: the logbook's change counter, and Corosync's ring. */
+type CopyVersion = readonly [changes: number, ring: number | undefined];
+
+/** Sends the logbook to the other master candidates whenever the logbook or the membership changes. */
 export class LogbookTask implements Task {
   readonly name = 'logbook';
-  /** Increases when a candidate has told of a failure that this master has missed. Only a pass can end its record. */
+  /**
+   * A counter that increases when a candidate supplies a missed failure, whose record only a new pass can
+   * end.
+   */
   changes = 0;
   readonly #env: Env;
   readonly #logbook: OwnLogbook;
   readonly #failures: FailureTask;
-  /** By the name of the candidate: what it has got, and when it may be called again. */
-  readonly #copies = new Map<string, { version?: unknown; dueMs: number }>();
+  /** The version that each candidate has received, and the earliest time of the next attempt. */
+  readonly #copies = new Map<string, { version?: CopyVersion; dueMs: number }>();
 
   constructor(env: Env, logbook: OwnLogbook, failures: FailureTask) {
     this.#env = env;
@@ -142,20 +178,22 @@ export class LogbookTask implements Task {
     this.#failures = failures;
   }
 
-  get #version() {
+  get #version(): CopyVersion {
     return [this.#logbook.changes, this.#failures.cluster?.ring];
   }
 
   isDue(): boolean {
-    // A node that is no candidate removes its copy.
+    // A node that stops being a candidate deletes its copy, so it needs a new one if it is promoted again.
     for (const node of this.#copies.keys()) {
       if (!this.#failures.ssconf?.masterCandidates.includes(node)) this.#copies.delete(node);
     }
+
     return this.listSubjects().length > 0;
   }
 
   listSubjects(): readonly string[] {
     const { cluster, ssconf } = this.#failures;
+
     return (ssconf?.masterCandidates ?? []).filter((node) => {
       const { version, dueMs = 0 } = this.#copies.get(node) ?? {};
       const isUp = cluster === undefined || findNodeState(cluster, node) === 'member';
@@ -169,9 +207,11 @@ export class LogbookTask implements Task {
       this.#logbook.content.failures.filter(({ nodes }) => nodes.some(({ withheld }) => withheld)).length;
     const before = countWithheld();
     const version = this.#version;
+
     const address = this.#failures.ssconf?.primaryIps.get(node);
     const isSent = address !== undefined && (await this.#logbook.exchangeWith(address));
     if (countWithheld() > before) this.changes += 1;
+
     if (isSent) {
       this.#copies.set(node, { version, dueMs: 0 });
     } else {
@@ -181,15 +221,18 @@ export class LogbookTask implements Task {
   }
 }
 
-/** When each lost node would have been fenced, by Ganeti's name. Empty in a cluster that is armed. */
+/**
+ * Predicts when each lost node would have been fenced, by Ganeti name. The map is empty in an armed cluster.
+ */
 async function predictFencings(
   env: Env,
   failed: readonly FailedNode[],
   cluster: ClusterSnapshot,
   ssconf: Ssconf,
-) {
+): Promise<ReadonlyMap<string, Withheld>> {
   const isWithheld = isForbiddenByMode(ssconf.clusterTags, 'fence');
   const lost = failed.filter(({ node }) => isWithheld && findNodeState(cluster, node) === 'lost');
+
   const predictions = lost.map(async ({ node, noticedMs }) => {
     const hold = await predictHold(env, ssconf, findNode(cluster, node), noticedMs);
     return [node, { ...hold, wasMaster: node === ssconf.masterNode }] as const;
@@ -198,7 +241,10 @@ async function predictFencings(
 }
 
 /** Returns the nodes that are new in a record, or whose fencing has just been requested. */
-function listNews(before: readonly FailureRecord[], after: readonly FailureRecord[]): readonly FailedNode[] {
+function listChangedNodes(
+  before: readonly FailureRecord[],
+  after: readonly FailureRecord[],
+): readonly FailedNode[] {
   return after.flatMap(({ id, nodes }) => {
     const known = before.find((record) => record.id === id)?.nodes ?? [];
     return nodes.filter(
@@ -207,14 +253,20 @@ function listNews(before: readonly FailureRecord[], after: readonly FailureRecor
   });
 }
 
-/** After a start of the whole cluster the membership is new, although no node has died at that time. */
+/**
+ * Returns when Corosync's membership last changed, or undefined if that was before this node's agent started.
+ * A start of the whole cluster also creates a new membership, although no node has died.
+ */
 function readRingTime(env: Env): number | undefined {
   const ringMs = Math.round(env.clock.now() - readRingAgeMs(env));
   const started = env.files.stat(NODE_STARTED);
   return started.kind === 'file' && started.mtimeMs < ringMs ? ringMs : undefined;
 }
 
-/** The event log has it only when the whole start of the role is over. The instances may run by then. */
+/**
+ * Returns from which node this master took over, and when. The event log shows a takeover only after the role
+ * has fully started, and the instances may be running by then.
+ */
 function readTakenRole(env: Env, { masterNode }: Ssconf): FailureFacts['taken'] {
   const from = readStopRounds(env)?.takenFrom;
   const luxid = env.files.stat(`${GANETI_RUN_DIR}/ganeti-luxid.pid`);
@@ -223,10 +275,8 @@ function readTakenRole(env: Env, { masterNode }: Ssconf): FailureFacts['taken'] 
     : undefined;
 }
 
-/** The plan of a pass rests on the nodes that were offline when it began. */
+/** Returns ssconf with the nodes that were offline when the pass began, on which the pass based its plan. */
 function withNodesOf({ observation }: RepairSnapshot, ssconf: Ssconf): Ssconf {
-  return {
-    ...ssconf,
-    offlineNodes: observation.cluster.nodes.flatMap(({ name, offline }) => (offline ? [name] : [])),
-  };
+  const offlineNodes = observation.cluster.nodes.filter(({ offline }) => offline).map(({ name }) => name);
+  return { ...ssconf, offlineNodes };
 }

@@ -9,18 +9,22 @@ import { findRequesterOf } from '../pacemaker/fencing.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
 import type { FailedNode } from './records.ts';
 
-/** The name of the hook, below `/etc/ganeti/hooks`. */
+/** The name of the hook that reports why a node was fenced, below `/etc/ganeti/hooks`. */
 export const FENCED_HOOK = 'maintd-fenced';
 
-/** The first notification waits for the answer. */
+/** The timeout of the hook. The value is short, because the first notification waits for the answer. */
 const TIMEOUT_MS = 5_000;
 
-/** A decision is older than the last change of the membership at most by the time that a fencing takes. */
+/**
+ * The longest time that fencing takes, and so by which the decision can precede the last membership change.
+ */
 const FENCING_MS = 600_000;
 
 /**
- * Returns Pacemaker's reasons, by Ganeti's name of the fenced node. Only the node whose scheduler has decided knows a
- * reason, in its log. The fencing history has none, and a fencing erases the failed actions of its node (2.1.5, 3.0.0).
+ * Returns Pacemaker's reason for fencing each node, by Ganeti name.
+ *
+ * The reason appears only in the log of the node whose scheduler decided. The fencing history has none, and
+ * fencing erases the failed actions of its target (Pacemaker 2.1.5 and 3.0.0).
  */
 export async function askForReasons(
   env: Env,
@@ -31,13 +35,17 @@ export async function askForReasons(
   const reasons = new Map<string, string>();
   const ringAgeMs = readRingAgeMs(env);
   const maxAgeSeconds = Math.round((FENCING_MS + (Number.isFinite(ringAgeMs) ? ringAgeMs : 0)) / 1_000);
+
   const ask = async ({ node, request }: FailedNode): Promise<void> => {
     if (request === null || findRequesterOf(request.client) !== 'pacemaker') return;
+
     const origin = ganetiNameOf(cluster, request.origin);
     if (origin === undefined || findNodeState(cluster, origin) !== 'member') return;
+
     const address = primaryIps.get(origin);
     const name = findNode(cluster, node).pacemaker?.name;
     if (address === undefined || name === undefined) return;
+
     const vars = { GANETI_MAINTD_REQUEST: name, GANETI_MAINTD_MAX_AGE: String(maxAgeSeconds) };
     const answer = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, FENCED_HOOK, vars);
     if (answer.kind === 'failed') {
@@ -46,6 +54,7 @@ export async function askForReasons(
       reasons.set(node, answer.value);
     }
   };
+
   await Promise.all(failed.map(ask));
   return reasons;
 }

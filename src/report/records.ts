@@ -1,50 +1,56 @@
-// The types of the logbook: the last failures and crashes, and the notifications about them and about problems.
+// The types of the logbook: the last failures and crashes, and the notifications about them and about
+// problems.
 
 import * as v from 'valibot';
 import { HEALTH_STATES } from '../health/rules/health.ts';
 
-/** Milliseconds since the epoch. */
+/** A timestamp in milliseconds since the epoch. */
 const TIME = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15));
 
-/** Null: it has not happened, or nobody knows when. */
+/** A timestamp that is null if the event has not happened or its time is unknown. */
 const MAYBE_TIME = v.nullable(TIME);
 
 const TEXTS = v.array(v.string());
 
-/** A request for a fencing, from Pacemaker's fencing history. */
+/** A fencing request from Pacemaker's fencing history. */
 const FENCING_REQUEST = v.object({
-  /** The program that asked: see `findRequesterOf`. */
+  /** The program that requested the fencing. See `findRequesterOf`. */
   client: v.string(),
-  /** Pacemaker's name of the node on which that program ran. */
+  /** The Pacemaker name of the node on which the requesting program ran. */
   origin: v.string(),
-  /** Pacemaker's own words. Null if another program asked, or if the log of `origin` could not be read. */
+  /**
+   * The reason in Pacemaker's log, or null if another program asked or the log of `origin` was unreadable.
+   */
   reason: v.nullable(v.string()),
 });
 
 const HOLD_REASON = v.picklist(['pause', 'answers', 'restart']);
 
-/** The fencing that did not happen, because ganeti-ha only observed. */
+/** A fencing that an armed cluster would have carried out, but that did not happen in observe mode. */
 const WITHHELD = v.object({ atMs: TIME, heldFor: v.optional(HOLD_REASON), wasMaster: v.boolean() });
 
 const FAILED_NODE = v.object({
   node: v.string(),
-  /** It was gone before anybody asked for its fencing. False: it may have run until its power was cut. */
+  /**
+   * Whether the node was gone before its fencing was requested. If not, it may have run until its power was
+   * cut.
+   */
   hasFailed: v.boolean(),
-  /** Null as long as no request is known. */
+  /** The request to fence the node, or null while none is known. */
   request: v.nullable(FENCING_REQUEST),
-  /** Computed: Corosync notices a death after its token timeout and its consensus timeout. */
+  /** The estimated time of death: `noticedMs` minus Corosync's token and consensus timeouts. */
   diedMs: MAYBE_TIME,
   noticedMs: MAYBE_TIME,
   fencedMs: MAYBE_TIME,
-  /** Pacemaker's history had a failed attempt to fence it. */
+  /** Whether Pacemaker's history showed a failed attempt to fence the node. */
   hasFailedFencing: v.optional(v.literal(true)),
-  /** No device has fenced it: an administrator has confirmed with `gnt-ha recover` that it is off. */
+  /** Whether an administrator, and not a fence device, confirmed that the node is off (`gnt-ha recover`). */
   isConfirmed: v.optional(v.literal(true)),
-  /** Why ganeti-ha has held its fencing back. */
+  /** Why ganeti-ha delayed the fencing of the node. */
   heldFor: v.optional(HOLD_REASON),
   withheld: v.optional(WITHHELD),
   offlineMs: MAYBE_TIME,
-  /** When it was a member again, or was removed from Ganeti. */
+  /** When the node became a member again, or was removed from Ganeti. */
   returnedMs: MAYBE_TIME,
 });
 
@@ -53,42 +59,50 @@ const HIT_INSTANCE = v.object({
   from: v.string(),
   to: v.nullable(v.string()),
   runningMs: MAYBE_TIME,
-  /** Where it was first seen running, if that was only after the end of the recovery. */
+  /** The node on which the instance first ran again, if that was only after the recovery had ended. */
   lateOn: v.optional(v.string()),
-  /** A migration had taken the guest to `to` before its node failed. So it had no outage. */
+  /** Whether the guest had no outage, because a migration had moved it to `to` before its node failed. */
   hasKeptRunning: v.optional(v.literal(true)),
-  /** Its node came back without it. So the failure was no false alarm, whoever starts the guest. */
+  /**
+   * Whether the guest was seen down after its node returned, which shows that the failure was no false alarm.
+   */
   wasDown: v.optional(v.literal(true)),
-  /** It was started on an old DRBD copy. The writes since this time are only on `from`. */
+  /**
+   * The time since which writes exist only on `from`, if the instance was started on an outdated DRBD copy.
+   */
   givenUpSinceMs: v.optional(TIME),
 });
 
 const FAILURE = v.object({
   id: v.string(),
-  /** Of two copies the one with the higher number counts. */
+  /** The version of the record. When two copies are merged, the higher serial wins. */
   serial: v.number(),
   seenMs: TIME,
   changedMs: TIME,
   nodes: v.array(FAILED_NODE),
   masters: v.array(v.object({ from: v.string(), to: v.string(), atMs: TIME })),
-  /** Those that should have run on the failed nodes. Null as long as no pass has seen the instances. */
+  /**
+   * The instances that were meant to run on the failed nodes, or null until a pass has observed the
+   * instances.
+   */
   instances: v.nullable(v.array(HIT_INSTANCE)),
-  /** When ganeti-ha had done all that it could. */
+  /** When the recovery ended, because ganeti-ha had done all that it could. */
   endedMs: MAYBE_TIME,
-  /** The last notification that was made about it. */
+  /** The last notification that was created for this failure. */
   notified: v.picklist(['nothing', 'failed', 'recovered']),
 });
 
 const CRASH = v.object({
   instance: v.string(),
-  /** Where its last crash was, and when it was noticed. */
+  /** The node on which the guest last crashed. */
   node: v.string(),
+  /** When the last crash was noticed. */
   atMs: TIME,
-  /** How many crashes it has had, each within a day of the one before. */
+  /** The number of crashes in the current series, each within a day of the one before. */
   count: v.number(),
-  /** Where and when it was seen running after its last crash. */
+  /** Where and when the guest was seen running after its last crash. */
   restart: v.nullable(v.object({ node: v.string(), atMs: TIME })),
-  /** A message has told the first restart of these crashes. */
+  /** Whether a notification has reported the first restart in this series of crashes. */
   isTold: v.boolean(),
 });
 
@@ -99,54 +113,70 @@ const MESSAGE = v.object({
   atMs: TIME,
   event: v.picklist(MESSAGE_EVENTS),
   severity: v.picklist(HEALTH_STATES),
-  /** What to do about the most severe problem that it announces. */
+  /** What to do about the most severe problem in the message. */
   remedy: v.nullable(v.string()),
   cluster: v.string(),
   subject: v.string(),
   text: v.string(),
   problems: TEXTS,
-  /** The id of the failure that it is about. */
+  /** The id of the failure record that the message is about. */
   failure: v.nullable(v.string()),
-  /** The problems that it has announced, and that are not over yet: see `listKeys`. */
+  /** The keys of the announced problems that are not resolved yet. See `listKeys`. */
   open: TEXTS,
-  /** The receivers that have not taken it yet. */
+  /** The receivers to which the message has not been delivered yet. */
   waitsFor: TEXTS,
 });
 
-/** An entry that only a newer version can read does not hide the others. */
-function listOf<Entry>(entry: v.GenericSchema<unknown, Entry>) {
+/**
+ * Returns a list schema that skips invalid entries, so that an entry from a newer version hides no others.
+ */
+function listOf<Entry>(entry: v.GenericSchema<unknown, Entry>): v.GenericSchema<unknown, Entry[]> {
   return v.pipe(
     v.array(v.fallback(v.optional(entry), undefined)),
     v.transform((entries) => entries.filter((read) => read !== undefined)),
   );
 }
 
-/** Nodes with different versions exchange it. A field that is added after a release must be optional. */
+/**
+ * The schema of the logbook. Different versions exchange it, so a field added after a release must be
+ * optional.
+ */
 const LOGBOOK = v.object({
   failures: listOf(FAILURE),
   crashes: listOf(CRASH),
   messages: listOf(MESSAGE),
 });
 
+/** The timeline of one node in a failure. */
 export type FailedNode = v.InferOutput<typeof FAILED_NODE>;
 
+/** A fencing that did not happen because the cluster was in observe mode. */
 export type Withheld = v.InferOutput<typeof WITHHELD>;
+
+/** An instance whose primary node has failed, with the place and time at which it ran again. */
 export type HitInstance = v.InferOutput<typeof HIT_INSTANCE>;
 
-/** Nodes that fail before the recovery has ended belong to the same failure. */
+/** One failure and its recovery. Nodes that fail before the recovery has ended belong to the same record. */
 export type FailureRecord = v.InferOutput<typeof FAILURE>;
 
-/** There is at most one for each instance. */
+/** The latest series of crashes of an instance. The logbook has at most one record per instance. */
 export type CrashRecord = v.InferOutput<typeof CRASH>;
 
+/** A notification, with the state of its delivery. */
 export type Message = v.InferOutput<typeof MESSAGE>;
 
-/** All lists have the newest last. */
+/**
+ * The history of failures, crashes and notifications that the candidates share. Each list has the newest
+ * last.
+ */
 export type Logbook = v.InferOutput<typeof LOGBOOK>;
 
 export const EMPTY_LOGBOOK: Logbook = { failures: [], crashes: [], messages: [] };
 
-/** Reads what any version has stored or sent. Leaves out entries that it cannot read, and is empty for garbage. */
+/**
+ * Parses a logbook from any version. Skips unreadable entries, and returns an empty logbook for invalid
+ * input.
+ */
 export function parseLogbook(content: unknown): Logbook {
   const parsed = v.safeParse(LOGBOOK, content);
   return parsed.success ? parsed.output : EMPTY_LOGBOOK;

@@ -1,7 +1,8 @@
-// Tells the crash of a guest from its other ends, counts the crashes, and reports repeated ones.
+// Distinguishes guest crashes from orderly stops, counts them, and reports instances that keep crashing.
 
 import { formatTime, listSome } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
+import type { InstanceState } from '../../instances/facts.ts';
 import type { InstancesSnapshot, Membership } from '../../instances/observe.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -11,16 +12,17 @@ import type { CrashRecord } from '../records.ts';
 /** A guest that was last seen with a process on its primary node. */
 export interface SeenGuest {
   readonly node: string;
-  /** Only KVM has it. */
+  /** The id of the guest's process. Only KVM reports one. */
   readonly pid: number | undefined;
   readonly seenMs: number;
-  /** Corosync's ring at that time. A node cannot reboot without a new one. */
+  /** Corosync's ring number when the guest was seen. A reboot of the node always changes the ring. */
   readonly ring: number | undefined;
 }
 
-/** A guest whose process has ended while its node was up. `isReplaced`: it has a new process already. */
+/** A guest whose process has ended while its node was up. */
 export interface EndedGuest extends SeenGuest {
   readonly instance: string;
+  /** Whether the guest already has a new process. */
   readonly isReplaced: boolean;
 }
 
@@ -29,40 +31,66 @@ export interface GuestFacts {
   readonly membership: Membership;
 }
 
+interface GuestChanges {
+  /** The guests to compare the next pass with, by instance name. */
+  readonly seen: ReadonlyMap<string, SeenGuest>;
+  readonly ended: readonly EndedGuest[];
+}
+
 /**
- * Compares a pass with the guests that were seen before. The guests of a node that was away are forgotten.
+ * Finds the guests whose process has ended since the previous pass. Guests on a node that was away are
+ * forgotten.
  * Scenario: `a-reboot-of-the-node-or-a-job-of-an-administrator-is-no-crash`.
  */
 export function followGuests(
   before: ReadonlyMap<string, SeenGuest>,
   { observation, membership }: GuestFacts,
-) {
+): GuestChanges {
   const seen = new Map<string, SeenGuest>();
   const ended: EndedGuest[] = [];
-  const { view, states } = membership;
+  const ring = membership.view?.ring;
+  const isAway = (node: string): boolean =>
+    membership.view !== undefined && membership.states.get(node)?.state !== 'member';
+
   for (const { name, primary: node } of observation.cluster.instances) {
     const observed = observation.instances.get(name);
-    if (observed === undefined || (view !== undefined && states.get(node)?.state !== 'member')) continue;
-    const known = before.get(name);
-    const last = known?.node === node && known.ring === view?.ring ? known : undefined;
-    const { kind } = observed.state;
+    if (observed === undefined || isAway(node)) continue;
+
+    const { state } = observed;
     const pid = observed.guests[0]?.pid;
-    if (kind === 'running' || kind === 'paused') {
-      seen.set(name, { node, pid, seenMs: observation.askedMs, ring: view?.ring });
+    if (state.kind === 'running' || state.kind === 'paused') {
+      seen.set(name, { node, pid, seenMs: observation.askedMs, ring });
     }
-    if (last === undefined) continue;
-    // A QEMU that dies while it is asked does not answer. Scenario: `a-crash-counts-although-one-pass-got-no-answer`.
-    if (kind === 'busy' || kind === 'unknown') seen.set(name, last);
-    // ganeti-watcher may be faster than the next round. Scenario: `a-crash-counts-although-the-watcher-was-faster`.
-    const isReplaced = kind === 'running' && pid !== undefined && last.pid !== undefined && pid !== last.pid;
-    if ((observed.state.kind === 'down' && observed.state.orderlyEnd === undefined) || isReplaced) {
-      ended.push({ ...last, instance: name, isReplaced });
-    }
+
+    const last = before.get(name);
+    if (last?.node !== node || last.ring !== ring) continue;
+
+    // A QEMU that dies during the query does not answer.
+    // Scenario: `a-crash-counts-although-one-pass-got-no-answer`.
+    if (state.kind === 'busy' || state.kind === 'unknown') seen.set(name, last);
+
+    const end = findProcessEnd(last, state, pid);
+    if (end !== undefined) ended.push({ ...last, instance: name, isReplaced: end === 'replaced' });
   }
+
   return { seen, ended };
 }
 
-/** These end the process of a guest, and give it a new one if they succeed. */
+/** Returns how the guest's process has ended, or undefined if it still exists or had an orderly end. */
+function findProcessEnd(
+  last: SeenGuest,
+  state: InstanceState,
+  pid: number | undefined,
+): 'gone' | 'replaced' | undefined {
+  if (state.kind === 'down' && state.orderlyEnd === undefined) return 'gone';
+
+  // ganeti-watcher may restart the guest between two passes.
+  // Scenario: `a-crash-counts-although-the-watcher-was-faster`.
+  const hasNewPid = pid !== undefined && last.pid !== undefined && pid !== last.pid;
+  return state.kind === 'running' && hasNewPid ? 'replaced' : undefined;
+}
+
+/** The opcodes that end a guest's process, and start a new one if they succeed. */
 const RESTARTS = [
   'OP_INSTANCE_REBOOT',
   'OP_INSTANCE_MIGRATE',
@@ -71,33 +99,40 @@ const RESTARTS = [
   'OP_BACKUP_EXPORT',
 ];
 
+/** A guest whose process has ended without a job that explains it. */
 export interface Crash extends EndedGuest {
   readonly atMs: number;
 }
 
-/** Undefined if a job may have ended the process. `jobs`: with the full names of their instances. */
+/**
+ * Returns the crash of an ended guest, or undefined if a job may have ended its process.
+ *
+ * @param jobs Ganeti's jobs, with fully qualified instance names.
+ */
 export function findCrash(guest: EndedGuest, jobs: readonly InstanceJob[], nowMs: number): Crash | undefined {
   const { instance, seenMs, isReplaced } = guest;
-  const since = jobs.filter(
+  const recentJobs = jobs.filter(
     ({ instances, endedMs = seenMs }) => instances.includes(instance) && endedMs >= seenMs,
   );
+
   const mayHaveEnded = ({ opcodes, status }: InstanceJob): boolean =>
     opcodes.includes('OP_INSTANCE_SHUTDOWN') ||
     (opcodes.some((id) => RESTARTS.includes(id)) && (isReplaced || status === 'failed'));
-  if (since.some(mayHaveEnded)) return undefined;
-  // A start by ganeti-watcher may be minutes ago, because it starts no pass.
-  const start = since.find(({ opcodes }) => opcodes.includes('OP_INSTANCE_STARTUP'));
+  if (recentJobs.some(mayHaveEnded)) return undefined;
+
+  // ganeti-watcher may have restarted the guest minutes ago, because its job triggers no pass.
+  const start = recentJobs.find(({ opcodes }) => opcodes.includes('OP_INSTANCE_STARTUP'));
   return { ...guest, atMs: Math.min(nowMs, start?.endedMs ?? nowMs) };
 }
 
-/** Crashes with less time between them are counted together. The count is forgotten after this time without one. */
+/** The time without a crash after which an instance's crash count starts again from zero. */
 const SERIES_MS = 86_400_000;
 
 function isRecent({ atMs }: CrashRecord, nowMs: number): boolean {
   return Math.abs(nowMs - atMs) < SERIES_MS;
 }
 
-/** Returns the records with these crashes, and with the restarts of the guests that run again. */
+/** Returns the crash records, updated with the new crashes and with the restarts of guests that run again. */
 export function noteCrashes(
   before: readonly CrashRecord[],
   crashed: readonly Crash[],
@@ -105,12 +140,14 @@ export function noteCrashes(
   nowMs: number,
 ): CrashRecord[] {
   const records = new Map(before.map((record) => [record.instance, record]));
+
   for (const { instance, node, atMs } of crashed) {
     const known = records.get(instance);
-    const { count, isTold } =
-      known !== undefined && isRecent(known, nowMs) ? known : { count: 0, isTold: false };
-    records.set(instance, { instance, node, atMs, count: count + 1, restart: null, isTold });
+    const series = known !== undefined && isRecent(known, nowMs) ? known : undefined;
+    const count = (series?.count ?? 0) + 1;
+    records.set(instance, { instance, node, atMs, count, restart: null, isTold: series?.isTold ?? false });
   }
+
   return [...records.values()].map((record) => {
     const node = running.get(record.instance)?.node;
     return record.restart === null && node !== undefined
@@ -120,21 +157,23 @@ export function noteCrashes(
 }
 
 /**
- * A restart hides its cause, so a second crash is a problem. An instance that was stopped or removed has none.
+ * Returns a problem if any instance has crashed repeatedly, because automatic restarts would hide the cause.
+ * Instances that have been stopped or removed are ignored.
  * Scenario: `the-first-restart-is-told-and-repeated-crashes-are-a-problem`.
  */
 export function findRepeatedCrashes(
   records: readonly CrashRecord[],
   { instances, nowMs }: Pick<RepairFacts, 'instances' | 'nowMs'>,
 ): readonly Problem[] {
-  const wanted = new Set(instances.flatMap(({ name, adminState }) => (adminState === 'up' ? [name] : [])));
+  const wanted = new Set(instances.filter(({ adminState }) => adminState === 'up').map(({ name }) => name));
   const [newest, ...others] = records
     .filter((record) => record.count > 1 && isRecent(record, nowMs) && wanted.has(record.instance))
     .toSorted((left, right) => right.atMs - left.atMs);
   if (newest === undefined) return [];
+
   const { instance, count, node, atMs } = newest;
   const names = [newest, ...others].map((record) => record.instance);
   const more = others.length === 0 ? '' : ` Also crashing: ${listSome(names.slice(1))}.`;
-  const found = `${instance} keeps crashing: ${count} times, last on ${node} at ${formatTime(atMs)}.${more}`;
-  return [{ code: Reason.instanceKeepsCrashing, instances: names, text: found }];
+  const text = `${instance} keeps crashing: ${count} times, last on ${node} at ${formatTime(atMs)}.${more}`;
+  return [{ code: Reason.instanceKeepsCrashing, instances: names, text }];
 }

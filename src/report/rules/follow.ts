@@ -1,10 +1,11 @@
-// Follows each failure from its first sign to its end, and notes when each step was done.
+// Tracks each node failure from its first sign to the end of the recovery, and records the time of each step.
 
 import { findNode } from '../../cluster/rules/node.ts';
 import { hasVanished } from '../../cluster/rules/node-state.ts';
 import { type ClusterSnapshot, findNodeState } from '../../cluster/rules/snapshot.ts';
 import { isoSeconds } from '../../env/format.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
+import type { FenceEvent } from '../../pacemaker/crm-mon.ts';
 import { findLastFencing, findRequesterOf } from '../../pacemaker/fencing.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { isRepairProgressing } from '../../repair/summary.ts';
@@ -16,53 +17,79 @@ export interface FailureFacts {
   readonly nowMs: number;
   readonly ssconf: Pick<Ssconf, 'nodeList' | 'offlineNodes'>;
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'states'>;
-  /** The event log of this host, for `RECENT_MS`. */
+  /** This host's event log entries of the last `RECENT_MS`. */
   readonly entries: readonly LogEntry[];
-  /** When Corosync's membership last changed. Undefined if this host was not in the cluster before that. */
+  /** When Corosync's membership last changed, or undefined if this host joined with that change. */
   readonly ringMs: number | undefined;
   /** From which node this master has taken its role, and when its luxid started. */
   readonly taken: FailureRecord['masters'][number] | undefined;
-  /** How long Corosync needs to notice a death. */
+  /** How long Corosync needs to detect a dead node. */
   readonly detectionMs?: number | undefined;
-  /** Why Pacemaker fences a node, in its own words. Key: Ganeti's name of the node. */
+  /** Pacemaker's reason for fencing each node, by Ganeti name. */
   readonly reasons?: ReadonlyMap<string, string>;
-  /** For lost nodes, while ganeti-ha only observes. Key: Ganeti's name of the node. */
+  /**
+   * What an armed cluster would have done about each lost node, by Ganeti name. Used only in observe mode.
+   */
   readonly withheld?: ReadonlyMap<string, Withheld>;
-  /** When the jobs ended that marked nodes offline. Key: id of the job. */
+  /** The end times of the jobs that marked nodes offline, by job id. */
   readonly jobEnds: ReadonlyMap<number, number>;
-  /** `off`: repairs are switched off. Undefined: the pass has learned nothing. */
-  readonly pass: Pick<RepairSnapshot, 'facts' | 'plan' | 'observation'> | 'off' | undefined;
+  /** What the repair pass observed, `off` if repairs are disabled, or undefined if the pass has no result. */
+  readonly pass: PassFacts | 'off' | undefined;
 }
 
-/** An older sign of a failure is no news. A recovery without progress ends after this time, too. */
+type PassFacts = Pick<RepairSnapshot, 'facts' | 'plan' | 'observation'>;
+
+/**
+ * The age beyond which evidence starts no failure record, and a recovery without progress counts as ended.
+ */
 export const RECENT_MS = 600_000;
 
-/** Keeps the logbook small enough to be sent to the other candidates. */
+/**
+ * The most instances in one failure record. The limit keeps the logbook small enough to send to other nodes.
+ */
 export const MAX_INSTANCES = 1_000;
 
-/** Returns the records, with the new failures and the new steps. Without quorum this host itself may be the failure. */
+/** Returns the failure records, updated with new failures and with the progress of known ones. */
 export function followFailures(before: readonly FailureRecord[], facts: FailureFacts): FailureRecord[] {
   const { cluster, ssconf, nowMs } = facts;
+
+  // Without quorum, this host may be the one that has failed.
   if (cluster.answer.kind !== 'ok' || !cluster.answer.state.quorum) return [...before];
-  const failed = ssconf.nodeList.flatMap((node) => findNewFailure(node, before, facts) ?? []);
+
+  // Nodes that fail during a recovery join its record.
+  const failed = ssconf.nodeList
+    .map((node) => findNewFailure(node, before, facts))
+    .filter((node) => node !== undefined);
   const last = before.at(-1);
-  const isJoined = last?.endedMs === null && nowMs - last.changedMs < RECENT_MS;
+  const isRecovering = last?.endedMs === null && nowMs - last.changedMs < RECENT_MS;
   const [first] = failed;
-  const records = first === undefined || isJoined ? before : [...before, beginRecord(first.node, facts)];
-  return records.map((record) => {
-    const nodes = record === records.at(-1) ? [...record.nodes, ...failed] : record.nodes;
-    const next = followRecord({ ...record, nodes }, facts);
-    const isSame = JSON.stringify(next) === JSON.stringify(record);
-    const changed = isSame ? record : { ...next, serial: record.serial + 1, changedMs: nowMs };
-    return changed.endedMs === null && hasEnded(changed, facts)
-      ? { ...changed, serial: changed.serial + 1, endedMs: nowMs }
-      : changed;
-  });
+  const records = first === undefined || isRecovering ? before : [...before, beginRecord(first.node, facts)];
+
+  return records.map((record) => advanceRecord(record, record === records.at(-1) ? failed : [], facts));
+}
+
+/**
+ * Updates a record, increases its serial if anything has changed, and closes it when the recovery has ended.
+ */
+function advanceRecord(
+  record: FailureRecord,
+  newNodes: readonly FailedNode[],
+  facts: FailureFacts,
+): FailureRecord {
+  const next = followRecord({ ...record, nodes: [...record.nodes, ...newNodes] }, facts);
+  const isSame = JSON.stringify(next) === JSON.stringify(record);
+  const updated = isSame ? record : { ...next, serial: record.serial + 1, changedMs: facts.nowMs };
+
+  const hasJustEnded = updated.endedMs === null && hasEnded(updated, facts);
+  return hasJustEnded ? { ...updated, serial: updated.serial + 1, endedMs: facts.nowMs } : updated;
 }
 
 function beginRecord(node: string, { nowMs }: FailureFacts): FailureRecord {
+  const timestamp = isoSeconds(nowMs).replaceAll(/[-:Z]/g, '').replace('T', '-');
+  const [shortName] = node.split('.');
+
   return {
-    id: `${isoSeconds(nowMs).replaceAll(/[-:Z]/g, '').replace('T', '-')}-${node.split('.')[0]}`,
+    id: `${timestamp}-${shortName}`,
     serial: 0,
     seenMs: nowMs,
     changedMs: nowMs,
@@ -74,7 +101,10 @@ function beginRecord(node: string, { nowMs }: FailureFacts): FailureRecord {
   };
 }
 
-/** A new master may find a node that is offline already, or that has booted again. Then only the logs show its failure. */
+/**
+ * Returns a node's failure if no record has it yet. A new master may find the node already offline or booted
+ * again, in which case only the event log and the fencing history show the failure.
+ */
 function findNewFailure(
   node: string,
   records: readonly FailureRecord[],
@@ -83,23 +113,27 @@ function findNewFailure(
   const { nowMs, ssconf, cluster, entries, ringMs, detectionMs, taken } = facts;
   const known = records.flatMap(({ nodes }) => nodes.filter((failed) => failed.node === node));
   if (known.some(({ returnedMs }) => returnedMs === null)) return undefined;
+
   const returnMs = Math.max(0, ...known.map(({ returnedMs }) => returnedMs ?? 0));
   const sinceMs = Math.max(nowMs - RECENT_MS, returnMs);
   const isMarkedOffline = entries.some(
     (entry) =>
       entry.event === 'offline-submitted' && entry.node === node && entry.at > sinceMs && entry.at <= nowMs,
   );
+
+  // The fencing timestamp comes from another node's clock, so it is not evidence by itself.
   const fencedMs = findFirstFencing(node, sinceMs, facts)?.completedMs ?? null;
-  // The time of a fencing comes from another clock, so it is no sign by itself.
   const wasMaster = fencedMs !== null && taken?.from === node && taken.atMs > sinceMs;
   const { state, pacemaker } = findNode(cluster, node);
   const isGone = hasVanished(state) || wasMaster;
   if (!isMarkedOffline && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
-  const request = findRequest(node, sinceMs, facts);
-  // Corosync also loses a healthy node, when a fencing cuts its power. That is no time of death.
+
+  // Corosync also loses a healthy node when fencing cuts its power, and such a node has no time of death.
   // Scenario: `a-node-that-is-fenced-alive-has-no-time-of-death`.
+  const request = findRequest(node, sinceMs, facts);
   const hasFailed = request === null ? state === 'lost' : GONE_REASONS.includes(request.reason);
-  // The last change of the membership may have had another cause.
+
+  // The last membership change dates the failure only if this node can have caused it.
   const isNoticed =
     hasFailed &&
     ringMs !== undefined &&
@@ -108,32 +142,39 @@ function findNewFailure(
     pacemaker?.type !== 'remote';
   const noticedMs = isNoticed ? ringMs : null;
   const diedMs = noticedMs === null || detectionMs === undefined ? null : noticedMs - detectionMs;
+
   const withheld = facts.withheld?.get(node);
   const times = { diedMs, noticedMs, fencedMs, offlineMs: null, returnedMs: null };
   return { node, hasFailed, request, ...times, ...(withheld && { withheld }) };
 }
 
-/** What Pacemaker 2.1 and 3.0 say of a member, and of a remote node, that no longer answers (unpack.c). */
+/**
+ * The fencing reasons of Pacemaker 2.1 and 3.0 for a member or a remote node that stops answering (unpack.c).
+ */
 const GONE_REASONS: readonly (string | null)[] = [
   'peer is no longer part of the cluster',
   'remote connection is unrecoverable',
 ];
 
-/** Returns the request for a fencing that belongs to a failure after this time, whether it has succeeded or not. */
+/** Returns the fencing request, successful or not, that belongs to a node's failure after `sinceMs`. */
 function findRequest(node: string, sinceMs: number, facts: FailureFacts): FailedNode['request'] {
   const { cluster, reasons, ringMs = Number.POSITIVE_INFINITY } = facts;
   const fenceEvents = listFencings(cluster, node);
   const pending = fenceEvents.find(({ status }) => status === 'pending');
   const last = findLastFencing(fenceEvents);
+
   // The clock of the node that did the fencing may be wrong.
   const isRecent = (last?.completedMs ?? 0) > sinceMs || findNodeState(cluster, node) === 'fenced';
-  // An administrator may end what Pacemaker has tried in vain. Scenario: `a-report-counts-the-time-in-which-the-fencing-failed`.
+
+  // An administrator may complete a fencing that Pacemaker has attempted without success.
+  // Scenario: `a-report-counts-the-time-in-which-the-fencing-failed`.
   const tried = fenceEvents.find(
     ({ status, client, completedMs = 0 }) =>
       status === 'failed' &&
       completedMs >= ringMs - WHOLE_SECOND_MS &&
       findRequesterOf(client) === 'pacemaker',
   );
+
   // A second fencing only repeats the proof. Scenario: `a-report-gives-the-cause-of-the-first-fencing`.
   const event = tried ?? findFirstFencing(node, sinceMs, facts) ?? pending ?? (isRecent ? last : undefined);
   return event === undefined
@@ -141,16 +182,20 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
     : { client: event.client, origin: event.origin, reason: reasons?.get(node) ?? null };
 }
 
-/** Pacemaker 2.1 gives the time of a fencing without fractions. */
+/** The tolerance for fencing timestamps, which Pacemaker 2.1 gives in whole seconds. */
 const WHOLE_SECOND_MS = 1_000;
 
-/** The history also has the requests to switch a node on. */
-function listFencings(cluster: FailureFacts['cluster'], node: string) {
+/** Lists a node's fencing history without the requests to power it on. */
+function listFencings(cluster: FailureFacts['cluster'], node: string): readonly FenceEvent[] {
   return findNode(cluster, node).fencings.filter(({ action }) => action !== 'on');
 }
 
-/** Returns the first successful fencing after this time. */
-function findFirstFencing(node: string, sinceMs: number, { cluster, nowMs }: FailureFacts) {
+/** Returns a node's first successful fencing after `sinceMs`. */
+function findFirstFencing(
+  node: string,
+  sinceMs: number,
+  { cluster, nowMs }: FailureFacts,
+): FenceEvent | undefined {
   const fencings = listFencings(cluster, node).filter(
     ({ status, completedMs = 0 }) => status === 'success' && completedMs > sinceMs && completedMs <= nowMs,
   );
@@ -162,35 +207,47 @@ function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord
   if (record.endedMs !== null) {
     return { ...record, nodes, instances: addGivenUp(addLateStarts(record, facts), nodes, facts) };
   }
+
   const { taken } = facts;
-  const old = nodes.find(({ node }) => node === taken?.from);
-  const isNew =
+  const oldMaster = nodes.find(({ node }) => node === taken?.from);
+  const isNewTakeover =
     taken !== undefined &&
-    old !== undefined &&
-    taken.atMs >= (old.noticedMs ?? old.fencedMs ?? 0) &&
-    !record.masters.some(({ from }) => from === old.node);
-  const masters = isNew ? [...record.masters, taken] : record.masters;
+    oldMaster !== undefined &&
+    taken.atMs >= (oldMaster.noticedMs ?? oldMaster.fencedMs ?? 0) &&
+    !record.masters.some(({ from }) => from === oldMaster.node);
+  const masters = isNewTakeover ? [...record.masters, taken] : record.masters;
+
   return { ...record, nodes, masters, instances: addGivenUp(followInstances(record, facts), nodes, facts) };
 }
 
-/** A later outage must not change the result of this one. Scenario: `a-later-outage-does-not-change-a-report`. */
+/**
+ * Records where instances started after the recovery had ended, so that a later outage does not change the
+ * report.
+ * Scenario: `a-later-outage-does-not-change-a-report`.
+ */
 function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): HitInstance[] | null {
   if (instances === null || pass === undefined || pass === 'off') return instances;
+
   return instances.map((hit) => {
     if (hit.runningMs !== null || hit.lateOn !== undefined) return hit;
     if (pass.observation.instances.get(hit.instance)?.state.kind !== 'running') return hit;
+
     const lateOn = pass.facts.instances.find(({ name }) => name === hit.instance)?.primary;
     return lateOn === undefined ? hit : { ...hit, lateOn };
   });
 }
 
-/** A person may give up writes long after the recovery has ended. Scenario: `a-person-gives-up-the-writes-of-a-dead-node`. */
+/**
+ * Marks the instances whose writes an administrator has given up, which may happen long after the recovery.
+ * Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
+ */
 function addGivenUp(
   hits: HitInstance[] | null,
   nodes: readonly FailedNode[],
   { pass }: FailureFacts,
 ): HitInstance[] | null {
   if (hits === null || pass === undefined || pass === 'off') return hits;
+
   return hits.map((hit) => {
     const givenUp = pass.observation.instances.get(hit.instance)?.givenUp;
     const isOfFailure = nodes.some(
@@ -198,95 +255,148 @@ function addGivenUp(
         node === givenUp?.node && (returnedMs ?? Number.POSITIVE_INFINITY) > givenUp.sinceMs,
     );
     if (givenUp === undefined || !isOfFailure) return hit;
-    // A consent loses nothing as long as the instance has not left the node with these writes.
+
+    // Nothing is lost until the instance leaves the node that has the writes.
     const primary = pass.observation.cluster.instances.find(({ name }) => name === hit.instance)?.primary;
     return primary === givenUp.node ? hit : { ...hit, givenUpSinceMs: givenUp.sinceMs };
   });
 }
 
+/** Updates the record of a failed node, until the node has returned. */
 function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: FailureFacts): FailedNode {
   if (failed.returnedMs !== null) return failed;
+
   const { node, noticedMs } = failed;
-  const { nowMs, ssconf, cluster, entries, jobEnds } = facts;
+  const { nowMs, ssconf, cluster } = facts;
   const { state, fencings } = findNode(cluster, node);
   const sinceMs = (noticedMs ?? seenMs) - WHOLE_SECOND_MS;
-  const { client = '', origin = '', completedMs: firstMs } = findFirstFencing(node, sinceMs, facts) ?? {};
-  // The clock of the node that did the fencing may be wrong.
-  const fencedMs = failed.fencedMs ?? firstMs ?? (state === 'fenced' ? nowMs : null);
-  const submitted = entries.findLast((entry) => entry.event === 'offline-submitted' && entry.node === node);
-  const jobEndMs = submitted?.event === 'offline-submitted' ? jobEnds.get(submitted.job) : undefined;
-  const isOwnJob = jobEndMs !== undefined && jobEndMs >= (fencedMs ?? noticedMs ?? 0);
-  const offlineMs = ssconf.offlineNodes.includes(node) ? (isOwnJob ? jobEndMs : nowMs) : null;
+  const fencing = findFirstFencing(node, sinceMs, facts);
+
+  // If the clock of the fencing node is wrong, the history has no matching entry although the node is fenced.
+  const fencedMs = failed.fencedMs ?? fencing?.completedMs ?? (state === 'fenced' ? nowMs : null);
   const heldSinceMs = (noticedMs ?? fencedMs ?? seenMs) - WHOLE_SECOND_MS;
   const held = fencings.find(({ heldFor, completedMs = nowMs }) => heldFor && completedMs >= heldSinceMs);
   const hasFailedFencing = listFencings(cluster, node).some(
     ({ status, completedMs = 0 }) => status === 'failed' && completedMs >= sinceMs,
   );
-  // A power cycle follows Pacemaker's own request, and replaces it in the report.
-  const powerCycle = findRequesterOf(client) === 'powercycle' ? { client, origin, reason: null } : null;
+  const isConfirmed = isRequestedBy(fencing, 'recover');
+
   return {
     ...failed,
     ...(held && { heldFor: held.heldFor }),
     ...(hasFailedFencing && { hasFailedFencing }),
-    ...(findRequesterOf(client) === 'recover' && { isConfirmed: true }),
+    ...(isConfirmed && { isConfirmed }),
     fencedMs: fencedMs === null ? null : Math.max(fencedMs, noticedMs ?? 0),
-    request: powerCycle ?? failed.request ?? findRequest(node, sinceMs, facts),
-    offlineMs: failed.offlineMs ?? offlineMs,
+    request: toPowerCycleRequest(fencing) ?? failed.request ?? findRequest(node, sinceMs, facts),
+    offlineMs: failed.offlineMs ?? findOfflineTime(node, fencedMs ?? noticedMs, facts),
     returnedMs: state === 'member' || !ssconf.nodeList.includes(node) ? nowMs : null,
   };
 }
 
-function followInstances(
-  record: FailureRecord,
-  { pass, cluster, nowMs }: FailureFacts,
-): HitInstance[] | null {
-  if (pass === undefined || pass === 'off') return record.instances;
-  const known = new Map(record.instances?.map((hit) => [hit.instance, hit]));
-  const gone = record.nodes.flatMap(({ node, returnedMs }) => (returnedMs === null ? [node] : []));
-  for (const instance of pass.facts.instances) {
-    const { name, primary, adminState, observed } = instance;
-    const hit = known.get(name);
-    if (hit?.hasKeptRunning === true && !gone.includes(hit.to ?? '')) continue;
-    const shouldRun = adminState === 'up' && observed.state.kind !== 'user-down';
-    // It is hit a second time if its new node fails, too.
-    if (shouldRun && gone.includes(primary) && (hit !== undefined || known.size < MAX_INSTANCES)) {
-      known.set(name, beginHit(name, hit?.from ?? primary, gone, pass.observation, nowMs));
-    } else if (hit?.runningMs === null && observed.state.kind === 'down') {
-      known.set(name, { ...hit, wasDown: true });
-    }
-    const open = known.get(name);
-    const isRunning = observed.state.kind === 'running' && findNodeState(cluster, primary) === 'member';
-    if (!isRunning || open?.runningMs !== null) continue;
-    const ended = endHit({ ...hit, ...open }, primary, record, { nowMs, jobs: pass.facts.jobs });
-    if (ended === undefined) {
-      known.delete(name);
-    } else {
-      known.set(name, ended);
-    }
-  }
-  const isComplete = pass.observation.cluster.unreadable.length === 0;
-  return isComplete ? dropUnwanted([...known.values()], pass.facts) : [...known.values()];
+function isRequestedBy(fencing: FenceEvent | undefined, requester: 'recover' | 'powercycle'): boolean {
+  return fencing !== undefined && findRequesterOf(fencing.client) === requester;
 }
 
-/** For an instance that runs again on `to`. Undefined if it has run all the time, on a node that was only cut off. */
-function endHit(
+/**
+ * Returns the request of a fencing that was a power cycle, which replaces Pacemaker's earlier request in the
+ * report.
+ */
+function toPowerCycleRequest(fencing: FenceEvent | undefined): FailedNode['request'] {
+  if (fencing === undefined || !isRequestedBy(fencing, 'powercycle')) return null;
+  return { client: fencing.client, origin: fencing.origin, reason: null };
+}
+
+/** Returns when an offline node was marked offline: at the end of our job for this failure, or else now. */
+function findOfflineTime(node: string, failedMs: number | null, facts: FailureFacts): number | null {
+  const { nowMs, ssconf, entries, jobEnds } = facts;
+  if (!ssconf.offlineNodes.includes(node)) return null;
+
+  const submitted = entries.findLast((entry) => entry.event === 'offline-submitted' && entry.node === node);
+  const jobEndMs = submitted?.event === 'offline-submitted' ? jobEnds.get(submitted.job) : undefined;
+  const isForThisFailure = jobEndMs !== undefined && jobEndMs >= (failedMs ?? 0);
+  return isForThisFailure ? jobEndMs : nowMs;
+}
+
+/** Updates the list of instances that a failure has affected. */
+function followInstances(record: FailureRecord, facts: FailureFacts): HitInstance[] | null {
+  const { pass, cluster, nowMs } = facts;
+  if (pass === undefined || pass === 'off') return record.instances;
+
+  const hits = new Map(record.instances?.map((hit) => [hit.instance, hit]));
+  const gone = record.nodes.filter(({ returnedMs }) => returnedMs === null).map(({ node }) => node);
+
+  for (const instance of pass.facts.instances) {
+    const before = hits.get(instance.name);
+    if (before === undefined && hits.size >= MAX_INSTANCES) continue;
+
+    const after = followInstance(instance, before, { record, gone, pass, cluster, nowMs });
+    if (after === undefined) {
+      hits.delete(instance.name);
+    } else {
+      hits.set(instance.name, after);
+    }
+  }
+
+  const isComplete = pass.observation.cluster.unreadable.length === 0;
+  return isComplete ? dropUnwanted([...hits.values()], pass.facts) : [...hits.values()];
+}
+
+interface OutageFacts extends Pick<FailureFacts, 'cluster' | 'nowMs'> {
+  readonly record: FailureRecord;
+  /** The failed nodes that have not returned. */
+  readonly gone: readonly string[];
+  readonly pass: PassFacts;
+}
+
+/** Returns the updated outage of one instance, or undefined if the failure has not affected the instance. */
+function followInstance(
+  { name, primary, adminState, observed }: PassFacts['facts']['instances'][number],
+  before: HitInstance | undefined,
+  { record, gone, pass, cluster, nowMs }: OutageFacts,
+): HitInstance | undefined {
+  if (before?.hasKeptRunning === true && !gone.includes(before.to ?? '')) return before;
+
+  // An outage begins again if the instance's new node fails too.
+  let hit = before;
+  const shouldRun = adminState === 'up' && observed.state.kind !== 'user-down';
+  if (shouldRun && gone.includes(primary)) {
+    hit = beginOutage(name, before?.from ?? primary, gone, pass.observation, nowMs);
+  } else if (before?.runningMs === null && observed.state.kind === 'down') {
+    hit = { ...before, wasDown: true };
+  }
+
+  const isRunning = observed.state.kind === 'running' && findNodeState(cluster, primary) === 'member';
+  if (!isRunning || hit?.runningMs !== null) return hit;
+
+  return endOutage({ ...before, ...hit }, primary, record, { nowMs, jobs: pass.facts.jobs });
+}
+
+/**
+ * Ends the outage of an instance that runs again on the node `to`. Returns undefined if the instance never
+ * stopped, because its node was only cut off.
+ */
+function endOutage(
   { instance, from, wasDown }: HitInstance,
   to: string,
   { nodes, seenMs }: FailureRecord,
   { jobs, nowMs }: Pick<RepairSnapshot['facts'], 'jobs' | 'nowMs'>,
 ): HitInstance | undefined {
-  const ends = jobs.flatMap(({ instances, status, step, endedMs = 0 }) =>
-    instances.includes(instance) && status === 'success' && STARTS.includes(step) && endedMs > seenMs
-      ? [endedMs]
-      : [],
-  );
+  const ends = jobs
+    .filter(
+      (job) => job.instances.includes(instance) && job.status === 'success' && STARTS.includes(job.step),
+    )
+    .map(({ endedMs = 0 }) => endedMs)
+    .filter((endedMs) => endedMs > seenMs);
+
   const wasFenced = nodes.some(({ node, fencedMs }) => node === from && fencedMs !== null);
-  if (to === from && ends.length === 0 && !wasFenced && !wasDown) return undefined;
+  const hasNeverStopped = to === from && ends.length === 0 && !wasFenced && !wasDown;
+  if (hasNeverStopped) return undefined;
+
   return { instance, from, to, runningMs: ends.length === 0 ? nowMs : Math.max(...ends) };
 }
 
 /**
- * Nobody waits for an instance that a person has stopped or removed.
+ * Drops the open outages of instances that an administrator has stopped or removed.
  * Scenario: `an-instance-that-a-person-stops-during-a-recovery-is-not-missed`.
  */
 function dropUnwanted(
@@ -294,18 +404,20 @@ function dropUnwanted(
   { instances, jobs }: RepairSnapshot['facts'],
 ): HitInstance[] {
   const wanted = new Set([
-    ...instances.flatMap(({ name, adminState }) => (adminState === 'up' ? name : [])),
+    ...instances.filter(({ adminState }) => adminState === 'up').map(({ name }) => name),
     // A reinstallation stops its instance.
-    ...jobs.flatMap((job) => (job.step === 'reinstall' ? job.instances : [])),
+    ...jobs.filter(({ step }) => step === 'reinstall').flatMap((job) => job.instances),
   ]);
+
   return hits.filter(({ instance, runningMs }) => runningMs !== null || wanted.has(instance));
 }
 
 /**
- * A guest had no outage if it runs on another node, although no job has started it there.
+ * Begins the outage of an instance on a failed node. A guest that already runs on another node without a
+ * failover job is recorded as having kept running.
  * Scenario: `a-guest-that-was-never-away-has-no-outage-in-the-report`.
  */
-function beginHit(
+function beginOutage(
   instance: string,
   from: string,
   gone: readonly string[],
@@ -317,36 +429,48 @@ function beginHit(
   );
   const guests = isStarted ? [] : (instances.get(instance)?.guests ?? []);
   const to = guests.find(({ node, activity }) => activity === 'running' && !gone.includes(node))?.node;
+
   return to === undefined
     ? { instance, from, to: null, runningMs: null }
     : { instance, from, to, runningMs: nowMs, hasKeptRunning: true };
 }
 
+/** The repair steps that start a guest. */
 const STARTS: readonly (string | undefined)[] = ['start', 'failover', 'reinstall'];
 
+/** How long a record waits for a rebooted node to start its instances. */
 const BOOT_MS = 120_000;
 
-/** Each node is offline or back, and each instance runs or waits for a person. */
+/**
+ * Whether the recovery is over: each node is offline or back, and each instance runs or needs an
+ * administrator.
+ */
 function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs }: FailureFacts): boolean {
   if (nodes.some(({ offlineMs, returnedMs }) => offlineMs === null && returnedMs === null)) return false;
   if (pass === 'off') return true;
+
   const waiting = instances?.filter(({ runningMs }) => runningMs === null) ?? [];
   const homes = nodes.filter(({ node }) => waiting.some(({ from }) => from === node));
   if (homes.some((failed) => isStartExpected(failed, nowMs))) return false;
   if (nowMs - changedMs >= RECENT_MS) return true;
+
   const names = new Set(waiting.map(({ instance }) => instance));
-  return pass?.plan.instances.some((line) => names.has(line.instance) && isRepairProgressing(line)) === false;
+  if (pass === undefined) return false;
+  return !pass.plan.instances.some((plan) => names.has(plan.instance) && isRepairProgressing(plan));
 }
 
 /**
- * A node that has booted before it was marked offline starts its instances itself, when its daemons are up. While
- * ganeti-ha only observes, that is left to Ganeti's watcher, which comes every five minutes. And the instances of a node
- * that a person has marked offline wait for that person.
+ * Whether the instances of a failed node may still start without a repair.
+ *
+ * A node that boots before it is marked offline starts its instances once its daemons are up. In observe mode
+ * that is left to Ganeti's watcher, which runs every five minutes, or to the administrator who has marked the
+ * node offline.
  * Scenario: `observe-only-waits-for-the-watcher-and-for-a-person-before-it-reports`.
  */
 function isStartExpected({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode, nowMs: number): boolean {
-  const backMs = nowMs - (returnedMs ?? nowMs);
-  return withheld !== undefined && fencedMs === null
-    ? backMs < RECENT_MS
-    : offlineMs === null && backMs < BOOT_MS;
+  const sinceReturnMs = nowMs - (returnedMs ?? nowMs);
+  const isOnlyObserved = withheld !== undefined && fencedMs === null;
+  if (isOnlyObserved) return sinceReturnMs < RECENT_MS;
+
+  return offlineMs === null && sinceReturnMs < BOOT_MS;
 }

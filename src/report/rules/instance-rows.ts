@@ -1,30 +1,37 @@
-// The lines of a report about its instances: one for each, or one for each group if they are many.
+// Builds the instance rows of a failure report: one per instance, or one per group if there are many.
 
 import { formatCount, listSome } from '../../env/format.ts';
 import { type InstanceHealth, isUnwell } from '../../health/rules/instances.ts';
 
+/** The outage of one instance, as a failure report shows it. */
 export interface ReportInstance {
   readonly instance: string;
   readonly from: string;
-  /** Where it was started. Null, like `seconds`, if the recovery has not started it. */
+  /** The node on which the recovery started the instance, or null if it has not. */
   readonly to: string | null;
+  /** When the instance began to wait for its start, in seconds from the start of the report. */
   readonly sinceSeconds: number;
+  /** When the instance ran again, in seconds from the start of the report, or null if `to` is null. */
   readonly seconds: number | null;
-  /** Null if that is not known here, or if it was removed. */
+  /** The instance's current node and state, or null if they are unknown here or the instance was removed. */
   readonly now: Pick<InstanceHealth, 'node' | 'state'> | null;
 }
 
-/** A line of the report, and a bar on the page. `seconds`: when the last of its instances was started. */
+/** A line of the report, or a bar on the status page. `seconds` is when the last of its instances started. */
 export interface InstanceRow extends Pick<ReportInstance, 'sinceSeconds' | 'seconds'> {
   readonly text: string;
 }
 
-/** With the steps of a failure, this many lines fill a terminal. */
+/** The most instances that get a row each. Together with the steps of a failure, they fill a terminal. */
 const MAX_ROWS = 12;
 
-/** Groups many instances by what became of them. Input and result are sorted by their seconds, with null last. */
+/**
+ * Returns the rows for the instances, grouped by outcome if there are many. Keeps the order by `seconds`,
+ * null last.
+ */
 export function listInstanceRows(instances: readonly ReportInstance[]): readonly InstanceRow[] {
   if (instances.length <= MAX_ROWS) return instances.map((instance) => toRow([instance]));
+
   const byState = Map.groupBy(instances, (instance) =>
     [instance.to === null, isAsStarted(instance) || instance.now?.state].join(),
   );
@@ -33,40 +40,47 @@ export function listInstanceRows(instances: readonly ReportInstance[]): readonly
     .sort((left, right) => (left.seconds ?? 1e9) - (right.seconds ?? 1e9));
 }
 
-/** One line for instances of which the same is true, except for their nodes. It names those that need a look. */
+/**
+ * Returns one row for instances with the same outcome. A larger group is listed by name if it needs
+ * attention.
+ */
 export function toRow(group: readonly ReportInstance[]): InstanceRow {
   const names = group.map(({ instance }) => instance);
-  const started = group.flatMap(({ seconds }) => seconds ?? []);
+  const started = group.map(({ seconds }) => seconds).filter((seconds) => seconds !== null);
   const times = {
     sinceSeconds: Math.min(...group.map(({ sinceSeconds }) => sinceSeconds)),
     seconds: started.length === 0 ? null : Math.max(...started),
   };
-  if (group.length === 1) return { ...times, text: `${names[0]} ${describeFate(group)}` };
+  if (group.length === 1) return { ...times, text: `${names[0]} ${describeOutcome(group)}` };
+
   const first = started.length === 0 ? '' : `; the first ran after ${Math.min(...started).toFixed(1)} s`;
-  const needsLook = group.some(({ to, now }) => to === null || (now !== null && isUnwell(now)));
-  const named = needsLook ? `: ${listSome(names)}` : '';
-  return {
-    ...times,
-    text: `${formatCount(group.length, 'instance')} ${describeFate(group)}${named}${first}`,
-  };
+  const needsAttention = group.some(({ to, now }) => to === null || (now !== null && isUnwell(now)));
+  const named = needsAttention ? `: ${listSome(names)}` : '';
+  const count = formatCount(group.length, 'instance');
+  return { ...times, text: `${count} ${describeOutcome(group)}${named}${first}` };
 }
 
+/** Whether the instance still runs where the recovery started it, as far as is known. */
 function isAsStarted({ to, now }: ReportInstance): boolean {
   return now === null || (now.state === 'running' && now.node === to);
 }
 
-/** The rest of a sentence that begins with these instances. */
-function describeFate(group: readonly ReportInstance[]): string {
-  const [runs, is, was, it, them] =
-    group.length === 1 ? ['runs', 'is', 'was', 'it', 'it'] : ['run', 'are', 'were', 'they', 'them'];
-  const targets = group.flatMap(({ to }) => to ?? []);
+const SINGULAR = { runs: 'runs', is: 'is', was: 'was', it: 'it', them: 'it' };
+const PLURAL = { runs: 'run', is: 'are', was: 'were', it: 'they', them: 'them' };
+
+/** Describes what became of the instances, as a phrase that follows their names, such as "runs on node2". */
+function describeOutcome(group: readonly ReportInstance[]): string {
+  const { runs, is, was, it, them } = group.length === 1 ? SINGULAR : PLURAL;
+  const targets = group.map(({ to }) => to).filter((to) => to !== null);
   const state = group[0]?.now?.state ?? 'unknown';
-  const place = nameNodes(group.flatMap(({ now }) => now?.node ?? []));
+  const place = nameNodes(group.map(({ now }) => now?.node).filter((node) => typeof node === 'string'));
+
   if (targets.length > 0) {
     const since = group.every(isAsStarted) ? '' : `; now ${it} ${is} ${state} on ${place}`;
     return `${runs} on ${nameNodes(targets)}${since}`;
   }
-  // The record is older than `now`. So only `now` can say that an instance does not run.
+
+  // The record may be out of date, so only the current state can show that an instance is not running.
   if (state === 'unknown') return `${was} not seen running again`;
   if (state === 'down') return `${is} down`;
   if (state === 'busy') return `${is} on ${place}, and a job of Ganeti works on ${them}`;

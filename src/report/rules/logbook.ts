@@ -4,23 +4,24 @@ import type { CrashRecord, FailureRecord, Logbook, Message } from '../records.ts
 
 const MAX = { failures: 200, crashes: 500, messages: 60, characters: 400_000 } as const;
 
-/** An old and a new master that each saw a node fail within this time saw the same failure. */
+/** The longest time between two masters' records of a node that still counts as the same failure. */
 const SAME_FAILURE_MS = 300_000;
 
 /**
- * A message stays delivered, and a problem stays over, whichever copy says so. `own` wins if each master has made
- * a record of one failure.
+ * Merges two copies of the logbook. A message is delivered, and a problem is resolved, if either copy says
+ * so. If two masters have each recorded the same failure, the record in `own` is kept.
  */
 export function mergeLogbooks(own: Logbook, other: Logbook): Logbook {
   const onlyOwn = own.failures.filter(({ id }) => !other.failures.some((copy) => copy.id === id));
-  const withoutRivals = other.failures.filter(
-    (copy) =>
-      own.failures.some(({ id }) => id === copy.id) || !onlyOwn.some((known) => isSameFailure(known, copy)),
-  );
-  const failures = mergeById([...own.failures, ...withoutRivals], (known, copy) =>
+  const isDuplicate = (copy: FailureRecord): boolean =>
+    !own.failures.some(({ id }) => id === copy.id) && onlyOwn.some((known) => isSameFailure(known, copy));
+  const accepted = other.failures.filter((copy) => !isDuplicate(copy));
+
+  const failures = mergeById([...own.failures, ...accepted], (known, copy) =>
     copy.serial > known.serial ? copy : known,
   );
   const messages = mergeById([...own.messages, ...other.messages], mergeMessage);
+
   return shrink({
     failures: failures.sort((left, right) => left.seenMs - right.seenMs).slice(-MAX.failures),
     crashes: mergeCrashes([...own.crashes, ...other.crashes]).slice(-MAX.crashes),
@@ -38,10 +39,11 @@ function isSameFailure(left: FailureRecord, right: FailureRecord): boolean {
   const hadReturned = first.nodes.every(
     ({ returnedMs }) => returnedMs !== null && returnedMs <= second.seenMs,
   );
+
   return isSameNode && !hadReturned && second.seenMs - first.seenMs < SAME_FAILURE_MS;
 }
 
-/** Of each instance the record of its last crash counts, in the copy that knows most about it. */
+/** Keeps each instance's latest crash. Of two copies of that record, the more complete one is kept. */
 function mergeCrashes(records: readonly CrashRecord[]): CrashRecord[] {
   const progress = ({ restart, isTold }: CrashRecord): number => Number(restart !== null) + Number(isTold);
   const oldestFirst = records.toSorted(
@@ -50,6 +52,7 @@ function mergeCrashes(records: readonly CrashRecord[]): CrashRecord[] {
       left.instance.localeCompare(right.instance) ||
       progress(left) - progress(right),
   );
+
   const newest = new Map(oldestFirst.map(({ instance }, index) => [instance, index]));
   return oldestFirst.filter(({ instance }, index) => newest.get(instance) === index);
 }
@@ -62,14 +65,17 @@ function mergeMessage(message: Message, { open, waitsFor }: Message): Message {
   };
 }
 
-/** Drops the oldest entries. Messages that are done go first, and the newest failure stays. */
+/** Drops the oldest entries until the logbook fits its limits. The newest failure is always kept. */
 function shrink(logbook: Logbook): Logbook {
   const { failures, messages } = logbook;
   const hasTooMany = messages.length > MAX.messages;
   if (!hasTooMany && JSON.stringify([failures, messages]).length <= MAX.characters) return logbook;
-  const done = messages.find(({ open, waitsFor }) => open.length + waitsFor.length === 0);
+
   if (!hasTooMany && failures.length > 1) return shrink({ ...logbook, failures: failures.slice(1) });
-  const dropped = done ?? messages[0];
+
+  const finished = messages.find(({ open, waitsFor }) => open.length + waitsFor.length === 0);
+  const dropped = finished ?? messages[0];
   if (dropped === undefined) return logbook;
+
   return shrink({ ...logbook, messages: messages.filter((message) => message !== dropped) });
 }

@@ -1,4 +1,4 @@
-// Turns the record of a failure into its report. The command, the page and the notifications show the same one.
+// Turns a failure record into the report that `gnt-ha report`, the status page and the notifications show.
 
 import { formatCount, formatTime, listSome } from '../../env/format.ts';
 import { type ClusterHealth, isIncomplete } from '../../health/rules/health.ts';
@@ -10,10 +10,10 @@ import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
 import { adviseRecovery, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
 import { formatProblem } from '../../problems/problem.ts';
 import { formatRemedyLines } from '../../problems/remedy.ts';
-import type { FailedNode, FailureRecord } from '../records.ts';
+import type { FailedNode, FailureRecord, HitInstance } from '../records.ts';
 import { listInstanceRows, type ReportInstance, toRow } from './instance-rows.ts';
 
-/** `fencing`: nobody saw the node fail. It may have run until its power was cut. */
+/** The kind of event in a report. In a `fencing`, the node was not seen to fail before its power was cut. */
 export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
 
 const STEP_TEXTS = {
@@ -26,34 +26,45 @@ const STEP_TEXTS = {
 
 type ReportStepKind = keyof typeof STEP_TEXTS;
 
-/**
- * All seconds count from `atMs`, the first known moment of the failure. A step or an instance has waited since
- * `sinceSeconds`. Null means unknown. docs/reference/json.md describes each field.
- */
-export type Report = ReturnType<typeof makeReport>;
+/** A completed step of a recovery, which lasted from `sinceSeconds` to `seconds`. */
+interface ReportStep {
+  readonly step: ReportStepKind;
+  readonly node: string;
+  readonly sinceSeconds: number;
+  readonly seconds: number;
+}
 
-/** `health`: undefined if only the record is known. */
-export function makeReport(record: FailureRecord, health: ClusterHealth | undefined) {
+/** The report of one failure. Null means unknown. docs/reference/json.md describes each field. */
+export interface Report {
+  readonly id: string;
+  /** The first known moment of the failure, from which all seconds in the report count. */
+  readonly atMs: number;
+  readonly kind: ReportKind;
+  readonly nodes: readonly string[];
+  /** What happened to the nodes, such as "node3 failed". */
+  readonly what: string;
+  readonly notes: readonly string[];
+  /** The fencings that did not happen because the cluster was in observe mode. */
+  readonly wouldFence: readonly { readonly node: string; readonly atMs: number }[];
+  readonly isOver: boolean;
+  readonly result: string;
+  readonly steps: readonly ReportStep[];
+  readonly instances: readonly ReportInstance[] | null;
+  /** What an administrator still has to do. */
+  readonly left: readonly string[] | null;
+}
+
+/**
+ * Builds the report of a failure.
+ *
+ * @param health The cluster's current health, or undefined if only the record is available.
+ */
+export function makeReport(record: FailureRecord, health: ClusterHealth | undefined): Report {
   const times = listTimes(record);
   const atMs = Math.round(Math.min(record.seenMs, ...times.map(({ endMs }) => endMs)));
-  const toSeconds = (ms: number): number => Math.max(0, Math.round((ms - atMs) / 100) / 10);
-  const current = new Map(health?.instances?.map(({ instance, node, state }) => [instance, { node, state }]));
-  const hit = record.instances?.filter(({ hasKeptRunning }) => hasKeptRunning !== true);
-  const instances = hit?.map(({ instance, from, to, runningMs }): ReportInstance => {
-    const { offlineMs, returnedMs } = record.nodes.find(({ node }) => node === from) ?? {};
-    return {
-      instance,
-      from,
-      to,
-      sinceSeconds: toSeconds(
-        Math.min(offlineMs ?? returnedMs ?? atMs, runningMs ?? Number.POSITIVE_INFINITY),
-      ),
-      seconds: runningMs === null ? null : toSeconds(runningMs),
-      now: current.get(instance) ?? null,
-    };
-  });
-  const sorted = instances?.sort((left, right) => (left.seconds ?? 1e9) - (right.seconds ?? 1e9)) ?? null;
+  const instances = listOutages(record, health, atMs);
   const kind = findKind(record.nodes);
+
   return {
     id: record.id,
     atMs,
@@ -61,96 +72,175 @@ export function makeReport(record: FailureRecord, health: ClusterHealth | undefi
     nodes: record.nodes.map(({ node }) => node),
     what: describeNodes(record.nodes),
     notes: listNotes(record),
-    wouldFence: record.nodes.flatMap((failed) => findWouldFence(failed) ?? []),
+    wouldFence: record.nodes.map(findWouldFence).filter((fencing) => fencing !== undefined),
     isOver: record.endedMs !== null,
-    result: describeResult(record, sorted, times[0]?.step),
-    steps: times.map(({ sinceMs, endMs, ...step }) => ({
-      ...step,
-      sinceSeconds: toSeconds(sinceMs),
-      seconds: toSeconds(endMs),
+    result: describeResult(record, instances, times[0]?.step),
+    steps: times.map(({ step, node, sinceMs, endMs }) => ({
+      step,
+      node,
+      sinceSeconds: toSeconds(sinceMs - atMs),
+      seconds: toSeconds(endMs - atMs),
     })),
-    instances: sorted,
-    left: kind === 'rehearsal' ? [] : health === undefined ? null : listLeft(record, sorted ?? [], health),
+    instances,
+    left: kind === 'rehearsal' ? [] : listRemainingWork(record, instances ?? [], health),
   };
 }
 
-/** Mail, page, status and alerts all call a failure, a fencing and a rehearsal by this word. */
+/** Converts a duration to seconds with one decimal. A negative duration becomes zero. */
+function toSeconds(durationMs: number): number {
+  return Math.max(0, Math.round(durationMs / 100) / 10);
+}
+
+/** Lists the instances that had an outage, in the order in which they ran again. */
+function listOutages(
+  record: FailureRecord,
+  health: ClusterHealth | undefined,
+  atMs: number,
+): Report['instances'] {
+  if (record.instances === null) return null;
+
+  const current = new Map(health?.instances?.map(({ instance, node, state }) => [instance, { node, state }]));
+  const toOutage = ({ instance, from, to, runningMs }: HitInstance): ReportInstance => {
+    const failed = record.nodes.find(({ node }) => node === from);
+    const startableMs = failed?.offlineMs ?? failed?.returnedMs ?? atMs;
+    const sinceMs = Math.min(startableMs, runningMs ?? Number.POSITIVE_INFINITY);
+
+    return {
+      instance,
+      from,
+      to,
+      sinceSeconds: toSeconds(sinceMs - atMs),
+      seconds: runningMs === null ? null : toSeconds(runningMs - atMs),
+      now: current.get(instance) ?? null,
+    };
+  };
+
+  return record.instances
+    .filter(({ hasKeptRunning }) => hasKeptRunning !== true)
+    .map(toOutage)
+    .sort((left, right) => (left.seconds ?? 1e9) - (right.seconds ?? 1e9));
+}
+
+/**
+ * Classifies an event as a failure, a fencing or a rehearsal. Mail, page, status and alerts all use this
+ * word.
+ */
 export function findKind(nodes: readonly FailedNode[]): ReportKind {
   if (nodes.some(({ hasFailed }) => hasFailed)) return 'failure';
+
   const isRehearsal = nodes.every(({ request }) => findRequesterOf(request?.client ?? '') === 'rehearsal');
   return isRehearsal ? 'rehearsal' : 'fencing';
 }
 
 function describeNodes(nodes: readonly FailedNode[]): string {
-  const groups = Map.groupBy(nodes, ({ hasFailed, fencedMs }) =>
-    hasFailed ? 'failed' : fencedMs === null ? 'left the cluster' : 'fenced',
-  );
+  const groups = Map.groupBy(nodes, ({ hasFailed, fencedMs }) => {
+    if (hasFailed) return 'failed';
+    return fencedMs === null ? 'left the cluster' : 'fenced';
+  });
+
   const parts = [...groups].map(([verb, group]) => {
     const names = listSome(group.map(({ node }) => node));
-    return verb === 'fenced' ? `${names} ${group.length === 1 ? 'was' : 'were'} fenced` : `${names} ${verb}`;
+    if (verb !== 'fenced') return `${names} ${verb}`;
+    return group.length === 1 ? `${names} was fenced` : `${names} were fenced`;
   });
   return parts.join(' and ');
 }
 
 function listNotes({ nodes, instances }: FailureRecord): readonly string[] {
-  const kept = (instances ?? []).filter(({ hasKeptRunning }) => hasKeptRunning === true);
   return [
     ...nodes.flatMap(describeWithheld),
-    ...nodes.flatMap((failed) => describeCause(failed) ?? []),
-    ...nodes.flatMap(({ node, heldFor }) =>
-      heldFor === undefined ? [] : `The fencing of ${node} was held back ${HOLD_TEXTS[heldFor]}.`,
-    ),
-    ...nodes
-      .filter(({ hasFailedFencing }) => hasFailedFencing)
-      .map(({ node }) => `Attempts to fence ${node} have failed. See: gnt-ha check`),
-    ...nodes
-      .filter(
-        ({ isConfirmed, request }) => isConfirmed && findRequesterOf(request?.client ?? '') !== 'recover',
-      )
-      .map(({ node }) => `An administrator confirmed with gnt-ha recover that ${node} is off.`),
-    ...kept.map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`),
-    ...(instances ?? []).flatMap(({ instance, from, givenUpSinceMs: sinceMs }) =>
-      sinceMs === undefined ? [] : `${instance}: ${describeGivenUp({ node: from, sinceMs })}.`,
-    ),
+    ...nodes.map(describeCause).filter((cause) => cause !== undefined),
+    ...listFencingNotes(nodes),
+    ...listInstanceNotes(instances ?? []),
   ];
 }
 
-/** A node that has returned while its fencing would have been held back is no false alarm. */
-function findWouldFence({ node, withheld, returnedMs }: FailedNode) {
+function listFencingNotes(nodes: readonly FailedNode[]): readonly string[] {
+  const notes: string[] = [];
+
+  for (const { node, heldFor } of nodes) {
+    if (heldFor !== undefined) notes.push(`The fencing of ${node} was held back ${HOLD_TEXTS[heldFor]}.`);
+  }
+
+  for (const { node, hasFailedFencing } of nodes) {
+    if (hasFailedFencing) notes.push(`Attempts to fence ${node} have failed. See: gnt-ha check`);
+  }
+
+  // `describeCause` already mentions the confirmation if `gnt-ha recover` made the recorded request.
+  for (const { node, isConfirmed, request } of nodes) {
+    if (isConfirmed && findRequesterOf(request?.client ?? '') !== 'recover') {
+      notes.push(`An administrator confirmed with gnt-ha recover that ${node} is off.`);
+    }
+  }
+
+  return notes;
+}
+
+function listInstanceNotes(instances: readonly HitInstance[]): readonly string[] {
+  const notes = instances
+    .filter(({ hasKeptRunning }) => hasKeptRunning === true)
+    .map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`);
+
+  for (const { instance, from, givenUpSinceMs: sinceMs } of instances) {
+    if (sinceMs !== undefined) notes.push(`${instance}: ${describeGivenUp({ node: from, sinceMs })}.`);
+  }
+
+  return notes;
+}
+
+/**
+ * Returns when an armed cluster would have fenced the node, unless the node returned within the fencing
+ * delay.
+ */
+function findWouldFence({
+  node,
+  withheld,
+  returnedMs,
+}: FailedNode): Report['wouldFence'][number] | undefined {
   if (withheld === undefined) return undefined;
+
   const isInTime = withheld.heldFor !== undefined && returnedMs !== null && returnedMs < withheld.atMs;
   return isInTime ? undefined : { node, atMs: withheld.atMs };
 }
 
-/** Whether the node is gone, and waits for `gnt-ha recover`. */
+/** Whether a node that failed in observe mode is still gone, and needs `gnt-ha recover`. */
 export function isUnhandled({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode): boolean {
   return withheld !== undefined && fencedMs === null && offlineMs === null && returnedMs === null;
 }
 
+/** Describes what an armed cluster would have done about a node that failed in observe mode. */
 function describeWithheld(failed: FailedNode): readonly string[] {
   const { node, withheld } = failed;
   if (withheld === undefined) return [];
+
   const { atMs, heldFor, wasMaster } = withheld;
-  const wait =
-    heldFor === undefined
-      ? []
-      : [`Armed, ganeti-ha would have held the fencing of ${node} back ${HOLD_TEXTS[heldFor]}.`];
-  if (findWouldFence(failed) === undefined) {
-    return [...wait, `${node} was back before ${formatTime(atMs)}, so it would have kept its power.`];
+  const notes: string[] = [];
+  if (heldFor !== undefined) {
+    notes.push(`Armed, ganeti-ha would have held the fencing of ${node} back ${HOLD_TEXTS[heldFor]}.`);
   }
-  const role = wasMaster ? 'moved the master role, ' : '';
-  const rest = `Then it would have ${role}marked the node offline, and started its instances on other nodes, as far as their tags allow.`;
-  return [
-    ...wait,
-    `${heldFor === undefined ? 'Armed, ganeti-ha' : 'It'} would have fenced ${node} at ${formatTime(atMs)}.`,
-    ...(failed.offlineMs === null ? [rest] : []),
-    ...(isUnhandled(failed) ? formatRemedyLines(adviseRecovery(node)) : []),
-  ];
+  if (findWouldFence(failed) === undefined) {
+    return [...notes, `${node} was back before ${formatTime(atMs)}, so it would have kept its power.`];
+  }
+
+  const subject = heldFor === undefined ? 'Armed, ganeti-ha' : 'It';
+  notes.push(`${subject} would have fenced ${node} at ${formatTime(atMs)}.`);
+  if (failed.offlineMs === null) {
+    const role = wasMaster ? 'moved the master role, ' : '';
+    notes.push(
+      `Then it would have ${role}marked the node offline, and started its instances on other nodes, as far as their tags allow.`,
+    );
+  }
+  if (isUnhandled(failed)) notes.push(...formatRemedyLines(adviseRecovery(node)));
+
+  return notes;
 }
 
-/** Undefined as long as there is no sign of a fencing. */
+/**
+ * Describes who requested the fencing of a node, and why. Returns undefined while there is no sign of one.
+ */
 function describeCause({ node, request, fencedMs }: FailedNode): string | undefined {
   if (request === null) return fencedMs === null ? undefined : `It is not known why ${node} was fenced.`;
+
   const { client, origin, reason } = request;
   const requested = `The fencing of ${node} was requested`;
   const byRequester = {
@@ -166,10 +256,11 @@ function describeCause({ node, request, fencedMs }: FailedNode): string | undefi
     person: `${requested} manually, with gnt-ha fence on ${origin}.`,
     other: `${requested} manually, with ${client.replace(/\.\d+$/, '')} on ${origin}.`,
   };
+
   return byRequester[findRequesterOf(client)];
 }
 
-/** Two of Pacemaker's reasons say nothing to somebody who does not know Pacemaker. */
+/** Returns an explanation for the two fencing reasons that only Pacemaker experts understand. */
 function explainReason(reason: string): string {
   if (reason.endsWith(' failed there')) return ' Usually the stop of that resource has failed or hung.';
   return reason === 'node is unclean'
@@ -177,8 +268,13 @@ function explainReason(reason: string): string {
     : '';
 }
 
-/** Each step of a node begins when the one before it ends. */
-function listTimes({ nodes, masters }: FailureRecord) {
+interface TimedStep extends Pick<ReportStep, 'step' | 'node'> {
+  readonly sinceMs: number;
+  readonly endMs: number;
+}
+
+/** Lists the completed steps of a recovery by their end. A node's step begins when its previous step ends. */
+function listTimes({ nodes, masters }: FailureRecord): readonly TimedStep[] {
   const steps = nodes.flatMap(({ node, diedMs, noticedMs, fencedMs, offlineMs }) => {
     const master = masters.find(({ from }) => from === node);
     const all: readonly (readonly [ReportStepKind, string, number | null])[] = [
@@ -188,16 +284,21 @@ function listTimes({ nodes, masters }: FailureRecord) {
       ['master', master?.to ?? '', master?.atMs ?? null],
       ['offline', node, offlineMs],
     ];
-    const done = all.flatMap(([step, name, endMs]) => (endMs === null ? [] : [{ step, node: name, endMs }]));
-    return done.map((step, index) => ({
-      ...step,
-      sinceMs: Math.min(step.endMs, done[index - 1]?.endMs ?? step.endMs),
-    }));
+
+    const done: TimedStep[] = [];
+    for (const [step, name, endMs] of all) {
+      if (endMs === null) continue;
+
+      const sinceMs = Math.min(endMs, done.at(-1)?.endMs ?? endMs);
+      done.push({ step, node: name, endMs, sinceMs });
+    }
+    return done;
   });
+
   return steps.sort((left, right) => left.endMs - right.endMs);
 }
 
-/** If nobody knows when the node died, the seconds are not those of the whole outage. */
+/** Summarizes the outcome of a recovery in one sentence. `first` is the earliest step whose time is known. */
 function describeResult(
   record: FailureRecord,
   instances: readonly ReportInstance[] | null,
@@ -208,7 +309,8 @@ function describeResult(
   if (nodes.some(isUnhandled)) return `Nothing was done, because ${ONLY_OBSERVES}.`;
   if (endedMs === null && !instances?.length) return 'The recovery is not complete.';
   if (instances === null) return 'Nothing is known about its instances.';
-  const seconds = instances.flatMap((instance) => instance.seconds ?? []);
+
+  const seconds = instances.map((instance) => instance.seconds).filter((value) => value !== null);
   const all = formatCount(instances.length, 'instance');
   if (endedMs === null) return `The recovery is not complete: ${seconds.length} of ${all} started so far.`;
   if (instances.length === 0) {
@@ -216,42 +318,58 @@ function describeResult(
       ? 'It came back without being fenced, and no instance had to be started.'
       : 'No instance had to be started.';
   }
-  const missed = instances.filter((instance) => instance.seconds === null);
-  const late = new Map(record.instances?.map(({ instance, lateOn }) => [instance, lateOn]));
-  const down = missed.filter(({ instance, now }) => !late.get(instance) && now?.state !== 'running');
-  if (down.length > 0) return `${down.length} of ${all} did not come back.`;
-  const isHome = missed.every(({ instance, from, now }) => (late.get(instance) ?? now?.node) === from);
-  const when = isHome ? 'with the node' : 'later';
-  if (missed.length > 0) return `${missed.length} of ${all} came back only ${when}.`;
+  if (seconds.length < instances.length) return describeMissed(record, instances);
+
+  // If the time of death is unknown, the seconds do not cover the whole outage, so name their starting point.
   const time = `${Math.max(...seconds).toFixed(1)} s`;
   if (isDeath(first)) return `${all} ran again after ${time}.`;
-  return `${all} ran again ${time} after ${first === 'fenced' ? 'the fencing' : 'the failure was noticed'}.`;
+
+  const start = first === 'fenced' ? 'the fencing' : 'the failure was noticed';
+  return `${all} ran again ${time} after ${start}.`;
+}
+
+/** Describes the instances that had not started when the recovery ended. */
+function describeMissed(record: FailureRecord, instances: readonly ReportInstance[]): string {
+  const all = formatCount(instances.length, 'instance');
+  const missed = instances.filter((instance) => instance.seconds === null);
+  const late = new Map(record.instances?.map(({ instance, lateOn }) => [instance, lateOn]));
+
+  const down = missed.filter(({ instance, now }) => !late.get(instance) && now?.state !== 'running');
+  if (down.length > 0) return `${down.length} of ${all} did not come back.`;
+
+  const isHome = missed.every(({ instance, from, now }) => (late.get(instance) ?? now?.node) === from);
+  const when = isHome ? 'with the node' : 'later';
+  return `${missed.length} of ${all} came back only ${when}.`;
 }
 
 function isDeath(step: ReportStepKind | undefined): boolean {
   return step === 'died' || step === 'noticed';
 }
 
-/** The cluster's problems belong to a failure while one of its nodes or instances is not well. */
-function listLeft(
+/** Lists what an administrator still has to do after a failure, or returns null if that is unknown. */
+function listRemainingWork(
   { nodes, endedMs }: FailureRecord,
   instances: readonly ReportInstance[],
-  health: ClusterHealth,
+  health: ClusterHealth | undefined,
 ): readonly string[] | null {
+  if (health === undefined) return null;
+
+  // The cluster's problems are attributed to a failure as long as any of its nodes or instances is unhealthy.
   const isOpen =
     endedMs === null ||
     nodes.some(({ node }) => health.problems.some((problem) => problem.node === node)) ||
     instances.some(({ now }) => now !== null && isUnwell(now));
   if (isOpen || isIncomplete(health)) return health.problems.map(formatProblem);
   if (health.instances === null) return null;
-  const homes = new Set(
-    instances.flatMap(({ from, now }) => (now !== null && now.node !== from ? [from] : [])),
-  );
+
+  const displaced = instances.filter(({ from, now }) => now !== null && now.node !== from);
+  const homes = new Set(displaced.map(({ from }) => from));
   return [...homes].map((node) => `To return the instances of ${node}: gnt-ha readmit --bring-back ${node}`);
 }
 
-/** For example `h3.example.org failed at 2026-11-21 18:00:30 UTC`. A node may have failed long before its fencing. */
+/** Returns the headline of a report, such as `h3.example.org failed at 2026-11-21 18:00:30 UTC`. */
 export function describeFailure({ kind, what, atMs, steps }: Report): string {
+  // A node may have failed long before it was fenced.
   const first = steps[0]?.step;
   const isExact = isDeath(first) || (first === 'fenced' && kind !== 'failure');
   return `${what} ${isExact ? 'at' : 'no later than'} ${formatTime(atMs)}`;
@@ -261,25 +379,40 @@ export function describeReportStep({ step, node }: Report['steps'][number]): str
   return STEP_TEXTS[step].replace('NODE', node);
 }
 
-/** `health`: the one that the report was made with. `isAll`: one line for each instance, however many there are. */
+/**
+ * Formats a report as plain text.
+ *
+ * @param health The health that the report was built with.
+ * @param isAll Whether to show one row for each instance, however many there are.
+ */
 export function formatReport(report: Report, health?: ClusterHealth, isAll = false): string {
-  const problems = new Map(
-    health?.problems.map((found) => [formatProblem(found), formatProblemLines(found)]),
-  );
-  const { steps, left } = report;
   const instances = report.instances ?? [];
   const rows = isAll ? instances.map((instance) => toRow([instance])) : listInstanceRows(instances);
-  const formatRow = (seconds: number | null, text: string): string =>
-    `${(seconds === null ? '-' : `${seconds.toFixed(1)} s`).padStart(9)}  ${text}`;
-  return [
+
+  const lines = [
     `${describeFailure(report)}. ${report.result}`,
     ...report.notes,
     '',
-    ...steps.map((step) => formatRow(step.seconds, describeReportStep(step))),
+    ...report.steps.map((step) => formatRow(step.seconds, describeReportStep(step))),
     ...rows.map(({ seconds, text }) => formatRow(seconds, text)),
-    ...(rows.length < instances.length ? ['', 'To list every instance, run: gnt-ha report --all'] : []),
-    ...(left === null ? [] : ['', left.length === 0 ? 'No action is needed.' : 'action needed:']),
-    ...(left ?? []).flatMap((text) => problems.get(text) ?? text).map((text) => `  ${text}`),
-    '',
-  ].join('\n');
+  ];
+  if (rows.length < instances.length) lines.push('', 'To list every instance, run: gnt-ha report --all');
+  if (report.left !== null) lines.push('', ...formatRemainingWork(report.left, health));
+
+  return `${lines.join('\n')}\n`;
+}
+
+function formatRow(seconds: number | null, text: string): string {
+  const time = seconds === null ? '-' : `${seconds.toFixed(1)} s`;
+  return `${time.padStart(9)}  ${text}`;
+}
+
+function formatRemainingWork(left: readonly string[], health: ClusterHealth | undefined): readonly string[] {
+  if (left.length === 0) return ['No action is needed.'];
+
+  const problems = new Map(
+    health?.problems.map((problem) => [formatProblem(problem), formatProblemLines(problem)]),
+  );
+  const lines = left.flatMap((text) => problems.get(text) ?? text);
+  return ['action needed:', ...lines.map((line) => `  ${line}`)];
 }
