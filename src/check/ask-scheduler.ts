@@ -1,4 +1,4 @@
-// Asks Pacemaker's scheduler about each failure of `gnt-ha check`, with few runs in a large cluster.
+// Simulates node failures with Pacemaker's scheduler for `gnt-ha check`, using few runs in a large cluster.
 
 import { findNode } from '../cluster/rules/node.ts';
 import { keepsQuorumWithout, listMayBeOff } from '../cluster/rules/quorum.ts';
@@ -13,38 +13,39 @@ import { type CheckFacts, listPacemakerNodes, type SimulatedFailure } from './ru
 type CibFacts = Pick<CheckFacts, 'snapshot' | 'votes' | 'placement'>;
 
 /**
- * Up to this many failures, each has a run of its own. A run takes a core for 0.07 s with 6 nodes, and for 2 s with 32,
- * however many of them fail (run, 2.1.5).
+ * The most failures that are simulated one by one. A run uses a core for 0.07 s with 6 nodes and for 2 s with
+ * 32, however many of them fail (observed with Pacemaker 2.1.5).
  */
 const MAX_SINGLE_RUNS = 4;
 
-/** `failures`: for each one, Ganeti's names of the nodes that fail together. `atOnce`: how many runs at a time. */
+/**
+ * Returns what Pacemaker would do after each of the failures.
+ *
+ * @param failures For each failure, the Ganeti names of the nodes that fail together.
+ * @param atOnce How many scheduler runs may be active at a time.
+ */
 export async function askScheduler(
   env: Env,
-  cluster: CibFacts,
+  facts: CibFacts,
   failures: readonly (readonly string[])[],
   atOnce: number,
 ): Promise<readonly SimulatedFailure[]> {
-  const groups = failures.length > MAX_SINGLE_RUNS ? groupPlainNodes(cluster, failures.flat()) : [];
+  const groups = failures.length > MAX_SINGLE_RUNS ? groupPlainNodes(facts, failures.flat()) : [];
   const grouped = groups.flat();
   const singles = failures.filter((failed) => !failed.some((node) => grouped.includes(node)));
+
   const askAlone = async (failed: readonly string[]): Promise<SimulatedFailure> => ({
     failed,
-    schedule: await runScheduler(env, cluster, failed, hasQuorumWithout(cluster, failed)),
+    schedule: await runScheduler(env, facts, failed, hasQuorumWithout(facts, failed)),
   });
-  const askTogether = async (group: readonly string[]): Promise<readonly SimulatedFailure[]> => {
-    const answer = await runScheduler(env, cluster, group, true);
-    return group.flatMap((node) => {
-      const schedule = selectPlainSchedule(cluster, answer, node);
-      return schedule === undefined ? [] : [{ failed: [node], schedule }];
-    });
-  };
   const runs = [
-    ...groups.map((group) => () => askTogether(group)),
+    ...groups.map((group) => () => askTogether(env, facts, group)),
     ...singles.map((failed) => async () => [await askAlone(failed)]),
   ];
-  const first = (await mapLimited(runs, atOnce, (run) => run())).flat();
-  const answered = new Map(first.map((failure) => [failure.failed.join(), failure]));
+  const results = await mapLimited(runs, atOnce, (run) => run());
+  const answered = new Map(results.flat().map((failure) => [failure.failed.join(), failure]));
+
+  // A node for which the run of its group was inconclusive gets a run of its own.
   return await mapLimited(
     failures,
     atOnce,
@@ -53,31 +54,54 @@ export async function askScheduler(
 }
 
 /**
- * Returns the nodes whose failure should change nothing but their own state: the members, and the remote nodes. These
- * two do not fail in one run, because a remote node loses its connection with a member.
+ * Simulates the failure of a whole group in one run, and returns the results that hold for each node alone.
  */
-function groupPlainNodes(cluster: CibFacts, nodes: readonly string[]): readonly (readonly string[])[] {
-  if (cluster.placement === undefined) return [];
-  const masters = findPacemakerMasters(cluster.placement);
+async function askTogether(
+  env: Env,
+  facts: CibFacts,
+  group: readonly string[],
+): Promise<readonly SimulatedFailure[]> {
+  const answer = await runScheduler(env, facts, group, true);
+
+  const failures: SimulatedFailure[] = [];
+  for (const node of group) {
+    const schedule = selectPlainSchedule(facts, answer, node);
+    if (schedule !== undefined) failures.push({ failed: [node], schedule });
+  }
+
+  return failures;
+}
+
+/**
+ * Groups the nodes whose failure should affect nothing but themselves. Members and remote nodes form separate
+ * groups, because the failure of a member also breaks the remote connections that it holds.
+ */
+function groupPlainNodes(facts: CibFacts, nodes: readonly string[]): readonly (readonly string[])[] {
+  if (facts.placement === undefined) return [];
+
+  const masters = findPacemakerMasters(facts.placement);
   const plain = nodes.flatMap((node) =>
-    findOnlineNodes(cluster, [node])
-      .filter(({ name }) => !masters.includes(name) && hasQuorumWithout(cluster, [node]))
+    findOnlineNodes(facts, [node])
+      .filter(({ name }) => !masters.includes(name) && hasQuorumWithout(facts, [node]))
       .map(({ type }) => ({ node, type })),
   );
+
   return [...Map.groupBy(plain, ({ type }) => type).values()].map((group) => group.map(({ node }) => node));
 }
 
 /**
- * Returns the schedule for one node from that of its whole group. Undefined unless the node is fenced, and the master
- * keeps both its roles. Any other answer may be caused by another node of the group.
+ * Derives the schedule for one node's failure from that of its whole group. Returns undefined unless the node
+ * is fenced and the master keeps both roles, because another node of the group may have caused any other
+ * result.
  */
-function selectPlainSchedule(cluster: CibFacts, answer: ScheduleAnswer, node: string): Schedule | undefined {
-  const name = findNode(cluster.snapshot.cluster, node).pacemaker?.name ?? '';
-  if (answer.kind === 'unknown' || cluster.placement === undefined) return undefined;
+function selectPlainSchedule(facts: CibFacts, answer: ScheduleAnswer, node: string): Schedule | undefined {
+  const name = findNode(facts.snapshot.cluster, node).pacemaker?.name ?? '';
+  if (answer.kind === 'unknown' || facts.placement === undefined) return undefined;
+
   const { fenced, masters, withNodeRole } = answer;
   const isMasterKept =
     masters.length === 1 &&
-    masters.join() === findPacemakerMasters(cluster.placement).join() &&
+    masters.join() === findPacemakerMasters(facts.placement).join() &&
     masters.every((master) => withNodeRole.includes(master));
   return isMasterKept && fenced.includes(name) ? { ...answer, fenced: [name] } : undefined;
 }
@@ -94,17 +118,18 @@ function hasQuorumWithout({ snapshot, votes }: CibFacts, failed: readonly string
 
 async function runScheduler(
   env: Env,
-  cluster: CibFacts,
+  facts: CibFacts,
   failed: readonly string[],
   hasQuorum: boolean,
 ): Promise<ScheduleAnswer> {
-  const { votes, placement } = cluster;
+  const { votes, placement } = facts;
   if (votes.kind === 'unknown') return votes;
   if (placement === undefined) return { kind: 'unknown', message: 'crm_mon does not list the resources' };
-  return await querySchedule(env, findOnlineNodes(cluster, failed), hasQuorum, placement.instances);
+
+  return await querySchedule(env, findOnlineNodes(facts, failed), hasQuorum, placement.instances);
 }
 
-/** What one member would do if it lost its network. */
+/** Asks the scheduler what a member would do if it were cut off from all other members. */
 export function askAboutIsolation(env: Env, snapshot: NodesSnapshot): Promise<ScheduleAnswer> {
   const members = listPacemakerNodes(snapshot).filter(({ type, online }) => type === 'member' && online);
   return querySchedule(env, members.slice(1), false, []);

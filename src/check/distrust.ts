@@ -11,7 +11,9 @@ import { type CheckFacts, isOnMaster, listPacemakerNodes } from './rules/facts.t
 import { collectFencingFacts } from './rules/fencing-plan.ts';
 import { planDistrust } from './rules/wrong-devices.ts';
 
-/** Brings the records in line with the answers of a check on the master. Returns whether one has changed. */
+/**
+ * Updates the list of distrusted fence devices after a check on the master. Returns whether the list changed.
+ */
 export async function updateDistrust(env: Env, facts: CheckFacts): Promise<boolean> {
   const { setup, snapshot } = facts;
   const canFence = hasQuorum(snapshot.cluster) && isFencingOn(snapshot.cluster);
@@ -34,8 +36,9 @@ async function storeIfCertain(env: Env, snapshot: NodesSnapshot, record: Distrus
 }
 
 /**
- * Whether a node has been running since the snapshot. A node that has just lost its power is still a member for some
- * seconds, and its device rightly says "off". Scenario: `a-node-that-dies-during-a-check-is-fenced-by-its-bmc`.
+ * Whether a node has been running since the snapshot. A node that has just lost its power is still a member
+ * for some seconds, and its device rightly says "off".
+ * Scenario: `a-node-that-dies-during-a-check-is-fenced-by-its-bmc`.
  */
 async function hasStayedUp(env: Env, { cluster, ssconf }: NodesSnapshot, name: string): Promise<boolean> {
   const [asked] = await askNetwork(env, [ganetiNameOf(cluster, name) ?? name], ssconf);

@@ -1,4 +1,5 @@
-// Which names of the cluster this node could not find without a name server. It asks no server, so it never waits.
+// Finds the cluster's names that this node cannot resolve without DNS. Only files are read, so nothing
+// blocks.
 
 import * as v from 'valibot';
 import {
@@ -14,38 +15,48 @@ import { readText } from '../env/process.ts';
 import type { ConfiguredDevice } from '../fencing/devices.ts';
 import { readClusterName, readSsconf } from '../ganeti/ssconf.ts';
 
+/** The schema of a node's report on how much it depends on DNS. */
 export const LOOKUPS = v.object({
-  /** Of the nodes and the cluster. */
+  /** The node names and the cluster name that are missing from /etc/hosts. */
   names: v.array(v.string()),
-  /** Of the BMCs and other fence devices. */
+  /** The host names of BMCs and other fence devices that are missing from /etc/hosts. */
   devices: v.array(v.string()),
-  /** Names to which a line of setup gives another address than Ganeti has now. */
+  /** The names whose address, as setup wrote it to /etc/hosts, no longer matches Ganeti's. */
   outdated: v.optional(v.array(v.string())),
-  /** A server is asked before /etc/hosts. */
+  /** Whether the resolver asks a name server before it reads /etc/hosts. */
   isServerFirst: v.boolean(),
 });
 
 export type Lookups = v.InferOutput<typeof LOOKUPS>;
 
-/** Returns the names that are not in /etc/hosts. Undefined if ssconf cannot be read. */
+/**
+ * Reports the names that are missing or outdated in /etc/hosts. Returns undefined if ssconf cannot be read.
+ */
 export function reportLookups(
   { files, host }: Pick<Env, 'files' | 'host'>,
   devices: readonly ConfiguredDevice[],
 ): Lookups | undefined {
   const { ssconf } = readSsconf(files);
   if (ssconf === undefined) return undefined;
+
   const entries = parseHosts(readText({ files }, HOSTS_FILE));
   const findMissing = (names: readonly string[], like?: string): string[] =>
     [...new Set(names)].filter((name) => isHostName(name) && !isListed(entries, name, like));
+
   const { nodeList, masterIp, primaryIps } = ssconf;
   const cluster = readClusterName(files) ?? '';
   const inGaneti = new Map([...primaryIps, [cluster, masterIp]]);
+  const outdated: string[] = [];
+  for (const { isOwn, address, names } of entries) {
+    const [name = ''] = names;
+    const current = inGaneti.get(name);
+    if (isOwn && current !== undefined && current !== address) outdated.push(name);
+  }
+
   return {
     // Each daemon, job and command of Ganeti begins with a lookup of `uname -n`.
     names: findMissing([host.nodename, ...nodeList, cluster], masterIp),
-    outdated: entries.flatMap(({ isOwn, address, names: [name = ''] }) =>
-      isOwn && address !== (inGaneti.get(name) ?? address) ? [name] : [],
-    ),
+    outdated,
     devices: findMissing(devices.map(({ options }) => options.ip ?? options.ipaddr ?? '')),
     isServerFirst: asksServerFirst(readText({ files }, NSSWITCH_FILE)),
   };

@@ -1,4 +1,4 @@
-// Tries on a master candidate the programs that a master failover runs.
+// Checks on a master candidate that the programs needed for a master failover can start.
 
 import type { Env, Outcome } from '../env/env.ts';
 import { TRIED_PROGRAM } from '../env/paths.ts';
@@ -6,12 +6,19 @@ import { uptimeMs } from '../env/process.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
-/** A clause that follows the name of the node. A doubt may be an obstacle, or only a busy node. */
+/**
+ * A reason why a node cannot become master, as a phrase that follows the node's name.
+ * A `doubt` is a timeout, which may only mean that the node is busy.
+ */
 export type Obstacle = string | { readonly doubt: string };
 
 const TIMEOUT_MS = 15_000;
 
-/** Returns an entry for each program, which is undefined if it starts. `mayRemember`: see `tryGntCluster`. */
+/**
+ * Starts each program that a master needs, and returns its obstacle, or undefined if it works.
+ *
+ * @param mayRemember Whether a cached success of `gnt-cluster` may be used.
+ */
 export function tryMasterPrograms(env: Env, mayRemember: boolean): Promise<(Obstacle | undefined)[]> {
   return Promise.all([
     tryGntCluster(env, mayRemember),
@@ -32,19 +39,23 @@ function findObstacle(program: string, outcome: Outcome): Obstacle | undefined {
     : `cannot run ${program}: ${describeOutcome(outcome).slice(-200)}`;
 }
 
-/** The last start of `gnt-cluster`, if it has succeeded. */
+/** The cached result of the last successful start of `gnt-cluster`. */
 interface Success {
-  /** Uptime in milliseconds. */
+  /** The host's uptime when the program was started. */
   readonly atMs: number;
-  /** All that it has loaded, and the hash of their sizes, times and permissions. */
+  /** The files that the program loaded. */
   readonly files: readonly string[];
+  /** The hash of the sizes, times and permissions of `files`. */
   readonly hash: string;
 }
 
-/** The maintenance daemon starts the program again much sooner. */
+/** How long a cached success is valid. The maintenance daemon renews it much sooner. */
 const SUCCESS_VALID_MS = 600_000;
 
-/** Python does not name the script, itself or the libraries of the system. Each new package changes one of the last three. */
+/**
+ * The dependencies that Python's verbose output omits: the script, the interpreter and the system libraries.
+ * The last three files stand in for the libraries, because installing any package changes one of them.
+ */
 const ALSO_LOADED = [
   '/usr/sbin/gnt-cluster',
   '/usr/bin/python3',
@@ -54,12 +65,13 @@ const ALSO_LOADED = [
 ];
 
 /**
- * Loading the 300 modules of `gnt-cluster` is a quarter of what a check costs on a node. With `mayRemember` a recent
- * success counts, if no file that it has loaded has changed since. A failure is never remembered.
+ * Checks that `gnt-cluster` starts. Loading its 300 modules is a quarter of a check's cost on a node, so with
+ * `mayRemember` a recent success is reused unless a loaded file has changed. A failure is never cached.
  */
 async function tryGntCluster(env: Env, mayRemember: boolean): Promise<Obstacle | undefined> {
   const program = 'gnt-cluster';
   const atMs = uptimeMs(env) ?? Number.NaN;
+
   const last = readStateFile<Success>(env, TRIED_PROGRAM, {
     atMs: isNumber,
     files: Array.isArray,
@@ -68,12 +80,15 @@ async function tryGntCluster(env: Env, mayRemember: boolean): Promise<Obstacle |
   const isRecent = mayRemember && last !== undefined && atMs - last.atMs < SUCCESS_VALID_MS;
   if (isRecent && last.hash === hashFiles(env, last.files)) return undefined;
   env.files.remove(TRIED_PROGRAM);
-  // With this variable Python names each file that it loads.
+
+  // PYTHONVERBOSE makes Python print each file that it loads.
   const vars = { PYTHONVERBOSE: '1' };
   const outcome = await env.run({ program, args: ['--version'], env: vars, timeoutMs: TIMEOUT_MS });
   if (outcome.kind !== 'exited') return findObstacle(program, outcome);
-  // Those names would hide the error.
+
+  // The verbose output would hide the error message, so repeat a failed run without it.
   if (outcome.code !== 0) return await tryProgram(env, program);
+
   const modules = new Set(outcome.stderr.match(/(?<=[ '])\/[^\s']+\.(?:pyc?|so)\b/g));
   const files = [...ALSO_LOADED, ...modules];
   const success: Success = { atMs, files, hash: hashFiles(env, files) };

@@ -1,7 +1,12 @@
 // Reads what `gnt-ha check` needs from the CIB: agents, timeouts, constraints and fence devices.
 
 import type { Env } from '../env/env.ts';
-import { listFenceResources, listNeverRetried, readFencingSetup } from '../fencing/devices.ts';
+import {
+  type FencingSetup,
+  listFenceResources,
+  listNeverRetried,
+  readFencingSetup,
+} from '../fencing/devices.ts';
 import {
   type ConfiguredResource,
   configuredAgents,
@@ -15,65 +20,118 @@ import {
   scoreOf,
 } from '../pacemaker/cib.ts';
 import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
-import { readDistrust } from '../pacemaker/distrust.ts';
+import { type Distrust, readDistrust } from '../pacemaker/distrust.ts';
 import { MAX_ATTEMPTS } from '../pacemaker/holds.ts';
 import { childOf, childrenOf, queryXml, type XmlElement } from '../pacemaker/tools.ts';
 
 /** The parts of Pacemaker's configuration that `gnt-ha check` compares with the documentation. */
-export type PacemakerSetup = Readonly<NonNullable<Awaited<ReturnType<typeof readSetup>>>>;
+export interface PacemakerSetup {
+  readonly agents: readonly AgentSetup[];
+  readonly hasRemoteNodes: boolean;
+  /** The remote nodes that setup has added, each with the address that setup copied from Ganeti. */
+  readonly ownConnections: readonly { readonly name: string; readonly address: string }[];
+  readonly hasStartupFencing: boolean;
+  /** Whether Pacemaker would stop retrying a fencing before the longest pause has ended. */
+  readonly givesUpFencing: boolean;
+  /** Whether a failed stop of ganeti-node gets its node fenced. */
+  readonly fencesForNodeAgent: boolean;
+  readonly constraints: ConstraintSetup;
+  readonly fencing: FencingSetup;
+  readonly distrusted: readonly Distrust[];
+  /** The ids of the fence devices without a recurring monitor. */
+  readonly unmonitored: readonly string[];
+  /** The ids of the fence devices and agents without `failure-timeout`. */
+  readonly neverRetried: readonly string[];
+}
 
-/** Reads the configuration on disk, and asks the agents how much time they need. Undefined if it cannot be read. */
-export async function readSetup(env: Env, timeoutMs: number) {
+/** The configuration of a resource that runs one of our agents. */
+interface AgentSetup {
+  /** The id that constraints refer to: that of the clone, or else that of the primitive. */
+  readonly id: string;
+  readonly primitive: string;
+  readonly type: string;
+  readonly cloned: boolean;
+  readonly notify: boolean;
+  /**
+   * The operations whose timeout is shorter than the agent needs, or undefined if its metadata is unreadable.
+   */
+  readonly short: readonly ShortTimeout[] | undefined;
+  readonly monitored: boolean;
+}
+
+interface ShortTimeout {
+  readonly operation: string;
+  readonly seconds: number;
+  readonly neededSeconds: number;
+}
+
+/** Which of the documented constraints on the master role exist. */
+interface ConstraintSetup {
+  /** Whether the master role must run together with the node role. */
+  readonly colocation: boolean;
+  readonly order: 'none' | 'mandatory' | 'optional';
+  /** Whether a rule keeps the master role off nodes that are not master candidates. */
+  readonly candidates: boolean;
+  /** Whether a rule makes Pacemaker follow a manual failover. */
+  readonly manualFailover: boolean;
+}
+
+/**
+ * Reads the stored CIB, and the timeouts that the agents advertise. Returns undefined if the CIB is
+ * unreadable.
+ */
+export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerSetup | undefined> {
   const configuration = await readStoredConfiguration(env);
   if (configuration === undefined) return undefined;
+
   const defaults = pairsOf(childOf(configuration, 'op_defaults'), 'meta_attributes');
   const properties = readClusterProperties(configuration);
   const fallbackSeconds = parseSeconds(defaults.timeout) ?? DEFAULT_TIMEOUT_SECONDS;
   const agents = configuredAgents(configuration);
+  const agentSetups = await Promise.all(
+    agents.map(async (agent) => {
+      const needed = await queryAdvertisedTimeouts(env, agent.type, timeoutMs);
+      return readAgentSetup(agent, needed, fallbackSeconds);
+    }),
+  );
+
+  const connections = configuredConnections(configuration);
   return {
-    agents: await Promise.all(
-      agents.map(async (agent) =>
-        agentSetup(agent, await advertisedTimeouts(env, agent.type, timeoutMs), fallbackSeconds),
-      ),
-    ),
-    hasRemoteNodes: configuredConnections(configuration).length > 0,
-    /** The remote nodes that setup has added, each with the address that it has copied from Ganeti. */
-    ownConnections: configuredConnections(configuration)
+    agents: agentSetups,
+    hasRemoteNodes: connections.length > 0,
+    ownConnections: connections
       .filter(({ settings }) => settings.attributes.description === OWN_CONNECTION)
       .map(({ id, settings }) => ({
         name: id,
         address: pairsOf(settings, 'instance_attributes').server ?? id,
       })),
     hasStartupFencing: isTrue(properties['startup-fencing'] ?? 'true'),
-    /** Pacemaker gives up a fencing before the longest pause has ended. */
     givesUpFencing: !(scoreOf(properties[MAX_ATTEMPTS.property]) >= MAX_ATTEMPTS.value),
-    /** A failed stop of ganeti-node gets its node fenced. */
     fencesForNodeAgent: agents.some((agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent)),
-    constraints: constraintSetup(childOf(configuration, 'constraints'), agents),
+    constraints: readConstraints(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
     distrusted: readDistrust(env),
-    /** Fence devices that Pacemaker never asks whether they answer. */
-    unmonitored: listFenceResources(configuration).flatMap((device) =>
-      hasMonitor(device) ? [] : [device.id],
-    ),
-    /** Fence devices and agents without `failure-timeout`. */
+    unmonitored: listFenceResources(configuration)
+      .filter((device) => !hasMonitor(device))
+      .map(({ id }) => id),
     neverRetried: listNeverRetried(configuration),
   };
 }
 
-/** Pacemaker's timeout for operations without one. */
+/** Pacemaker's default timeout for an operation. */
 const DEFAULT_TIMEOUT_SECONDS = 20;
 
-function agentSetup(
+function readAgentSetup(
   agent: ConfiguredResource,
   needed: ReadonlyMap<string, number> | undefined,
   fallbackSeconds: number,
-) {
+): AgentSetup {
   const clone = agent.containers.find(({ name }) => name === 'clone' || name === 'master');
   const hasNotify = agent.containers.some((container) =>
     isTrue(pairsOf(container, 'meta_attributes').notify),
   );
-  const operations = operationsOf(agent);
+
+  const operations = listOperations(agent);
   const shortestOf = (name: string): number => {
     const named = operations.filter(({ attributes }) => attributes.name === name);
     const seconds = named.map(({ attributes }) => parseSeconds(attributes.timeout) ?? fallbackSeconds);
@@ -83,40 +141,42 @@ function agentSetup(
     .filter(([operation]) => hasNotify || operation !== 'notify')
     .map(([operation, neededSeconds]) => ({ operation, seconds: shortestOf(operation), neededSeconds }))
     .filter(({ seconds, neededSeconds }) => seconds < neededSeconds);
+
   return {
-    /** The name for constraints. */
     id: clone?.attributes.id ?? agent.id,
     primitive: agent.id,
     type: agent.type,
     cloned: clone !== undefined,
     notify: hasNotify,
-    /** Operations that have less time than the agent asks for. Undefined if its metadata cannot be read. */
     short: needed === undefined ? undefined : short,
     monitored: hasMonitor(agent),
   };
 }
 
-function operationsOf({ settings }: ConfiguredResource): readonly XmlElement[] {
+function listOperations({ settings }: ConfiguredResource): readonly XmlElement[] {
   return childrenOf(settings, 'operations').flatMap((operations) => childrenOf(operations, 'op'));
 }
 
 function isFencedAfterStop(resource: ConfiguredResource): boolean {
-  const stop = operationsOf(resource).findLast(({ attributes }) => attributes.name === 'stop');
+  const stop = listOperations(resource).findLast(({ attributes }) => attributes.name === 'stop');
   return !['ignore', 'block'].includes(stop?.attributes['on-fail'] ?? '');
 }
 
 function hasMonitor(resource: ConfiguredResource): boolean {
-  return operationsOf(resource).some(
-    ({ attributes: { name, interval = '0', enabled = 'true' } }) =>
-      name === 'monitor' && !/^0+\D*$/.test(interval) && isTrue(enabled),
-  );
+  return listOperations(resource).some(({ attributes }) => {
+    const isRecurring = !/^0+\D*$/.test(attributes.interval ?? '0');
+    return attributes.name === 'monitor' && isRecurring && isTrue(attributes.enabled ?? 'true');
+  });
 }
 
-/** Operations that Pacemaker runs without a person asking for them. */
+/** The operations that Pacemaker runs on its own initiative. */
 const OPERATIONS: readonly string[] = ['start', 'stop', 'monitor', 'notify', 'promote', 'demote'];
 
-/** Asks the installed agent, because another version may need other times. */
-async function advertisedTimeouts(
+/**
+ * Returns the seconds that each operation needs according to the installed agent, which may be another
+ * version.
+ */
+async function queryAdvertisedTimeouts(
   env: Env,
   type: string,
   timeoutMs: number,
@@ -125,57 +185,67 @@ async function advertisedTimeouts(
   const { value: root } = await queryXml(env, ['crm_resource', ...args], timeoutMs);
   const actions = childrenOf(childOf(root, 'actions'), 'action');
   if (actions.length === 0) return undefined;
-  return new Map(
-    actions.flatMap(({ attributes: { name = '', timeout } }) => {
-      const seconds = parseSeconds(timeout);
-      return seconds === undefined || !OPERATIONS.includes(name) ? [] : [[name, seconds] as const];
-    }),
-  );
+
+  const timeouts = new Map<string, number>();
+  for (const { attributes } of actions) {
+    const name = attributes.name ?? '';
+    const seconds = parseSeconds(attributes.timeout);
+    if (seconds !== undefined && OPERATIONS.includes(name)) timeouts.set(name, seconds);
+  }
+
+  return timeouts;
 }
 
-/** Whether the constraints between the master role and the node role are there. */
-function constraintSetup(constraints: XmlElement | undefined, agents: readonly ConfiguredResource[]) {
-  const namesOf = (isType: (type: string) => boolean): readonly string[] =>
-    agents
-      .filter(({ type }) => isType(type))
-      .flatMap(({ id, containers }) => [id, ...containers.flatMap(({ attributes }) => attributes.id ?? [])]);
-  const masters = namesOf((type) => type.startsWith('ganeti-master'));
-  const nodes = namesOf((type) => type === 'ganeti-node');
-  const joins = (constraint: XmlElement): boolean => {
-    const named = resourcesNamedIn(constraint);
+/** Lists the ids of a resource and of the groups and clones that contain it. */
+function listIds({ id, containers }: ConfiguredResource): readonly string[] {
+  const containerIds = containers.map(({ attributes }) => attributes.id);
+  return [id, ...containerIds.filter((containerId) => containerId !== undefined)];
+}
+
+function readConstraints(
+  constraints: XmlElement | undefined,
+  agents: readonly ConfiguredResource[],
+): ConstraintSetup {
+  const masters = agents.filter(({ type }) => type.startsWith('ganeti-master')).flatMap(listIds);
+  const nodes = agents.filter(({ type }) => type === 'ganeti-node').flatMap(listIds);
+  const namesBothRoles = (constraint: XmlElement): boolean => {
+    const named = listNamedResources(constraint);
     return [masters, nodes].every((names) => named.some((name) => names.includes(name)));
   };
-  const order = childrenOf(constraints, 'rsc_order').filter(joins);
+
+  const colocations = childrenOf(constraints, 'rsc_colocation').filter(namesBothRoles);
+  const orders = childrenOf(constraints, 'rsc_order').filter(namesBothRoles);
   const rules = childrenOf(constraints, 'rsc_location')
-    .filter((location) => resourcesNamedIn(location).some((name) => masters.includes(name)))
+    .filter((location) => listNamedResources(location).some((name) => masters.includes(name)))
     .flatMap((location) => childrenOf(location, 'rule'));
+  const bans = rules.filter(({ attributes }) => scoreOf(attributes.score) <= -INFINITY);
+
   return {
-    colocation: childrenOf(constraints, 'rsc_colocation')
-      .filter(joins)
-      .some(({ attributes }) => scoreOf(attributes.score) >= INFINITY),
-    order: order.length === 0 ? 'none' : order.some(isMandatory) ? 'mandatory' : 'optional',
-    /** The rule that keeps the role off nodes that are not master candidates. */
-    candidates: rules.some(
-      (rule) =>
-        scoreOf(rule.attributes.score) <= -INFINITY && tests(rule, 'ganeti-master-candidate', 'false'),
-    ),
-    /** The rule that makes Pacemaker follow a manual failover. */
-    manualFailover: rules.some((rule) => tests(rule, 'ganeti-master-moved', 'true')),
-  } as const;
+    colocation: colocations.some(({ attributes }) => scoreOf(attributes.score) >= INFINITY),
+    order: classifyOrder(orders),
+    candidates: bans.some((rule) => testsAttribute(rule, 'ganeti-master-candidate', 'false')),
+    manualFailover: rules.some((rule) => testsAttribute(rule, 'ganeti-master-moved', 'true')),
+  };
 }
 
-/** Constraints name two resources, or have sets of references. */
-function resourcesNamedIn({ name, attributes, children }: XmlElement): readonly string[] {
+function classifyOrder(orders: readonly XmlElement[]): ConstraintSetup['order'] {
+  if (orders.length === 0) return 'none';
+  return orders.some(isMandatory) ? 'mandatory' : 'optional';
+}
+
+/** Lists the resources that a constraint names, directly or in resource sets. */
+function listNamedResources({ name, attributes, children }: XmlElement): readonly string[] {
   const { rsc, 'with-rsc': withRsc, first, then, id } = attributes;
   const named = name === 'resource_ref' ? [id] : [rsc, withRsc, first, then];
-  return [...named.filter((resource) => resource !== undefined), ...children.flatMap(resourcesNamedIn)];
+  return [...named.filter((resource) => resource !== undefined), ...children.flatMap(listNamedResources)];
 }
 
 function isMandatory({ attributes: { kind, score } }: XmlElement): boolean {
-  return kind === undefined ? score === undefined || scoreOf(score) > 0 : kind !== 'Optional';
+  if (kind !== undefined) return kind !== 'Optional';
+  return score === undefined || scoreOf(score) > 0;
 }
 
-function tests(rule: XmlElement, attribute: string, value: string): boolean {
+function testsAttribute(rule: XmlElement, attribute: string, value: string): boolean {
   return childrenOf(rule, 'expression').some(
     ({ attributes }) =>
       attributes.attribute === attribute && attributes.operation === 'eq' && attributes.value === value,

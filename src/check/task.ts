@@ -1,5 +1,5 @@
-// The maintenance daemon repeats `gnt-ha check`: after each change, and every few minutes. Only its verdict makes the
-// health call an instance protected.
+// The maintenance daemon's task that repeats `gnt-ha check` after each change, and every few minutes.
+// The health assessment reports an instance as protected only on the basis of such a check.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Env } from '../env/env.ts';
@@ -19,159 +19,195 @@ import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { addAdvice, concludeCheck, listKnownProblems, observeForCheck } from './observe.ts';
 import type { CheckFacts } from './rules/facts.ts';
 
-/**
- * `settle`: a change often comes with others. `view`: how old a view may be; notifications take one every 20 s. A cluster
- * without instances has no protection that somebody waits for.
- */
-const PACE_MS = {
-  withInstances: { settle: 2_000, view: 21_000 },
-  without: { settle: 30_000, view: 60_000 },
-} as const;
+interface CheckPace {
+  /** How long to wait after a change, because changes often come in groups. */
+  readonly settleMs: number;
+  /** The maximum age of the shared cluster status. The notification task renews it every 20 s. */
+  readonly maxStatusAgeMs: number;
+}
 
-/** When the nodes and fence devices are asked again, although nothing has changed. A new bad answer is tried again soonest. */
+const NORMAL_PACE: CheckPace = { settleMs: 2_000, maxStatusAgeMs: 21_000 };
+
+/** The pace in a cluster without instances, where nobody is waiting to see them protected. */
+const IDLE_PACE: CheckPace = { settleMs: 30_000, maxStatusAgeMs: 60_000 };
+
+/**
+ * The limits of the interval at which an unchanged cluster is checked. A new bad result is rechecked soonest.
+ */
 const ASK_AGAIN_MS = { min: 15_000, max: 240_000 } as const;
 
-/** After a check the daemon rests as long as the check took, within these limits. */
+/** The pause after a check: `min`, plus the duration of the check up to `max`. */
 const REST_MS = { min: 2_000, max: 8_000 } as const;
 
-/** What the last full check was told, and what it rests on. */
-interface Asked {
+/** The answers of the last full check, and the state of the cluster for which they are valid. */
+interface CachedAnswers {
   readonly facts: CheckFacts;
   readonly basis: string;
   readonly needs: string;
-  /** Uptime in milliseconds. */
+  /** The host's uptime when the nodes were asked. */
   readonly atMs: number;
 }
 
-interface Occasion {
-  /** Of the cluster as it is now. */
+interface VerdictState {
+  /** The fingerprint of the cluster's current state, from `describeClusterBasis`. */
   readonly basis: string;
   readonly last: CheckVerdict | null;
-  /** The last verdict is about this cluster, and the nodes are not due again. */
+  /** Whether the last verdict has the same basis, and is not yet due for a periodic recheck. */
   readonly isRecent: boolean;
 }
 
+/** Keeps the published verdict of `gnt-ha check` up to date. */
 export class CheckTask implements Task<RepairSnapshot> {
   readonly name = 'check';
-  /** Increases when a pass is needed. */
+  /** A counter that increases when the task needs a new repair pass. */
   changes = 0;
+  /** The occasion for which the task last requested a repair pass. */
   #occasion: unknown;
   readonly #env: Env;
-  readonly #view: SharedStatus;
+  readonly #getStatus: SharedStatus;
   readonly #isRecovering: () => boolean;
   #pass: RepairSnapshot | undefined;
   #instanceBasis: string | undefined;
-  #marks: unknown;
-  /** When a change was noticed that no check has followed yet. Monotonic clock. */
+  /** The fingerprints of the instances, the CIB and the membership, by which the task detects changes. */
+  #fingerprints: unknown;
+  /** The monotonic time of the first change since the last check. */
   #changedMs: number | undefined;
-  #seen: ClusterStatus | undefined;
-  #asked: Asked | undefined;
-  /** Since when the verdicts have had the same bad answers. Uptime in milliseconds. */
-  #same = { key: '', sinceMs: 0 };
+  #checkedStatus: ClusterStatus | undefined;
+  #answers: CachedAnswers | undefined;
+  /** The findings of the last verdict, and the uptime since which they have been the same. */
+  #findings = { key: '', sinceMs: 0 };
 
-  constructor(env: Env, view: SharedStatus, isRecovering: () => boolean) {
+  constructor(env: Env, getStatus: SharedStatus, isRecovering: () => boolean) {
     this.#env = env;
-    this.#view = view;
+    this.#getStatus = getStatus;
     this.#isRecovering = isRecovering;
   }
 
   /** Publishes the states of the instances. */
   follow(pass: PassOutcome<RepairSnapshot>): void {
-    // A `gnt-ha repair` had the lock, so this pass saw nothing. The last list of instances stays.
+    // If `gnt-ha repair` held the lock, this pass saw nothing, so keep the last list of instances.
     if (pass.kind === 'refused' && pass.code === Reason.repairsAlreadyRunning) return;
+
     this.#pass = pass.kind === 'done' ? pass : undefined;
     this.#instanceBasis = writeInstanceList(this.#env, this.#pass);
   }
 
-  /** No check begins during a recovery, which needs the time of all nodes. */
+  /** Whether a check may begin. None begins during a recovery, which needs the nodes' resources. */
   isDue({ sinceEndMs, tookMs }: LastRun): boolean {
     const env = this.#env;
     const nowMs = this.#env.clock.monotonic();
     if (sinceEndMs < REST_MS.min + Math.min(tookMs, REST_MS.max)) return false;
-    const marks = [this.#instanceBasis, cibIdentity(env), ringIdentity(env)];
-    if (!isDeepStrictEqual(marks, this.#marks)) this.#changedMs ??= nowMs;
-    this.#marks = marks;
+
+    const fingerprints = [this.#instanceBasis, cibIdentity(env), ringIdentity(env)];
+    if (!isDeepStrictEqual(fingerprints, this.#fingerprints)) this.#changedMs ??= nowMs;
+    this.#fingerprints = fingerprints;
+
     if (this.#pass === undefined || this.#isRecovering()) return false;
-    return this.#changedMs === undefined || nowMs >= this.#changedMs + this.#pace.settle;
+    return this.#changedMs === undefined || nowMs >= this.#changedMs + this.#pace.settleMs;
   }
 
-  get #pace() {
-    const isAwaited = this.#pass?.facts.instances.length !== 0 || this.#seen === undefined;
-    return PACE_MS[isAwaited ? 'withInstances' : 'without'];
+  get #pace(): CheckPace {
+    const isIdle = this.#pass?.facts.instances.length === 0 && this.#checkedStatus !== undefined;
+    return isIdle ? IDLE_PACE : NORMAL_PACE;
   }
 
-  /** Succeeds if the verdict is about the present cluster afterwards. */
+  /** Runs a check if one is needed. Returns whether the published verdict was confirmed or renewed. */
   async run(): Promise<boolean> {
     const env = this.#env;
     const pass = this.#pass;
-    const maxAgeMs = this.#changedMs === undefined ? this.#pace.view : 0;
+    const maxAgeMs = this.#changedMs === undefined ? this.#pace.maxStatusAgeMs : 0;
     this.#changedMs = undefined;
-    const view = await this.#view(maxAgeMs);
-    if (pass === undefined || view === this.#seen || !view?.isSetUp || !view.snapshot.onMaster) return false;
+
+    const status = await this.#getStatus(maxAgeMs);
+    if (pass === undefined || status === this.#checkedStatus) return false;
+    if (!status?.isSetUp || !status.snapshot.onMaster) return false;
+
     // A recovery begins before the daemon has a record of it.
-    if (view.plan.nodes.some(isNodeChanging)) return false;
-    const problems = listKnownProblems(view);
-    const basis = describeClusterBasis(view, problems);
+    if (status.plan.nodes.some(isNodeChanging)) return false;
+
+    const problems = listKnownProblems(status);
+    const basis = describeClusterBasis(status, problems);
     const last = readCheckVerdict(env);
     const isRecent = last?.basis.cluster === basis && !this.#isOutdated(last);
-    if (!isRecent && pass.facts.instances.length > 0 && this.#requestPass([basis, last?.askedMs])) {
-      return false;
+    if (!isRecent && pass.facts.instances.length > 0) {
+      const isPassPending = this.#requestPass([basis, last?.askedMs]);
+      if (isPassPending) return false;
     }
-    this.#seen = view;
+
+    this.#checkedStatus = status;
     if (isRecent && last.basis.instances === this.#instanceBasis) return true;
-    const { facts, atMs } = await this.#ask(view, { basis, last, isRecent });
+
+    const { facts, atMs } = await this.#collectAnswers(status, { basis, last, isRecent });
     if (facts.master === undefined) return false;
+
     const repairs = { kind: 'known', value: await loadRepairFacts(env, pass, facts) } as const;
     const master = { ...facts.master, repairs };
-    concludeCheck(env, view, { ...facts, snapshot: view.snapshot, problems, master }, atMs);
+    concludeCheck(env, status, { ...facts, snapshot: status.snapshot, problems, master }, atMs);
     return true;
   }
 
+  /**
+   * Whether a verdict is due for a recheck. Tracks how long its findings have lasted, to back off gradually.
+   */
   #isOutdated({ basis, problems, isSettled, askedMs }: CheckVerdict): boolean {
     const key = JSON.stringify([basis.cluster, problems.map(keyOf), isSettled]);
-    if (key !== this.#same.key) this.#same = { key, sinceMs: askedMs };
+    if (key !== this.#findings.key) this.#findings = { key, sinceMs: askedMs };
+
     const { min, max } = ASK_AGAIN_MS;
-    const againMs = isSettled ? max : Math.min(max, Math.max(min, askedMs - this.#same.sinceMs));
-    return (uptimeMs(this.#env) ?? 0) - askedMs >= againMs;
+    const intervalMs = isSettled ? max : Math.min(max, Math.max(min, askedMs - this.#findings.sinceMs));
+    return (uptimeMs(this.#env) ?? 0) - askedMs >= intervalMs;
   }
 
   /**
-   * A pause or a drained queue starts no pass, so the last pass may not know of it. Returns whether a pass has to come
-   * first. Scenario: `the-protection-is-known-soon-after-each-change`.
+   * Requests one new repair pass per occasion, and returns whether the check has to wait for it. A pause or a
+   * drained queue triggers no pass, so the last pass may be unaware of it.
+   * Scenario: `the-protection-is-known-soon-after-each-change`.
    */
   #requestPass(occasion: readonly unknown[]): boolean {
     if (isDeepStrictEqual(occasion, this.#occasion)) return false;
+
     this.#occasion = occasion;
     this.#pass = undefined;
     this.changes += 1;
     return true;
   }
 
-  /** After a change of instances alone, the last answers of Pacemaker, the nodes and the fence devices still hold. */
-  async #ask(view: ClusterStatus, { basis, last, isRecent }: Occasion): Promise<Asked> {
+  /**
+   * Asks Pacemaker, the nodes and the fence devices, or reuses their answers if only instances have changed.
+   */
+  async #collectAnswers(
+    status: ClusterStatus,
+    { basis, last, isRecent }: VerdictState,
+  ): Promise<CachedAnswers> {
     const env = this.#env;
     const read = readNeeds(env);
     const needs = JSON.stringify(read.kind === 'known' && [...read.ofInstances]);
-    const before = this.#asked?.basis === basis ? this.#asked : undefined;
-    // The command may have asked since, and may have got other answers.
-    if (isRecent && before?.needs === needs && before.atMs === last?.askedMs) return before;
-    const known = before?.facts.schedules.every(({ schedule }) => schedule.kind === 'known');
-    const schedules = known ? before?.facts.schedules : undefined;
+
+    // The times differ if `gnt-ha check` has published a verdict since, which may rest on other answers.
+    const cached = this.#answers?.basis === basis ? this.#answers : undefined;
+    if (isRecent && cached?.needs === needs && cached.atMs === last?.askedMs) return cached;
+
+    const hasAllSchedules = cached?.facts.schedules.every(({ schedule }) => schedule.kind === 'known');
+    const schedules = hasAllSchedules ? cached?.facts.schedules : undefined;
     const atMs = uptimeMs(env) ?? 0;
-    const facts = await observeForCheck(env, view, { isDaemon: true, schedules });
-    this.#asked = { facts, basis, needs, atMs };
-    return this.#asked;
+    const facts = await observeForCheck(env, status, { isDaemon: true, schedules });
+
+    this.#answers = { facts, basis, needs, atMs };
+    return this.#answers;
   }
 }
 
-/** The choice of `hail` matters only if some node lacks what an instance needs. Otherwise it is not asked. */
+/** Completes the facts of a repair pass with the placement data that the prediction needs. */
 async function loadRepairFacts(
   env: Env,
   pass: RepairSnapshot,
   { master, schedules }: CheckFacts,
 ): Promise<RepairFacts> {
   if (pass.facts.instances.length === 0) return pass.facts;
+
   const facts = await loadPlaces(env, pass);
+
+  // The choice of `hail` matters only if some node may lack what an instance needs.
   const isLacking = [...(master?.readiness.values() ?? [])].some(
     (answer) => answer.kind === 'unknown' || answer.value.missing.length > 0,
   );

@@ -13,7 +13,11 @@ export const CORRECT_DEVICE = advise(
   'gnt-ha setup',
 );
 
-/** The remedy for a setting in Pacemaker that differs from the documented one. `change`: how to fix it by hand. */
+/**
+ * Returns the remedy for a Pacemaker setting that differs from the documented one.
+ *
+ * @param change How to correct the setting by hand.
+ */
 export function adviseSetting(change: string): Remedy {
   return [
     ...RUN_SETUP,
@@ -21,7 +25,7 @@ export function adviseSetting(change: string): Remedy {
   ];
 }
 
-/** Returns the remedy for the nodes that have not given these answers. */
+/** Returns the remedy for nodes that have not answered: the first specific one, or else to start noded. */
 export function adviseSilent(answers: Iterable<Answer<unknown>>): Remedy {
   for (const answer of answers) {
     if (answer.kind === 'unknown' && answer.remedy !== undefined) return answer.remedy;

@@ -1,6 +1,6 @@
-// All questions of `gnt-ha check` in one table, and the overall status of their answers.
+// All checks of `gnt-ha check` in one table, and the overall status of their results.
 
-import type { AtRisk, CheckVerdict } from '../../health/rules/instances.ts';
+import type { AtRisk, CheckVerdict, Protection } from '../../health/rules/instances.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -16,18 +16,18 @@ import { predictFailure, predictRecovery } from './prediction.ts';
 import { hasCode, NO_PACEMAKER, type Question } from './question.ts';
 
 interface CheckResult extends Finding {
-  /** Stable, for monitoring and for the table in the documentation. */
+  /** The stable name of the check, which monitoring and the documentation refer to. */
   readonly id: string;
 }
 
 export interface CheckReport {
   readonly status: CheckStatus;
   readonly results: readonly CheckResult[];
-  /** The ids of questions that only the master can answer. Empty on the master. */
+  /** The ids of the checks that were skipped, because only the master can run them. */
   readonly onlyOnMaster: readonly string[];
 }
 
-/** The questions by their subject. */
+/** All checks, grouped by subject. */
 export const CHECK_AREAS = {
   Fencing: FENCING_QUESTIONS,
   Failover: FAILOVER_QUESTIONS,
@@ -35,27 +35,40 @@ export const CHECK_AREAS = {
   Ganeti: GANETI_QUESTIONS,
 } as const;
 
+/** All checks, by id. */
 export const CHECK_QUESTIONS: Readonly<Record<string, Question>> = Object.fromEntries(
   Object.values(CHECK_AREAS).flatMap((questions) => Object.entries(questions)),
 );
 
-/** Answers every question. The worst answer is the overall status, in the order of Nagios plugins. */
+/** Evaluates every check. The overall status is the worst result, ranked as Nagios plugins rank them. */
 export function answerQuestions(facts: CheckFacts): CheckReport {
-  const answers = Object.entries(CHECK_QUESTIONS).map(([id, ask]) => ({ id, finding: ask(facts) }));
-  const results = answers.flatMap(({ id, finding }) => (finding === undefined ? [] : [{ id, ...finding }]));
-  const onlyOnMaster = answers.flatMap(({ id, finding }) => (finding === undefined ? [id] : []));
+  const results: CheckResult[] = [];
+  const onlyOnMaster: string[] = [];
+
+  for (const [id, assess] of Object.entries(CHECK_QUESTIONS)) {
+    const finding = assess(facts);
+    if (finding === undefined) {
+      onlyOnMaster.push(id);
+    } else {
+      results.push({ id, ...finding });
+    }
+  }
+
   const worst = PROBLEMS.find((problem) => results.some(({ status }) => status === problem));
   return { status: worst ?? (onlyOnMaster.length === 0 ? 'ok' : 'unknown'), results, onlyOnMaster };
 }
 
-/** The answers that have one cause. `ids`: their questions. */
+/** A check result that stands for all results with the same cause. */
 export interface Cause extends CheckResult {
+  /** The ids of all checks that have this cause. */
   readonly ids: readonly string[];
 }
 
 /**
- * Joins the problems that have one cause, the worst first. Answers are missing for one cause if the same remedy brings
- * them. A Pacemaker that does not answer is the cause of all that is missing from Pacemaker and Corosync.
+ * Groups the results that are not ok by their cause, the worst first.
+ *
+ * Unknown results share a cause if they have the same remedy. If Pacemaker does not answer, that is the cause
+ * of every unknown result about Pacemaker and Corosync.
  */
 export function listCauses({ results }: CheckReport): readonly Cause[] {
   const isOfPacemaker = ({ id, status }: CheckResult): boolean =>
@@ -68,20 +81,28 @@ export function listCauses({ results }: CheckReport): readonly Cause[] {
       ? formatRemedy(remedy)
       : `${status} ${cause?.key ?? text}`;
   };
+
+  // Results that are only consequences join the first critical result, or else the check `failover`.
   const root =
     problems.find(({ status }) => status === 'critical') ?? problems.find(({ id }) => id === 'failover');
   const groups = Map.groupBy(problems, (result) => toKey((result.isConsequence && root) || result));
-  return [...groups.values()].flatMap((group) => {
+
+  const causes: Cause[] = [];
+  for (const group of groups.values()) {
     const first =
       group.find((result) => result === down) ?? group.find((result) => !result.isConsequence) ?? group[0];
-    return first === undefined ? [] : [{ ...first, ids: group.map(({ id }) => id) }];
-  });
+    if (first !== undefined) causes.push({ ...first, ids: group.map(({ id }) => id) });
+  }
+
+  return causes;
 }
 
-/** The prediction for each node has the answers to these questions. Each other answer holds for all nodes. */
+/** The checks that the per-node prediction covers. A failure of any other check affects all nodes. */
 const PER_NODE = ['fencing-device', 'fencing-answer', 'failover', 'offline', 'successor', 'agents'];
 
-/** These fail for causes of their own. Only a problem with one of their codes tells the same. */
+/**
+ * The checks that fail for causes of their own, with the codes of the health problems that report the same.
+ */
 const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
   'fencing-device': [],
   'fencing-answer': [Reason.fenceDeviceStopped],
@@ -95,18 +116,19 @@ const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
 };
 
 function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['problems'][number] {
-  const told = isDue
+  const message = isDue
     ? `The setup is incomplete: ${text}.`
     : `The next failure would not be handled: ${text}.`;
+
   return {
     code: Reason.nextFailureNotHandled,
     topic: id,
-    text: told,
+    text: message,
     remedy: remedy.length > 0 ? remedy : undefined,
   };
 }
 
-/** Returns the known problems that can stand for a failed check. */
+/** Lists the health problems that may serve as the explanation of a failed check. */
 function listExplanations(
   { problems }: FactsOnMaster,
   risks: readonly (AtRisk | undefined)[],
@@ -114,50 +136,75 @@ function listExplanations(
   return problems.filter(({ code }) => {
     // The check has tried the lock itself. The daemon reports it only after a minute.
     const isLock = code === Reason.repairsAlreadyRunning;
-    // A node that is back but offline normally prevents no master failover, so an administrator would not expect that.
+    // A node that is back but offline rarely prevents a master failover, so that problem would not suggest
+    // the risk.
     const hidesLostMaster = code === Reason.nodeBackButOffline && risks.includes('no-master');
     return !isLock && !hidesLostMaster;
   });
 }
 
-/** What the health takes from a check of the failure of each node. */
+/**
+ * Selects the failed checks to report as health problems, leaving out what other problems already explain.
+ */
+function selectUnreported(
+  facts: FactsOnMaster,
+  failed: readonly Cause[],
+  risks: readonly (AtRisk | undefined)[],
+): readonly Cause[] {
+  const isLastMember = listMembers(facts.snapshot).length < 2;
+  const independent = failed.filter(({ id, isDistrust }) => {
+    const codes = INDEPENDENT[id];
+    if (isDistrust || codes === undefined) return false;
+
+    // No other node could fence the last member, whatever its devices are.
+    if (isLastMember && id === 'fencing-device') return false;
+
+    return !facts.problems.some(hasCode(...codes));
+  });
+  if (independent.length > 0) return independent;
+
+  const isExplained =
+    failed.some(({ isDistrust }) => isDistrust) ||
+    listExplanations(facts, risks).some(is('fails-check', 'stops-repairs'));
+  return isExplained ? [] : failed.slice(0, 1);
+}
+
+/** Returns the protection of an instance for which the prediction has found no risk. */
+function findBestProtection(
+  { snapshot }: FactsOnMaster,
+  report: CheckReport,
+  hasPredictedRisk: boolean,
+): Protection {
+  const affectsAllNodes = ({ id, status, isDistrust }: CheckResult): boolean =>
+    status === 'critical' && !isDistrust && !(hasPredictedRisk && PER_NODE.includes(id));
+  if (report.results.some(affectsAllNodes)) return 'check-fails';
+
+  return isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence') ? 'after-recover' : 'protected';
+}
+
+/**
+ * Condenses a check into the verdict for the health assessment: its problems, and each instance's protection.
+ */
 export function toVerdict(
   facts: FactsOnMaster,
   report: CheckReport,
 ): Omit<CheckVerdict, 'basis' | 'askedMs'> {
   const failed = listCauses(report).filter(({ status }) => status === 'critical');
-  // Nobody can fence the last member.
-  const isAlone = listMembers(facts.snapshot).length < 2;
-  const isUntold = ({ id, isDistrust }: Cause): boolean => {
-    if (isDistrust) return false;
-    const codes = INDEPENDENT[id];
-    return (
-      codes !== undefined && !facts.problems.some(hasCode(...codes)) && !(isAlone && id === 'fencing-device')
-    );
-  };
-  const own = failed.filter(isUntold);
-  const risks = facts.schedules.map((failure) => predictFailure(facts, failure).risk);
-  const told = listExplanations(facts, risks);
-  const isExplained =
-    own.length > 0 ||
-    failed.some(({ isDistrust }) => isDistrust) ||
-    told.some(is('fails-check', 'stops-repairs'));
-  const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
-  const isPredicted = risks.some((risk) => risk !== undefined);
-  const failsAll = report.results.some(
-    ({ id, status, isDistrust }) =>
-      status === 'critical' && !isDistrust && !(isPredicted && PER_NODE.includes(id)),
-  );
-  const good = isForbiddenByMode(facts.snapshot.ssconf.clusterTags, 'fence') ? 'after-recover' : 'protected';
   const due = report.results.filter(({ isDue }) => isDue);
+
+  const risks = facts.schedules.map((failure) => predictFailure(facts, failure).risk);
+  const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
+  const hasPredictedRisk = risks.some((risk) => risk !== undefined);
+  const best = findBestProtection(facts, report, hasPredictedRisk);
+
   return {
-    problems: [...(isExplained ? own : failed.slice(0, 1)), ...due].map(toProblem),
+    problems: [...selectUnreported(facts, failed, risks), ...due].map(toProblem),
     results: report.results.map(({ id, status }) => ({ id, status })),
     isSettled:
       failed.length + due.length === 0 && recoveries.every(({ protection }) => protection !== 'unknown'),
     protections: recoveries.map(({ instance, protection }) => [
       instance,
-      protection === 'protected' ? (failsAll ? 'check-fails' : good) : protection,
+      protection === 'protected' ? best : protection,
     ]),
   };
 }

@@ -1,4 +1,4 @@
-// The question of `gnt-ha check` whether a failover would wait for a name server.
+// Checks whether a failover would have to wait for a name server.
 
 import { HOSTS_FILE, NSSWITCH_FILE } from '../../cluster/rules/hosts-file.ts';
 import { listSome } from '../../env/format.ts';
@@ -8,42 +8,58 @@ import type { FactsOnMaster } from './facts.ts';
 import { type Finding, needsSetup, ok, unknown, warningUnlessAccepted } from './finding.ts';
 import { nameNodes, splitAnswers } from './question.ts';
 
-const PUT_FILES_FIRST = advise(`Put "files" first in the line "hosts" of ${NSSWITCH_FILE}`);
+/** One way in which a node can depend on DNS. */
+interface DnsDependency {
+  readonly listNames: (lookups: Lookups) => readonly string[];
+  readonly remedy: Remedy;
+}
 
-/** The name server is often a guest of the node that has died. */
+const DEPENDENCIES: readonly DnsDependency[] = [
+  {
+    listNames: ({ isServerFirst }) => (isServerFirst ? ['every name'] : []),
+    remedy: advise(`Put "files" first in the line "hosts" of ${NSSWITCH_FILE}`),
+  },
+  {
+    listNames: ({ names }) => names,
+    remedy: advise(`To add the missing names to ${HOSTS_FILE}, run`, 'gnt-ha setup'),
+  },
+  {
+    listNames: ({ devices }) => devices,
+    remedy: advise(`Use IP addresses for fence devices, or add them to ${HOSTS_FILE}`),
+  },
+];
+
+/**
+ * Checks that no node needs DNS for a failover, because the name server is often a guest of the dead node.
+ */
 export function assessLookups(facts: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(facts.master.readiness);
-  const answers = known.flatMap(({ node, lookups }) => (lookups ? { node, ...lookups } : []));
+  const answers = known
+    .map(({ node, lookups }) => lookups && { node, ...lookups })
+    .filter((answer) => answer !== undefined);
+
   const wrong = answers.flatMap(({ node, outdated = [] }) => outdated.map((name) => `${name} on ${node}`));
   if (wrong.length > 0) return needsSetup(`${HOSTS_FILE} has an outdated address for ${listSome(wrong)}`);
-  const findNeed = (select: (lookups: Lookups) => readonly string[], remedy: Remedy) => {
-    const lacking = answers.filter((lookups) => select(lookups).length > 0);
-    const names = listSome([...new Set(lacking.flatMap(select))]);
-    return lacking.length === 0 ? [] : [{ text: `for ${names} on ${nameNodes(lacking)}`, remedy }];
-  };
-  const needs = [
-    ...findNeed(({ isServerFirst }) => (isServerFirst ? ['every name'] : []), PUT_FILES_FIRST),
-    ...findNeed(
-      ({ names }) => names,
-      advise(`To add the missing names to ${HOSTS_FILE}, run`, 'gnt-ha setup'),
-    ),
-    ...findNeed(
-      ({ devices }) => devices,
-      advise(`Use IP addresses for fence devices, or add them to ${HOSTS_FILE}`),
-    ),
-  ];
-  if (needs.length > 0) {
-    const text = `a failover may wait for a name server, which is asked ${needs.map((need) => need.text).join('; and ')}`;
-    return warningUnlessAccepted(
-      facts,
-      'dns',
-      text,
-      needs.flatMap(({ remedy }) => remedy),
-    );
+
+  const texts: string[] = [];
+  const remedies: Remedy[] = [];
+  for (const { listNames, remedy } of DEPENDENCIES) {
+    const affected = answers.filter((lookups) => listNames(lookups).length > 0);
+    if (affected.length === 0) continue;
+
+    const names = listSome([...new Set(affected.flatMap(listNames))]);
+    texts.push(`for ${names} on ${nameNodes(affected)}`);
+    remedies.push(remedy);
   }
+  if (texts.length > 0) {
+    const text = `a failover may wait for a name server, which is asked ${texts.join('; and ')}`;
+    return warningUnlessAccepted(facts, 'dns', text, remedies.flat());
+  }
+
   const unread = nameNodes(known.filter(({ lookups }) => lookups === undefined));
   if (unread !== '') {
     return unknown(`ssconf cannot be read on ${unread}`, advise('Run', 'gnt-cluster redist-conf'));
   }
+
   return unresponsive ?? ok('each node finds the nodes, the cluster and the fence devices without DNS');
 }

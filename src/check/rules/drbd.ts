@@ -1,4 +1,4 @@
-// The question of `gnt-ha check` about DRBD: could a failover lose a write? It reads the running devices of each node.
+// Checks whether a failover could lose a write, from the settings of the running DRBD devices on each node.
 
 import { NO_HELPER } from '../../drbd/helper.ts';
 import { listSome } from '../../env/format.ts';
@@ -12,19 +12,23 @@ import { critical, type Finding, findWorst, ok, unknown, warning } from './findi
 import { GANETI_UNREADABLE, splitAnswers } from './question.ts';
 
 /**
- * After a split brain, these policies overwrite no copy that has changed (Linux, drbd_receiver.c, drbd_asb_recover_1p).
- * Ganeti's own are among them, and it needs them: it promotes a disk before DRBD has connected (Ganeti issue 846), so a
- * plain failover can end in a split brain in which the old primary has written nothing.
+ * The split-brain policies that never overwrite a changed copy (Linux, drbd_receiver.c, drbd_asb_recover_1p).
+ *
+ * Ganeti's defaults are among them, and Ganeti needs them: it promotes a disk before DRBD has connected
+ * (Ganeti issue 846), so a plain failover can end in a split brain in which the old primary has written
+ * nothing.
  */
 const SAFE_POLICIES = ['discard-zero-changes', 'consensus', 'disconnect'];
 
 const RESTART = advise('Then restart each DRBD instance', 'gnt-instance reboot --type=full INSTANCE');
 
+/** Checks the fence-peer handler, the protocol and the split-brain policies of DRBD on all nodes. */
 export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
   const { drbd, drbdRecords, readiness } = master;
   if (drbd === undefined) return GANETI_UNREADABLE;
   if (!drbd.isEnabled) return ok('DRBD is not used');
   if (drbdRecords === undefined) return unknown('the DRBD records cannot be read', SEE_PACEMAKER);
+
   const { guards, exempt } = drbdRecords;
   const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
   const { known, unresponsive } = splitAnswers(readiness);
@@ -33,11 +37,13 @@ export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
       ? unknown(`${node} has not reported its DRBD devices`, advise('Run there', 'drbdsetup show all'))
       : assessNode(node, { ...report, isGuarded: guards.get(node) === 'guarded' }, isObserving),
   );
+
   const isLasting = drbd.diskOptions.every(({ options }) => options.includes('--fencing'));
   const ofNewDevices =
     isLasting || isObserving
       ? undefined
       : warning('the disk parameter drbd:disk-custom has no fencing policy', RUN_SETUP);
+
   const exception = exempt.length === 0 ? '' : ', except for instances that prefer availability';
   const good = isObserving
     ? 'DRBD has no fence-peer handler while ganeti-ha only observes, so a person decides about each failover'
@@ -45,14 +51,18 @@ export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
   return findWorst([...ofNodes, ofNewDevices, unresponsive]) ?? ok(good);
 }
 
-/** `isGuarded`: the CIB has the promise of the node. */
+/**
+ * A node's DRBD report. `isGuarded` is whether the CIB says that the node never writes alone without a
+ * record.
+ */
 type DrbdReadiness = NonNullable<Readiness['drbd']> & { readonly isGuarded: boolean };
 
 function assessNode(node: string, report: DrbdReadiness, isObserving: boolean): readonly Finding[] {
   const risky = listDevices(report, ({ splitBrainPolicies }) =>
     splitBrainPolicies.some((name) => !SAFE_POLICIES.includes(name)),
   );
-  const early = listDevices(report, ({ protocol = 'C' }) => protocol !== 'C');
+  const asynchronous = listDevices(report, ({ protocol = 'C' }) => protocol !== 'C');
+
   const removal = [
     ...advise('Remove the options --after-sb-* from the disk parameter drbd:net-custom.'),
     ...RESTART,
@@ -61,17 +71,20 @@ function assessNode(node: string, report: DrbdReadiness, isObserving: boolean): 
   const findings = [
     assessHandler(node, report, isObserving),
     risky !== '' && warning(`after a split brain, ${risky} on ${node} can replace newer data`, removal),
-    early !== '' && warning(`${early} on ${node} acknowledges writes before its peer has them`, change),
+    asynchronous !== '' &&
+      warning(`${asynchronous} on ${node} acknowledges writes before its peer has them`, change),
   ];
-  return findings.flatMap((finding, index) =>
-    finding ? { ...finding, cause: { key: `drbd-${index}`, subject: node } } : [],
-  );
+
+  return findings
+    .map((finding, index) => finding && { ...finding, cause: { key: `drbd-${index}`, subject: node } })
+    .filter((finding) => typeof finding === 'object');
 }
 
 function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean): Finding | undefined {
   const { helper, isGuarded } = report;
   const fencing = listDevices(report, ({ hasPolicy }) => hasPolicy);
   const lacking = listDevices(report, ({ hasPolicy }) => !hasPolicy);
+
   if (helper === NO_HELPER && fencing !== '') {
     return critical(
       `${fencing} on ${node} would stay suspended after a broken mirror: DRBD calls ${helper}`,
@@ -79,11 +92,13 @@ function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean
     );
   }
   if (isObserving || helper === undefined) return undefined;
+
   const effect = 'so a failover after a broken mirror needs manual confirmation';
   if (helper !== DRBD_HELPER) {
     return warning(`DRBD on ${node} does not call the handler of ganeti-ha, ${effect}`, RUN_SETUP);
   }
   if (lacking !== '') return warning(`${lacking} on ${node} has no fencing policy, ${effect}`, RUN_SETUP);
+
   const remedy = advise(
     'That is normal during a pause. Otherwise see on that node',
     'journalctl --grep "DRBD devices"',

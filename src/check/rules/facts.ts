@@ -1,4 +1,4 @@
-// The facts that the questions of `gnt-ha check` get.
+// The facts from which `gnt-ha check` evaluates its checks.
 
 import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { DrbdRecords } from '../../drbd/rules/records.ts';
@@ -20,24 +20,24 @@ import type { RepairFacts } from '../../repair/facts.ts';
 import type { Readiness } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 
-/** All that is asked to find out whether a failure tonight would be handled. Plain data. */
+/** Everything that `gnt-ha check` has collected to decide whether the next failure would be handled. */
 export interface CheckFacts
   extends Pick<ClusterStatus, 'snapshot' | 'placement' | 'roleHolders' | 'votes' | 'lostMonitors'> {
-  /** The problems of the health, without those of an earlier check. */
+  /** The current health problems, except those that an earlier check has reported. */
   readonly problems: readonly Problem[];
   readonly corosync: CorosyncConfAnswer;
-  /** Empty if corosync.conf cannot be read. */
+  /** The members in corosync.conf, or an empty list if the file cannot be read. */
   readonly corosyncNodes: readonly CorosyncNode[];
   readonly detection: DetectionAnswer;
-  /** Undefined if Pacemaker's configuration cannot be read. */
+  /** Pacemaker's configuration, or undefined if it cannot be read. */
   readonly setup: PacemakerSetup | undefined;
   readonly fencing: FencingAnswer;
-  /** The failures to look at. */
+  /** The simulated node failures, each with the reaction of Pacemaker's scheduler. */
   readonly schedules: readonly SimulatedFailure[];
-  /** What a member would do alone, without quorum. */
+  /** What Pacemaker would do on an isolated member without quorum. */
   readonly isolated: ScheduleAnswer;
   readonly certificates: readonly { readonly file: string; readonly endsMs: number | undefined }[];
-  /** Undefined on every node but the master. */
+  /** The facts that only the master can collect, or undefined on any other node. */
   readonly master: MasterFacts | undefined;
 }
 
@@ -51,59 +51,70 @@ export interface SimulatedFailure {
   readonly schedule: ScheduleAnswer;
 }
 
-/** An answer that may be missing. It never counts as a good one. `remedy`: set if the cause is known. */
+/**
+ * The result of a query that may go unanswered. `unknown` never counts as good, and has a remedy if one is
+ * known.
+ */
 export type Answer<T> =
   | { readonly kind: 'known'; readonly value: T }
   | { readonly kind: 'unknown'; readonly message: string; readonly remedy?: Remedy };
 
+/** Converts a failed query into an unknown answer. */
 export function toUnknown({ message }: { readonly message: string }): Answer<never> {
   return { kind: 'unknown', message };
 }
 
+/** A Ganeti job filter that matches, or may match, the jobs of a recovery. */
 export interface FoundFilter extends JobFilter {
-  /** False if it has a condition that only luxid can evaluate. */
+  /** Whether the filter is sure to match. It is not if it has a predicate that only luxid can evaluate. */
   readonly isCertain: boolean;
 }
 
-/** What only the master can find out. */
+/** What a node's noded reports, with the size of the node's ganeti-ha binary in bytes. */
+export type NodedReport = VerifyReport & { readonly programSize: number | 'missing' };
+
+/** The facts for `gnt-ha check` that only the master can collect. */
 export interface MasterFacts {
-  /** From the noded of each node that is online in Ganeti, by Ganeti's name. */
-  readonly nodes: ReadonlyMap<string, Answer<VerifyReport & { readonly programSize: number | 'missing' }>>;
-  /** From the hook on each of these nodes. */
+  /** The noded report of each node that is online in Ganeti, by Ganeti name. */
+  readonly nodes: ReadonlyMap<string, Answer<NodedReport>>;
+  /** The answer of the check hook on each online node, by Ganeti name. */
   readonly readiness: ReadonlyMap<string, Answer<Readiness & Equipment>>;
-  /** The IP addresses with which each fence device reaches its BMC. Key: ID of the device. */
+  /** The IP addresses at which each fence device reaches its BMC, by device id. */
   readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
-  /** Undefined if Ganeti's configuration cannot be read. */
+  /**
+   * What the master role and the instances need on a node, or undefined if Ganeti's configuration is
+   * unreadable.
+   */
   readonly needs: Needs | undefined;
   readonly repairs: Answer<RepairFacts>;
   readonly maxRunningJobs: Answer<number>;
-  /** Undefined in the checks of the maintenance daemon, which must not fill the list of jobs. */
+  /** The outcome of the test job. The maintenance daemon runs none, so that it does not fill the job list. */
   readonly trialJob: Answer<JobOutcome | undefined> | undefined;
   readonly queue: Answer<QueueProgress>;
   /** A job filter that may hold back the jobs after a failure. */
   readonly filter: Answer<FoundFilter | undefined>;
-  /** Undefined if Ganeti's configuration cannot be read. */
+  /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
   readonly drbd: DrbdParameters | undefined;
-  /** Undefined if Pacemaker does not answer. */
+  /** The DRBD records in the CIB, or undefined if Pacemaker does not answer. */
   readonly drbdRecords: DrbdRecords | undefined;
 }
 
-/** Pacemaker runs the agents of the master role through these links. */
+/** The links through which Pacemaker runs the agents of the master role. */
 export const MASTER_AGENTS = ['ganeti-master', 'ganeti-master-promotable'].map(
   (name) => `/usr/lib/ocf/resource.d/ganeti/${name}`,
 );
 
-/** Members and remote nodes. Empty if Pacemaker did not answer. */
+/** Lists Pacemaker's full members and remote nodes. The list is empty if Pacemaker did not answer. */
 export function listPacemakerNodes({ cluster }: Pick<NodesSnapshot, 'cluster'>): readonly PacemakerNode[] {
   if (cluster.answer.kind !== 'ok') return [];
   return cluster.answer.state.nodes.filter(({ type }) => type === 'member' || type === 'remote');
 }
 
-/** Pacemaker's names of the members that are up. Only they can fence. */
+/** Lists the Pacemaker names of the full members that are online, which are the only nodes that can fence. */
 export function listMembers(snapshot: Pick<NodesSnapshot, 'cluster'>): readonly string[] {
-  return listPacemakerNodes(snapshot).flatMap(({ name, type, online }) =>
-    type === 'member' && online ? [name] : [],
-  );
+  return listPacemakerNodes(snapshot)
+    .filter(({ type, online }) => type === 'member' && online)
+    .map(({ name }) => name);
 }
 
 export function isOnMaster(facts: CheckFacts): facts is FactsOnMaster {

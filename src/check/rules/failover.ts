@@ -1,4 +1,4 @@
-// The questions of `gnt-ha check` that the prediction answers, for the failure of each node.
+// The checks of `gnt-ha check` that predict the recovery from each node's failure.
 
 import { successorsOf } from '../../cluster/rules/successors.ts';
 import { formatCount, listSome } from '../../env/format.ts';
@@ -35,7 +35,7 @@ import {
   splitAnswers,
 } from './question.ts';
 
-/** What would Pacemaker, the agents and the repair planner do? */
+/** The checks of what Pacemaker, the agents and the repair planner would do after a failure. */
 export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
   failover: withPredictions(assessFailover),
   offline: withPredictions(assessOffline),
@@ -54,30 +54,34 @@ function withPredictions(assess: (predictions: readonly Prediction[]) => Finding
 }
 
 function assessFailover(predictions: readonly Prediction[]): Finding {
-  return (
-    findWorst(predictions.map(({ problem }) => problem)) ??
-    ok(
-      predictions.every(({ nodes }) => nodes.every(({ fencedBy }) => fencedBy.length === 0))
-        ? 'the cluster would still have a master after a failure; fencing would not be used'
-        : 'Pacemaker would fence each failed node, and there would be a master',
-    )
-  );
+  const worst = findWorst(predictions.map(({ problem }) => problem));
+  if (worst !== undefined) return worst;
+
+  const usesFencing = predictions.some(({ nodes }) => nodes.some(({ fencedBy }) => fencedBy.length > 0));
+  return usesFencing
+    ? ok('Pacemaker would fence each failed node, and there would be a master')
+    : ok('the cluster would still have a master after a failure; fencing would not be used');
 }
 
 function assessOffline(predictions: readonly Prediction[]): Finding {
   const nodes = predictions.flatMap((prediction) => prediction.nodes);
   const remedy = advise('See the offline limit and the pauses in', 'gnt-ha status');
-  const blocked = nodes.flatMap(({ node, blocked: why }) =>
-    why === undefined ? [] : { ...critical(why, remedy), cause: { key: 'blocked', subject: node } },
+  const findings = nodes.map(({ node, blocked }) =>
+    blocked === undefined
+      ? undefined
+      : { ...critical(blocked, remedy), cause: { key: 'blocked', subject: node } },
   );
-  const otherwise = predictions.some(({ problem }) => problem?.status === 'unknown')
+  const worst = findWorst(findings);
+  if (worst !== undefined) return worst;
+
+  return predictions.some(({ problem }) => problem?.status === 'unknown')
     ? unknown('it is not known whether each failed node would be fenced', advise('See the check "failover"'))
     : ok('a fenced node would be marked offline in Ganeti without delay');
-  return findWorst(blocked) ?? otherwise;
 }
 
 function assessIsolation({ isolated }: CheckFacts): Finding {
   if (isolated.kind === 'unknown') return unknown(isolated.message, SEE_PACEMAKER);
+
   return isolated.fenced.length === 0
     ? ok('a node without quorum would fence no other node')
     : warning(
@@ -86,18 +90,23 @@ function assessIsolation({ isolated }: CheckFacts): Finding {
       );
 }
 
-/** The line `failover` has the candidate that Pacemaker would choose now. Its choice can change at any time. */
+/**
+ * Checks every possible successor of the master. `failover` covers only Pacemaker's current choice, which can
+ * change.
+ */
 function assessSuccessors(facts: FactsOnMaster): Finding {
   const { snapshot, placement } = facts;
   const { ssconf, cluster } = snapshot;
   if (cluster.answer.kind === 'unavailable' || placement === undefined) return noPacemaker(facts);
+
   const able = successorsOf(ssconf, cluster, placement)?.able ?? [];
   const candidates = able.map((node) => assessCandidate(facts, node));
   const worst = findWorst(candidates);
   const isOneFit = candidates.includes(undefined);
-  const remote = cluster.states.flatMap(({ node, pacemaker }) =>
-    pacemaker?.type === 'remote' && ssconf.masterCandidates.includes(node) ? [pacemaker.name] : [],
-  );
+  const remote = cluster.states
+    .filter(({ node, pacemaker }) => pacemaker?.type === 'remote' && ssconf.masterCandidates.includes(node))
+    .map(({ pacemaker }) => pacemaker?.name);
+
   return (
     findWorst([
       assessCandidate(facts, ssconf.masterNode),
@@ -115,7 +124,7 @@ function assessSuccessors(facts: FactsOnMaster): Finding {
 
 const ALLOW_FAILOVER = 'gnt-ha setup --autorepair failover';
 
-/** How to protect an instance that has this risk. */
+/** The remedy for each risk that leaves an instance unprotected. */
 export const RISK_REMEDIES: Readonly<Record<Risk, Remedy>> = {
   'local-disks': advise(
     'Use DRBD or shared storage. To accept the risk',
@@ -145,42 +154,50 @@ function assessInstances(facts: FactsOnMaster): Finding {
   const { repairs } = facts.master;
   if (repairs.kind === 'unknown') return unknown(repairs.message, advise('See', 'gnt-ha status --all'));
   if (facts.snapshot.cluster.answer.kind === 'unavailable') return noPacemaker(facts);
+
   const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, nodes));
   if (lists.includes(undefined)) return GANETI_UNREADABLE;
-  const all = lists.flatMap((list) => list ?? []);
+
+  const all = lists.filter((list) => list !== undefined).flat();
   const down = all.filter((prediction) => prediction.kind === 'stays-down');
   const isAccepted = isRiskAccepted(repairs.value);
-  const problem = describeUnprotected(down.filter((prediction) => !isAccepted(prediction)));
+  const unaccepted = down.filter((prediction) => !isAccepted(prediction));
+  const problem = describeUnprotected(unaccepted) ?? findExposed(facts) ?? findStranded(repairs.value, all);
   if (problem !== undefined) return problem;
-  const held = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
-  const exposed = held.filter(({ protection }) => isAtRisk(protection));
-  if (exposed.length > 0) {
-    const assess = exposed.every(({ protection }) => protection === 'unknown') ? unknown : warning;
-    const text = `instances that may stay down: ${listSome(exposed.map(({ instance }) => instance))}`;
-    return {
-      ...assess(`${text} (${exposed[0]?.because})`, advise('See', 'gnt-ha check --fail NODE')),
-      isConsequence: true,
-    };
-  }
-  const stranded = findStranded(repairs.value, all);
-  if (stranded !== undefined) return stranded;
+
   const accepted = down.length === 0 ? '' : `; ${down.length} would not, as you have accepted`;
   if (all.length > 0) {
     return ok(`${formatCount(all.length - down.length, 'instance')} would start on another node${accepted}`);
   }
+
   const isUntagged = lacksTag(readPolicy(repairs.value.clusterTags, CLUSTER, repairs.value.nowMs));
-  return ok(
-    `no instance runs${isUntagged ? `. A new one would not start on another node without: ${ALLOW_FAILOVER}` : ''}`,
-  );
+  return isUntagged
+    ? ok(`no instance runs. A new one would not start on another node without: ${ALLOW_FAILOVER}`)
+    : ok('no instance runs');
 }
 
-/** No failure of an offline node is predicted, so its instances are in no prediction. */
+/** Reports the instances that are at risk because a step before their repair would fail. */
+function findExposed(facts: FactsOnMaster): Finding | undefined {
+  const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
+  const exposed = recoveries.filter(({ protection }) => isAtRisk(protection));
+  const [first] = exposed;
+  if (first === undefined) return undefined;
+
+  const toFinding = exposed.every(({ protection }) => protection === 'unknown') ? unknown : warning;
+  const names = listSome(exposed.map(({ instance }) => instance));
+  const text = `instances that may stay down: ${names} (${first.because})`;
+  return { ...toFinding(text, advise('See', 'gnt-ha check --fail NODE')), isConsequence: true };
+}
+
+/** Reports the instances that should run but do not, and that no prediction covers, as on an offline node. */
 function findStranded({ instances }: RepairFacts, all: readonly InstancePrediction[]): Finding | undefined {
   const predicted = new Set(all.map(({ instance }) => instance));
-  const absent = instances.flatMap(({ name, adminState, observed }) =>
-    adminState === 'up' && isAbsent(observed.state) && !predicted.has(name) ? [name] : [],
-  );
+  const absent = instances
+    .filter(({ adminState, observed }) => adminState === 'up' && isAbsent(observed.state))
+    .map(({ name }) => name)
+    .filter((name) => !predicted.has(name));
   if (absent.length === 0) return undefined;
+
   const text = `instances that should run, but were not seen running: ${listSome(absent)}`;
   return { ...warning(text, advise('Run', 'gnt-ha why INSTANCE')), isConsequence: true };
 }
@@ -190,12 +207,15 @@ function describeUnprotected(
 ): Finding | undefined {
   const known = down.filter(({ risk }) => risk !== 'unknown');
   const verb = known.some(({ risk }) => !isUncertain(risk)) ? 'would' : 'may';
-  const [first] = [...known, ...down];
+  const first = known[0] ?? down[0];
   if (first === undefined) return undefined;
-  const groups = [...Map.groupBy(down, ({ because }) => because)].map(
-    ([because, group]) => `${listSome(group.map(({ instance }) => instance))} (${because})`,
-  );
+
+  const groups = [...Map.groupBy(down, ({ because }) => because)].map(([because, group]) => {
+    const names = listSome(group.map(({ instance }) => instance));
+    return `${names} (${because})`;
+  });
   const text = listSome(groups, '; ');
+
   return known.length === 0
     ? unknown(`instances that may stay down: ${text}`, RISK_REMEDIES.unknown)
     : warning(`instances that ${verb} stay down: ${text}`, RISK_REMEDIES[first.risk]);

@@ -1,4 +1,4 @@
-// How one node would be fenced, by what the fencers and the fence devices have answered.
+// Predicts how a node would be fenced, from the answers of the fencers and the fence devices.
 
 import { findNode } from '../../cluster/rules/node.ts';
 import { unlessThrown } from '../../env/attempt.ts';
@@ -13,49 +13,61 @@ import { aimAt, cutsPower, isInsideNode, maySwitchNode } from '../../fencing/rul
 import { WATCHDOG } from '../../fencing/watchdog.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { type Distrust, describeDistrust } from '../../pacemaker/distrust.ts';
-import { advise } from '../../problems/remedy.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
+import type { Readiness } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 import { CORRECT_DEVICE } from './advice.ts';
 import { type FactsOnMaster, listMembers, listPacemakerNodes } from './facts.ts';
 import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
 import { splitAnswers } from './question.ts';
 import {
+  type DeviceFacts,
   type FencingMethods,
   isStillConfigured,
   listWrongDevices,
   type WrongDevice,
 } from './wrong-devices.ts';
 
-/** Names are Pacemaker's. */
+/** How Pacemaker would fence one node, and what would go wrong. */
 export interface FencingPlan {
-  /** The members that could do it. Pacemaker chooses one of them. */
+  /** The Pacemaker names of the members that could fence the node. Pacemaker chooses one of them. */
   readonly by: readonly string[];
   readonly devices: readonly string[];
-  /** There is no device, or one that would do harm. */
+  /** The finding if the node has no usable device, or one that would do harm. */
   readonly deviceProblem: Finding | undefined;
-  /** A device did not answer its trial. */
+  /** The finding if a device is untested, failed its test, or answered too slowly. */
   readonly answerProblem: Finding | undefined;
-  /** Each way needs a device that loses its power together with the node. */
+  /** Whether every fencing method needs a device that loses power together with the node. */
   readonly needsPower: boolean;
 }
 
-type FencingFacts = ReturnType<typeof collectFencingFacts>;
+interface FencingFacts extends DeviceFacts {
+  readonly setup: FencingSetup;
+  readonly members: readonly string[];
+  /** The reports of the nodes that answered, by Pacemaker name. */
+  readonly readiness: ReadonlyMap<string, Readiness>;
+  /** What to do about the nodes that did not answer, if there are any. */
+  readonly silenceRemedy: Remedy | undefined;
+}
 
-/** `readiness` has the nodes that answered, by Pacemaker's name. `silenceRemedy` says what to do about the others. */
+/** Extracts the facts about fencing from a check, with Pacemaker's node names. */
 export function collectFencingFacts(
   { snapshot, master }: FactsOnMaster,
   { fencing: setup, distrusted }: PacemakerSetup,
-) {
+): FencingFacts {
   const { known, unresponsive } = splitAnswers(master.readiness);
   const nameOf = (node: string): string => findNode(snapshot.cluster, node).pacemaker?.name ?? node;
+
   const findMethods = (target: PacemakerNode): FencingMethods => {
     const usable = known.flatMap((answer) => answer.usable[target.name] ?? []);
     const banned = distrusted
       .filter((record) => record.node === target.name && isStillConfigured(setup, record))
       .map(({ device }) => device);
     const levels = listLevels(setup, target);
+
     return {
-      // A level with a distrusted device is examined even if no fencer has answered, so that its fault is still found.
+      // A level with a distrusted device is examined even if no fencer has answered, so that its fault is
+      // still found.
       levels: listCandidateLevels(levels, [...usable, ...banned]).filter(
         (level) => level.every((id) => usable.includes(id)) || level.some((id) => banned.includes(id)),
       ),
@@ -75,7 +87,11 @@ export function collectFencingFacts(
   };
 }
 
-/** `failing`: all nodes that fail at the same time. A node that has failed fences nobody. */
+/**
+ * Predicts how Pacemaker would fence the target.
+ *
+ * @param failing The Pacemaker names of all nodes that fail together, none of which can fence another.
+ */
 export function planFencing(
   facts: FencingFacts,
   target: PacemakerNode,
@@ -86,6 +102,7 @@ export function planFencing(
   const others = members.filter((member) => member !== name && !failing.includes(member));
   const usableBy = (member: string): readonly string[] | undefined => readiness.get(member)?.usable[name];
   const usable = [...new Set(others.flatMap((member) => usableBy(member) ?? []))];
+
   const levels = listLevels(setup, target);
   const devices = (levels.length > 0 ? [...new Set(levels.flat())] : usable).filter(
     (id) => !isWaitDevice(id) && !facts.distrusted.some(({ device }) => device === id),
@@ -95,31 +112,41 @@ export function planFencing(
   );
   const isReset = reliesOnWatchdog(setup, target, levels);
   const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
-  const isInUse = ({ device, fault }: WrongDevice): boolean =>
-    fault === 'no-reset' || usableLevels.flat().includes(device);
+
   const harm = findWorst([
-    ...listWrongDevices(facts, name)
-      .filter(isInUse)
-      .map(({ text, remedy }) => critical(text, remedy)),
+    ...listHarmfulDevices(facts, name, usableLevels),
     isReset ? findSilentSbd(facts, name) : undefined,
   ]);
   const useful = usableLevels.filter((level) => canSwitchOff(listDevices(setup, level)));
+  const hasMethod = useful.length > 0 || isReset;
   const unresponsive = others.filter((member) => usableBy(member) === undefined);
   const answers = useful.map((level) => findWorst(level.map((id) => assessTrials(facts, name, id, failing))));
+
   return {
     by,
     devices: isReset && devices.length === 0 ? [WATCHDOG] : devices,
-    deviceProblem:
-      harm ?? (useful.length > 0 || isReset ? undefined : describeMissing(facts, name, unresponsive)),
+    deviceProblem: harm ?? (hasMethod ? undefined : describeMissing(facts, name, unresponsive)),
+    // The watchdog counts as one more method, which has no test that could fail.
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
     needsPower:
       !isReset && useful.length > 0 && useful.every((level) => listDevices(setup, level).some(isInsideNode)),
   };
 }
 
+/** Reports the wrong devices of a node that Pacemaker would still use. */
+function listHarmfulDevices(facts: FencingFacts, name: string, usableLevels: Levels): readonly Finding[] {
+  const isInUse = ({ device, fault }: WrongDevice): boolean =>
+    fault === 'no-reset' || usableLevels.flat().includes(device);
+
+  return listWrongDevices(facts, name)
+    .filter(isInUse)
+    .map(({ text, remedy }) => critical(text, remedy));
+}
+
 /**
- * Without levels Pacemaker waits for the watchdog when no device is left (fenced_remote.c, request_peer_fencing). A
- * device `fence_watchdog` limits that to its nodes.
+ * Whether Pacemaker would wait for the node's watchdog. Without levels it does so when no device is left
+ * (fenced_remote.c, request_peer_fencing). A `fence_watchdog` device limits this to the nodes in its host
+ * list.
  */
 function reliesOnWatchdog(
   setup: FencingSetup,
@@ -145,7 +172,7 @@ function listLevels(setup: FencingSetup, target: PacemakerNode): Levels {
   return setup.levels.filter((level) => isLevelOf(level, target)).map(({ devices }) => devices);
 }
 
-/** Without configured levels, each device of a node counts as a fencing on its own. */
+/** Returns the configured levels or, if there are none, one level for each of the node's devices. */
 function listCandidateLevels(levels: Levels, devices: readonly string[]): Levels {
   return levels.length > 0 ? levels : [...new Set(devices)].map((id) => [id]);
 }
@@ -162,16 +189,18 @@ function findDevice({ devices }: FencingSetup, id: string): ConfiguredDevice | u
 }
 
 function listDevices(setup: FencingSetup, level: readonly string[]): readonly ConfiguredDevice[] {
-  return level.flatMap((id) => findDevice(setup, id) ?? []);
+  return level.map((id) => findDevice(setup, id)).filter((device) => device !== undefined);
 }
 
-/** `fence_kdump` succeeds only while a kernel writes its dump. So a level with it fails after each other kind of failure. */
+/**
+ * Whether a level can power off a node after any failure. `fence_kdump` succeeds only during a kernel dump.
+ */
 function canSwitchOff(level: readonly ConfiguredDevice[]): boolean {
   const hasSwitch = level.some((device) => device.agent !== 'fence_watchdog' && cutsPower(device));
   return hasSwitch && !level.some(({ agent }) => agent === 'fence_kdump');
 }
 
-/** Returns the finding for a device that Pacemaker has been told not to use. */
+/** Returns the finding for a fence device that ganeti-ha has banned. */
 export function reportDistrust(record: Distrust): Finding {
   const remedy = advise('Reset the BMC if it is faulty, or correct the device. See', 'gnt-ha why GNH389');
   return { ...critical(`${describeDistrust(record)}, so it does not count`, remedy), isDistrust: true };
@@ -198,29 +227,43 @@ function describeMissing(
       ]);
 }
 
-/** A fencing asks for the status, switches, and asks again. */
+/**
+ * How often an agent contacts its device to fence a node: for the status, to switch, and for the status
+ * again.
+ */
 const CALLS_PER_FENCING = 3;
 
+/** The result of one member's test of a fence device. */
+type MemberTrial = Readiness['trials'][number]['result'] & { readonly by: string };
+
+function listTrials({ readiness }: FencingFacts, name: string, id: string): readonly MemberTrial[] {
+  return [...readiness].flatMap(([by, { trials }]) =>
+    trials
+      .filter(({ target, device }) => target === name && device === id)
+      .map(({ result }) => ({ ...result, by })),
+  );
+}
+
+/** Evaluates the surviving members' tests of the device `id` for a node. Returns undefined if it works. */
 function assessTrials(
-  { setup, readiness, silenceRemedy }: FencingFacts,
+  facts: FencingFacts,
   name: string,
   id: string,
   failing: readonly string[],
 ): Finding | undefined {
+  const { setup, silenceRemedy } = facts;
   const device = findDevice(setup, id);
   if (device === undefined || device.agent === 'fence_watchdog') return undefined;
-  const trials = [...readiness].flatMap(([by, answer]) =>
-    answer.trials.flatMap(({ target, device: tried, result }) =>
-      target === name && tried === id && !failing.includes(by) ? [{ by, result }] : [],
-    ),
-  );
+
+  const trials = listTrials(facts, name, id).filter(({ by }) => !failing.includes(by));
   if (trials.length === 0) {
     return unknown(
       `no other node has tested ${id}`,
       silenceRemedy ?? advise('Test it', `gnt-ha rehearse ${name}`),
     );
   }
-  const errors = trials.flatMap(({ by, result }) => (result.kind === 'no-answer' ? [{ by, ...result }] : []));
+
+  const errors = trials.filter((trial) => trial.kind === 'no-answer');
   const [error] = errors;
   if (error !== undefined) {
     const assess = errors.length === trials.length ? critical : warning;
@@ -230,27 +273,40 @@ function assessTrials(
       cause: { key: error.message, subject: id },
     };
   }
-  if (trials.some(({ result }) => result.kind === 'off') && !cutsPower(device)) {
+
+  if (trials.some(({ kind }) => kind === 'off') && !cutsPower(device)) {
     return unknown(`${id} says that ${name} is cut off already`, CORRECT_DEVICE);
   }
-  const { options } = aimAt(device, name);
-  const waitSeconds = (Number(options.delay) || 0) + (Number(options.power_wait) || 0) + POWER_WAIT_SECONDS;
-  const callMs = Math.min(...trials.map(({ result }) => (result.kind === 'on' ? result.durationMs : 0)));
-  const neededSeconds = Math.ceil(waitSeconds + (CALLS_PER_FENCING * callMs) / 1_000);
-  return neededSeconds <= device.timeoutSeconds
-    ? undefined
-    : critical(
-        `${id} needs about ${neededSeconds} s, but Pacemaker waits only ${device.timeoutSeconds} s`,
-        advise(
-          'Raise stonith-timeout (fencing-timeout since Pacemaker 3.0.2), or pcmk_off_timeout of the device',
-        ),
-      );
+
+  return assessDuration(device, name, trials);
 }
 
-/** `fence_ipmilan` waits this long after it has switched. */
+/** Reports a device that would need longer to fence the node than Pacemaker waits. */
+function assessDuration(
+  device: ConfiguredDevice,
+  name: string,
+  trials: readonly MemberTrial[],
+): Finding | undefined {
+  const { options } = aimAt(device, name);
+  const waitSeconds = (Number(options.delay) || 0) + (Number(options.power_wait) || 0) + POWER_WAIT_SECONDS;
+  const callMs = Math.min(...trials.map((trial) => (trial.kind === 'on' ? trial.durationMs : 0)));
+  const neededSeconds = Math.ceil(waitSeconds + (CALLS_PER_FENCING * callMs) / 1_000);
+  if (neededSeconds <= device.timeoutSeconds) return undefined;
+
+  return critical(
+    `${device.id} needs about ${neededSeconds} s, but Pacemaker waits only ${device.timeoutSeconds} s`,
+    advise(
+      'Raise stonith-timeout (fencing-timeout since Pacemaker 3.0.2), or pcmk_off_timeout of the device',
+    ),
+  );
+}
+
+/** How long `fence_ipmilan` waits after it has switched the power. */
 const POWER_WAIT_SECONDS = 2;
 
-/** Pacemaker tries the next device if one fails. So one that works makes the others a delay. */
+/**
+ * Merges the findings of a node's levels. A failing level is only a warning if Pacemaker can use another one.
+ */
 function joinAnswers(answers: readonly (Finding | undefined)[]): Finding | undefined {
   const worst = findWorst(answers);
   const isOneWorking = answers.some((answer) => answer === undefined || answer.status === 'warning');

@@ -1,4 +1,4 @@
-// The questions of `gnt-ha check` about fencing.
+// The checks of `gnt-ha check` that concern fencing.
 
 import { RUN_CLEANUP } from '../../cluster/rules/successors.ts';
 import { formatCount, formatMinute, listSome } from '../../env/format.ts';
@@ -33,26 +33,9 @@ const ADD_FENCING = advise(
   'gnt-ha setup --fence ipmilan --user NAME --password-file FILE',
 );
 
-/** Can each node be fenced? Without fencing no dead node is marked offline. */
+/** The checks of whether each node can be fenced. Without fencing, no dead node is marked offline. */
 export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
-  fencing: (facts) => {
-    const { answer } = facts.snapshot.cluster;
-    if (answer.kind === 'unavailable') return noPacemaker(facts);
-    const { devices, hasWatchdog } = facts.setup?.fencing ?? {};
-    const remedy = devices?.length === 0 && !hasWatchdog ? ADD_FENCING : ARM;
-    if (isObserveOnly(facts.snapshot.ssconf.clusterTags)) {
-      return (
-        selectProblems(facts, hasCode(Reason.fencingOnInObserveMode), () => true) ??
-        warning(NOT_ARMED, remedy)
-      );
-    }
-    if (answer.state.stonithEnabled) {
-      return facts.setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
-    }
-    return facts.snapshot.settings.evidence === 'lost'
-      ? warning('fencing is off, and failovers are allowed without it, so an instance may run twice', remedy)
-      : critical('fencing is off, so no dead node is marked offline', remedy);
-  },
+  fencing: assessFencingEnabled,
   'fencing-device': withPlans(assessDevices),
   'fencing-answer': withPlans(assessAnswers),
   'fencing-power': withPlans(assessPowerLoss),
@@ -61,6 +44,28 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
   'fencing-last': (facts) => withFencing(facts, (state) => assessLastFencing(state, facts)),
 };
 
+function assessFencingEnabled(facts: CheckFacts): Finding {
+  const { setup, snapshot } = facts;
+  const { answer } = snapshot.cluster;
+  if (answer.kind === 'unavailable') return noPacemaker(facts);
+
+  const lacksMethod = setup?.fencing.devices.length === 0 && !setup.fencing.hasWatchdog;
+  const remedy = lacksMethod ? ADD_FENCING : ARM;
+  if (isObserveOnly(snapshot.ssconf.clusterTags)) {
+    const conflict = selectProblems(facts, hasCode(Reason.fencingOnInObserveMode), () => true);
+    return conflict ?? warning(NOT_ARMED, remedy);
+  }
+
+  if (answer.state.stonithEnabled) {
+    return setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
+  }
+
+  return snapshot.settings.evidence === 'lost'
+    ? warning('fencing is off, and failovers are allowed without it, so an instance may run twice', remedy)
+    : critical('fencing is off, so no dead node is marked offline', remedy);
+}
+
+/** Runs a check that needs Pacemaker's state and configuration, and that is skipped while fencing is off. */
 function withFencing(
   facts: CheckFacts,
   assess: (state: ClusterState, setup: PacemakerSetup) => Finding,
@@ -69,16 +74,20 @@ function withFencing(
   const { answer } = snapshot.cluster;
   if (answer.kind === 'unavailable') return noPacemaker(facts);
   if (!answer.state.stonithEnabled) return ok('skipped, because fencing is off');
+
   return setup === undefined ? CIB_UNREADABLE : assess(answer.state, setup);
 }
 
-/** `plans`: by Pacemaker's name. */
 interface PlannedFacts extends FactsOnMaster {
   readonly setup: PacemakerSetup;
+  /** The fencing plan of each online node, by Pacemaker name. */
   readonly plans: ReadonlyMap<string, FencingPlan>;
 }
 
-/** A node that is down cannot fail, and its device rightly says that it is off. */
+/**
+ * Wraps a check that needs the fencing plans. A node that is down has none: it cannot fail, and is rightly
+ * off.
+ */
 function withPlans(assess: (facts: PlannedFacts) => Finding): Question {
   return onMaster((facts) =>
     withFencing(facts, (_, setup) => {
@@ -96,48 +105,62 @@ function assessDevices({ plans, setup }: PlannedFacts): Finding {
   return findWorst([...ofPlans, ...ofRecords]) ?? ok('another member could cut the power of each node');
 }
 
-/** The cause of a warning that also appears between the creation of a device and its start. */
+/**
+ * The cause key of the warning about a stopped fence device, which also appears until a new device has
+ * started.
+ */
 export const STOPPED_DEVICE = 'stopped-device';
 
 const CHECK_DEVICE = advise(
   'Check its network, address and password. It is restarted within a minute after it answers again',
 );
 
-function assessAnswers({ plans, setup: { unmonitored }, fencing }: PlannedFacts): Finding {
+/** Reports a fence device that Pacemaker does not monitor. */
+function assessMonitor(
+  id: string,
+  state: string | undefined,
+  { unmonitored }: PacemakerSetup,
+): Finding | undefined {
+  if (state === 'failed' || state === 'stopped') {
+    const finding = warning(`Pacemaker has stopped ${id}, and no longer monitors it`, CHECK_DEVICE);
+    return { ...finding, cause: { key: STOPPED_DEVICE, subject: id } };
+  }
+  if (!unmonitored.includes(id)) return undefined;
+
+  const finding = warning(
+    `Pacemaker does not monitor ${id}`,
+    adviseSetting('add a monitor with interval=60s'),
+  );
+  return { ...finding, cause: { key: 'unmonitored', subject: id } };
+}
+
+function assessAnswers({ plans, setup, fencing }: PlannedFacts): Finding {
   if (fencing.kind === 'unknown') return unknown(fencing.message, SEE_PACEMAKER);
+
   const used = [...new Set([...plans.values()].flatMap(({ devices }) => devices))];
-  const ofMonitors = used.map((id) => {
-    const state = fencing.report.devices.get(id);
-    if (state === 'failed' || state === 'stopped') {
-      return {
-        ...warning(`Pacemaker has stopped ${id}, and no longer monitors it`, CHECK_DEVICE),
-        cause: { key: STOPPED_DEVICE, subject: id },
-      };
-    }
-    const found = warning(
-      `Pacemaker does not monitor ${id}`,
-      adviseSetting('add a monitor with interval=60s'),
-    );
-    return unmonitored.includes(id) && { ...found, cause: { key: 'unmonitored', subject: id } };
-  });
+  const ofMonitors = used.map((id) => assessMonitor(id, fencing.report.devices.get(id), setup));
   const ofTrials = [...plans.values()].map(({ answerProblem }) => answerProblem);
+
   return (
     findWorst([...ofTrials, ...ofMonitors, findUnknownDevices(plans)]) ??
     ok(`${formatCount(used.length, 'fence device')} answered`)
   );
 }
 
-/** A plan has no devices if the members have not said which they could use. Then nothing good is known about them. */
+/**
+ * Reports the nodes whose devices are unknown, so that a plan without devices does not pass for a good one.
+ */
 function findUnknownDevices(plans: PlannedFacts['plans']): Finding | undefined {
   const problems = [...plans.values()].map(({ deviceProblem }) => deviceProblem);
   return findWorst(problems.filter((found) => found?.status === 'unknown'));
 }
 
 function assessPowerLoss(facts: PlannedFacts): Finding {
-  const nodes = [...facts.plans].flatMap(([node, { needsPower }]) => (needsPower ? [node] : []));
+  const nodes = [...facts.plans].filter(([, plan]) => plan.needsPower).map(([node]) => node);
   if (nodes.length === 0) {
     return findUnknownDevices(facts.plans) ?? ok('no node depends on its own BMC alone');
   }
+
   return warningUnlessAccepted(
     facts,
     'bmc-only',
@@ -146,15 +169,17 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
   );
 }
 
+/** Checks that fencing can be delayed during a pause, and that Pacemaker carries it out afterwards. */
 function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup, facts: CheckFacts): Finding {
   const { fencing } = setup;
-  const hasty = nodes.flatMap(({ name }) => (canHoldFencing(fencing, name) ? [] : [name]));
-  if (hasty.length < nodes.length && setup.givesUpFencing) {
+  const undelayed = nodes.map(({ name }) => name).filter((name) => !canHoldFencing(fencing, name));
+  if (undelayed.length < nodes.length && setup.givesUpFencing) {
     return critical(
       'Pacemaker gives up a fencing that a pause holds back, so a dead node would stay unfenced after the pause',
       adviseSetting(`set ${MAX_ATTEMPTS.property}=${MAX_ATTEMPTS.value}`),
     );
   }
+
   const held = fenceEvents.find(({ status, heldFor }) => status === 'pending' && heldFor !== undefined);
   if (held?.heldFor !== undefined) {
     return warning(
@@ -162,14 +187,16 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
       advise('See', 'gnt-ha status'),
     );
   }
-  const gaps = [
-    hasty.length > 0 &&
-      !fencing.hasWatchdog &&
-      `${listSome(hasty)} would be fenced at once, also during a pause`,
-    setup.fencesForNodeAgent && 'a failed stop of ganeti-node gets its node fenced',
-  ].filter((gap) => gap !== false);
+
+  const gaps: string[] = [];
+  if (undelayed.length > 0 && !fencing.hasWatchdog) {
+    gaps.push(`${listSome(undelayed)} would be fenced at once, also during a pause`);
+  }
+  if (setup.fencesForNodeAgent) gaps.push('a failed stop of ganeti-node gets its node fenced');
+
   const remedy = advise(`See ${DOCS_DIR}/how-to/maintenance.md or run`, 'gnt-ha setup');
   if (gaps.length > 0) return warningUnlessAccepted(facts, 'no-fencing-wait', gaps.join('; '), remedy);
+
   return ok(
     fencing.hasWatchdog
       ? 'skipped, because nothing can hold back a watchdog'
@@ -180,7 +207,9 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
 function assessSecrets({ fencing }: PacemakerSetup): Finding {
   const findings = fencing.devices.map((device) => {
     const exposed = findExposedSecret(device);
-    const logged = findLoggedSecret(device);
+    const option = exposed ?? findLoggedSecret(device);
+    if (option === undefined) return undefined;
+
     const place = exposed
       ? 'visible to all users in the process list'
       : "in Pacemaker's configuration and log";
@@ -190,35 +219,43 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
         `For other secrets, and for devices configured by hand, see ${DOCS_DIR}/explanation/security.md`,
       ),
     ];
-    const option = exposed ?? logged;
-    return option !== undefined && warning(`${option} of ${device.id} is ${place}`, remedy);
+    return warning(`${option} of ${device.id} is ${place}`, remedy);
   });
+
   return findWorst(findings) ?? ok('no known secret of a fence device is in an argument list or a log');
 }
 
-/** Pacemaker forgets its fencing history when the whole cluster stops. So a node without an entry is no problem. */
+function describeTime(ms: number | undefined): string {
+  return ms === undefined ? 'at an unknown time' : formatMinute(ms);
+}
+
+/**
+ * Checks that no node's last fencing failed. A missing entry is fine: a cluster restart clears the history.
+ */
 function assessLastFencing(state: ClusterState, { snapshot }: CheckFacts): Finding {
   if (!state.fenceHistoryKnown) {
     return unknown('the fencing history is not known', advise('See', 'journalctl -u pacemaker'));
   }
-  const last = listPacemakerNodes(snapshot).flatMap(
-    ({ name }) => findLastFencing(state.fenceEvents.filter(({ target }) => target === name)) ?? [],
-  );
+
+  const last = listPacemakerNodes(snapshot)
+    .map(({ name }) => findLastFencing(state.fenceEvents.filter(({ target }) => target === name)))
+    .filter((event) => event !== undefined);
   const failures = last.filter(({ status }) => status === 'failed');
   const isAwaited = ({ target }: { readonly target: string }): boolean =>
     state.nodes.some(({ name, unclean }) => name === target && unclean);
-  const bad = failures.find(isAwaited) ?? failures[0];
-  const when = (ms: number | undefined): string =>
-    ms === undefined ? 'at an unknown time' : formatMinute(ms);
-  if (bad !== undefined) {
-    const text = `the last fencing of ${bad.target} failed, ${when(bad.completedMs)}${bad.exitReason === undefined ? '' : `: ${bad.exitReason}`}`;
-    return isAwaited(bad)
-      ? critical(`${text}; that node cannot be recovered until it is fenced`, adviseFencingByHand(bad.target))
-      : warning(
-          text,
-          advise('Repair its fence device. Then test the device', `gnt-ha rehearse ${bad.target}`),
-        );
+
+  const failed = failures.find(isAwaited) ?? failures[0];
+  if (failed === undefined) {
+    const texts = last.map(({ target, completedMs }) => `${target} ${describeTime(completedMs)}`);
+    return ok(
+      texts.length === 0 ? 'no fencing since the cluster started' : `last fenced: ${texts.join(', ')}`,
+    );
   }
-  const texts = last.map(({ target, completedMs }) => `${target} ${when(completedMs)}`);
-  return ok(texts.length === 0 ? 'no fencing since the cluster started' : `last fenced: ${texts.join(', ')}`);
+
+  const { target, completedMs, exitReason } = failed;
+  const detail = exitReason === undefined ? '' : `: ${exitReason}`;
+  const text = `the last fencing of ${target} failed, ${describeTime(completedMs)}${detail}`;
+  return isAwaited(failed)
+    ? critical(`${text}; that node cannot be recovered until it is fenced`, adviseFencingByHand(target))
+    : warning(text, advise('Repair its fence device. Then test the device', `gnt-ha rehearse ${target}`));
 }

@@ -7,46 +7,63 @@ import { RUN_SETUP } from './advice.ts';
 import type { CheckFacts } from './facts.ts';
 
 /**
- * `critical`: the next failure would not be handled. `warning`: it would, but later or not completely. `unknown`: it
- * could not be found out.
+ * The status of a check.
+ *
+ * - `critical`: the next failure would not be handled.
+ * - `warning`: the next failure would be handled late or incompletely.
+ * - `unknown`: a fact that the check needs is missing.
  */
 export type CheckStatus = Health;
 
+/** The result of one check. */
 export interface Finding {
   readonly status: CheckStatus;
   readonly text: string;
-  /** What to do about it. Empty if all is well. */
+  /** What an administrator should do. The remedy is empty if the status is `ok`. */
   readonly remedy: Remedy;
-  /** The remedy as a command, if it can do no harm. `gnt-ha setup` offers it. */
+  /** A harmless command that solves the problem, which `gnt-ha setup` offers to run. */
   readonly fix?: readonly [program: string, ...args: string[]];
-  /** Findings with the same cause are told once, with the names of their other subjects. */
+  /**
+   * The cause, and the node or device concerned. Findings with the same key are shown once, with all
+   * subjects.
+   */
   readonly cause?: { readonly key: string; readonly subject: string };
-  /** It only follows from a line that has failed. */
+  /** Whether the finding is only a consequence of another failed check. */
   readonly isConsequence?: true;
-  /** It is about a fence device that is no longer used. The health has a problem of its own for that. */
+  /**
+   * Whether the finding concerns a distrusted fence device, which the health assessment reports separately.
+   */
   readonly isDistrust?: true;
-  /** A warning that the health tells, too: one command ends it, and somebody has forgotten that command. */
+  /** Whether this warning is also a health problem, because a single forgotten command would clear it. */
   readonly isDue?: true;
 }
 
-/** The worst first, in the order of Nagios plugins. */
+/** The statuses other than `ok`, the worst first, as Nagios plugins rank them. */
 export const PROBLEMS = ['critical', 'warning', 'unknown'] as const;
 
-/** Joins the worst of these findings into one, with the first remedy. Undefined if none is a problem. */
+/**
+ * Merges the findings that have the worst status into one, with the first remedy. Returns undefined if all
+ * are ok.
+ */
 export function findWorst(findings: readonly (Finding | false | undefined)[]): Finding | undefined {
   const all = findings.filter((finding) => typeof finding === 'object');
   const worst = PROBLEMS.find((status) => all.some((finding) => finding.status === status));
   const found = all.filter(({ status }) => status === worst);
-  const texts = [...Map.groupBy(found, ({ cause, text }) => cause?.key ?? text).values()].map(
-    ([own, ...same]) => {
-      const others = new Set(
-        same.flatMap(({ cause }) => (cause?.subject === own?.cause?.subject ? [] : (cause?.subject ?? []))),
-      );
-      return `${own?.text}${others.size === 0 ? '' : `. The same applies to ${listSome([...others])}`}`;
-    },
-  );
   const [first] = found;
-  return first && { ...first, text: listSome(texts, '; ') };
+  if (first === undefined) return undefined;
+
+  const groups = Map.groupBy(found, ({ cause, text }) => cause?.key ?? text);
+  const texts = [...groups.values()].map(describeGroup);
+  return { ...first, text: listSome(texts, '; ') };
+}
+
+/** Returns the text of the first finding with a common cause, followed by the subjects of the others. */
+function describeGroup([first, ...rest]: readonly Finding[]): string {
+  const subjects = rest.map(({ cause }) => cause?.subject).filter((subject) => subject !== undefined);
+  const others = new Set(subjects.filter((subject) => subject !== first?.cause?.subject));
+
+  const text = first?.text ?? '';
+  return others.size === 0 ? text : `${text}. The same applies to ${listSome([...others])}`;
 }
 
 export function ok(text: string): Finding {
@@ -57,10 +74,14 @@ export function warning(text: string, remedy: Remedy): Finding {
   return { status: 'warning', text, remedy };
 }
 
-/** With such a cluster tag an administrator accepts a weakness that only new hardware can end. */
+/**
+ * The prefix of the cluster tags with which an administrator accepts a weakness, such as missing hardware.
+ */
 export const ACCEPT_PREFIX = 'ocf:check:accept:';
 
-/** A warning that a tag can accept. Otherwise it would stand for ever, and hide each new one. */
+/**
+ * Returns a warning, or `ok` if a cluster tag accepts the weakness. A permanent warning would hide new ones.
+ */
 export function warningUnlessAccepted(
   { snapshot }: Pick<CheckFacts, 'snapshot'>,
   weakness: string,
@@ -81,7 +102,7 @@ export function unknown(text: string, remedy: Remedy): Finding {
   return { status: 'unknown', text, remedy };
 }
 
-/** A warning that `gnt-ha setup` clears. */
+/** Returns a warning that running `gnt-ha setup` clears. */
 export function needsSetup(text: string): Finding {
   return { ...warning(text, RUN_SETUP), isDue: true };
 }

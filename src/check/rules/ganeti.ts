@@ -1,4 +1,4 @@
-// The questions of `gnt-ha check` about Ganeti: job queue, maintenance daemon, clocks, certificates and versions.
+// The checks of `gnt-ha check` that concern Ganeti: job queue, daemon, clocks, certificates and versions.
 
 import { findDrift } from '../../cluster/rules/setting-tags.ts';
 import { formatCount, listSome } from '../../env/format.ts';
@@ -34,7 +34,7 @@ import {
   splitAnswers,
 } from './question.ts';
 
-/** Would Ganeti run the jobs after a failure? */
+/** The checks of whether Ganeti would run the jobs of a recovery. */
 export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
   'job-queue': onMaster(assessQueue),
   'maintenance-daemon': onMaster(assessDaemon),
@@ -47,16 +47,20 @@ export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
   notifications: onMaster(assessNotifications),
 };
 
-/** One slot for the job that marks the node offline, one for a job that already waits for that node. */
+/**
+ * The job slots that a recovery needs: one to mark the node offline, and one for a job stuck on that node.
+ */
 const MIN_FREE_SLOTS = 2;
 
 function assessQueue(facts: FactsOnMaster): Finding {
   const { ganeti } = facts.snapshot;
   const { maxRunningJobs, trialJob, queue, filter } = facts.master;
+
   const drained = selectProblems(facts, hasCode(Reason.queueDrained), () => true);
   if (drained !== undefined) return drained;
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, SEE_LUXID);
   if (ganeti === undefined) return unknown('luxid does not list its jobs', SEE_LUXID);
+
   const free = maxRunningJobs.value - ganeti.jobs.filter(({ status }) => status !== 'queued').length;
   if (free < MIN_FREE_SLOTS) {
     return warning(
@@ -67,6 +71,7 @@ function assessQueue(facts: FactsOnMaster): Finding {
       ],
     );
   }
+
   const stalled = queue.kind === 'known' && queue.value.kind === 'stalled' ? queue.value.problem : undefined;
   return (
     findWorst([
@@ -85,6 +90,7 @@ function assessFilter({ uuid, action, isCertain }: FoundFilter): Finding {
   if (!isCertain) {
     return unknown(`the job filter ${uuid} (${action}) may match the jobs after a failure`, remedy);
   }
+
   return action === 'RATE_LIMIT'
     ? warning(`the job filter ${uuid} slows down the jobs after a failure`, remedy)
     : critical(`the job filter ${uuid} (${action}) holds back the jobs after a failure`, remedy);
@@ -103,7 +109,7 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
     case 'success':
       return undefined;
     case 'unfinished':
-      // A job that luxid has started may only be slow, as beside a backup.
+      // A job that luxid has started may only be slow, for example during a backup.
       return outcome.status === 'queued'
         ? critical('a test job is still queued, although slots are free', remedy)
         : unknown(`a test job is still ${outcome.status}`, advise('See', 'gnt-job list --running'));
@@ -114,26 +120,30 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
   }
 }
 
-/** The lines `tags`, `notifications` and `monitors` have the other problems of the daemon. */
+/**
+ * Reports the maintenance daemon's problems, except those that `tags`, `notifications` and `monitors` cover.
+ */
 function assessDaemon(facts: CheckFacts): Finding {
   const isSelected = (problem: Problem): boolean =>
     (is('daemon', 'stops-repairs')(problem) || problem.code === Reason.repairsOff) &&
     !hasCode(Reason.monitorNotRunning, Reason.invalidRepairTag, Reason.notificationNotDelivered)(problem);
   const isFatal = (problem: Problem): boolean =>
     is('stops-repairs')(problem) || problem.code === Reason.instanceRunsTwice;
+
   return selectProblems(facts, isSelected, isFatal) ?? ok('ganeti-maintd completes its passes');
 }
 
-/** Ganeti refuses nodes beyond this (constants.NODE_MAX_CLOCK_SKEW). */
+/** The largest clock difference that Ganeti accepts (constants.NODE_MAX_CLOCK_SKEW). */
 const MAX_SKEW_MS = 150_000;
 
-/** A larger difference means that time synchronisation does not work. */
+/** The clock difference above which time synchronization is assumed to be broken. */
 const SUSPICIOUS_SKEW_MS = 10_000;
 
 function assessClocks({ master: { nodes } }: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(nodes);
   const skewed = known.filter(({ clockMs }) => Math.abs(clockMs) > SUSPICIOUS_SKEW_MS);
   if (skewed.length === 0) return unresponsive ?? ok('the clocks of all nodes agree');
+
   const skewText = listSome(skewed.map(({ node, clockMs }) => `${node} ${Math.round(clockMs / 1000)} s`));
   const remedy = advise(`Check the time synchronization on ${nameNodes(skewed)}`, 'timedatectl');
   return skewed.some(({ clockMs }) => Math.abs(clockMs) > MAX_SKEW_MS)
@@ -143,28 +153,36 @@ function assessClocks({ master: { nodes } }: FactsOnMaster): Finding {
 
 const DAY_MS = 86_400_000;
 
-/** The limits of `gnt-cluster verify`. */
+/** The days before a certificate's expiry at which `gnt-cluster verify` warns and fails. */
 const WARN_DAYS = 30;
 const FAIL_DAYS = 7;
 
+function assessExpiry(file: string, endsMs: number | undefined, nowMs: number): Finding | undefined {
+  if (endsMs === undefined) return unknown(`${file} cannot be read`, advise('Run gnt-ha as root'));
+
+  const days = Math.floor((endsMs - nowMs) / DAY_MS);
+  const text = days < 0 ? `${file} has expired` : `${file} expires in ${formatCount(days, 'day')}`;
+  const remedy = file.endsWith('rapi.pem') ? RENEW.rapi : RENEW.cluster;
+
+  if (days < FAIL_DAYS) return critical(text, remedy);
+  return days < WARN_DAYS ? warning(text, remedy) : undefined;
+}
+
 function assessCertificates({ certificates, master, snapshot: { nowMs } }: CheckFacts): Finding {
   const { known, unresponsive } = splitAnswers(master?.nodes);
-  const shared = certificates.map(({ file, endsMs }) => {
-    if (endsMs === undefined) return unknown(`${file} cannot be read`, advise('Run gnt-ha as root'));
-    const days = Math.floor((endsMs - nowMs) / DAY_MS);
-    const text = days < 0 ? `${file} has expired` : `${file} expires in ${formatCount(days, 'day')}`;
-    const remedy = file.endsWith('rapi.pem') ? RENEW.rapi : RENEW.cluster;
-    return days < WARN_DAYS && (days < FAIL_DAYS ? critical : warning)(text, remedy);
-  });
+  const shared = certificates.map(({ file, endsMs }) => assessExpiry(file, endsMs, nowMs));
   const ofNodes = known.map(({ node, certificate }) => {
     const assess = certificate?.level === 'error' ? critical : warning;
     return certificate && assess(`${node}: ${certificate.text}`, RENEW.nodes);
   });
+
   const problem = findWorst([...shared, ...ofNodes, unresponsive]);
   return problem ?? ok(`no certificate expires in the next ${WARN_DAYS} days`);
 }
 
-/** The certificate of the cluster signs those of the nodes. */
+/**
+ * How to renew each certificate. The cluster certificate signs the node certificates, so both are renewed.
+ */
 const RENEW = {
   rapi: advise('Run', 'gnt-cluster renew-crypto --new-rapi-certificate'),
   nodes: advise('Run', 'gnt-cluster renew-crypto --new-node-certificates'),
@@ -176,6 +194,7 @@ const OLDEST_GANETI = 3;
 function assessVersions({ master, fencing }: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(master.nodes);
   const hooks = splitAnswers(master.readiness);
+
   const old = known.find(({ release }) => Number.parseInt(release, 10) < OLDEST_GANETI);
   if (old) {
     return critical(
@@ -183,10 +202,12 @@ function assessVersions({ master, fencing }: FactsOnMaster): Finding {
       advise('Upgrade Ganeti to 3.0 or later'),
     );
   }
+
   const bare = nameNodes(known.filter(({ programSize }) => programSize === 'missing'));
   if (bare !== '') {
     return critical(`ganeti-ha is not installed on ${bare}`, advise('Install the package there'));
   }
+
   const featureSets = fencing.kind === 'known' ? [...fencing.report.featureSets] : [];
   const pacemakers = featureSets.map(([node, featureSet]) => ({ node, featureSet }));
   return (
@@ -213,38 +234,49 @@ function findDifference<T extends { readonly node: string }>(
     ([version, same]) => `${version} on ${nameNodes(same)}`,
   );
   if (sides.length < 2) return undefined;
+
   return warning(
     `${program} differs: ${sides.join('; ')}`,
     advise('Install the newest version on all nodes'),
   );
 }
 
-/** Nothing else would notice that the gate is gone, because Ganeti runs a job also without a hook. */
-function findMissingHooks(known: readonly (Readiness & { node: string })[]): Finding | false {
+/**
+ * Reports missing hooks. Nothing else would notice a missing gate, because Ganeti runs jobs without hooks
+ * too.
+ */
+function findMissingHooks(known: readonly (Readiness & { node: string })[]): Finding | undefined {
   const lacking = known.filter(({ missingHooks }) => missingHooks?.length);
+  if (lacking.length === 0) return undefined;
+
   const hooks = new Set(lacking.flatMap(({ missingHooks = [] }) => missingHooks));
   const text = `hooks of ganeti-ha are missing or changed on ${nameNodes(lacking)}: ${listSome([...hooks])}`;
-  return lacking.length > 0 && { ...warning(text, RESTORE_HOOKS), isDue: true };
+  return { ...warning(text, RESTORE_HOOKS), isDue: true };
 }
 
-/** An offline node gets no change from setup. */
-function findMissedSetup(known: readonly (Readiness & { node: string })[]): Finding | false {
+/** Reports the nodes that have missed the last setup, as offline nodes do. */
+function findMissedSetup(known: readonly (Readiness & { node: string })[]): Finding | undefined {
   const newestMs = Math.max(...known.map(({ setupMs = 0 }) => setupMs));
-  const behind = nameNodes(known.filter(({ setupMs }) => (setupMs ?? newestMs) < newestMs));
-  const text = `the last setup has not reached ${behind}, so fencing may use an old password there`;
-  return behind !== '' && needsSetup(text);
+  const behind = nameNodes(known.filter(({ setupMs }) => setupMs !== undefined && setupMs < newestMs));
+  if (behind === '') return undefined;
+
+  return needsSetup(`the last setup has not reached ${behind}, so fencing may use an old password there`);
 }
 
-/** Compares with the newest setup, because the master may have missed one. A cluster configured by hand has none. */
+/** Reports cluster tags and configuration files that have changed since the last setup, if there was one. */
 function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
   const answers = splitAnswers(master?.readiness).known;
+
+  // Compare with the newest setup on any candidate, because the master may have missed one.
   const newest = answers
     .toSorted((a, b) => (b.setupMs ?? 0) - (a.setupMs ?? 0))
     .find(({ setupTags }) => setupTags);
   const drift = newest?.setupTags && findDrift(newest.setupTags, snapshot.ssconf.clusterTags);
   if (drift) return warning(drift.text, [...drift.remedy, ...advise('To revert it', 'gnt-ha setup')]);
+
   const edited = nameNodes(answers.filter(({ isFileEdited }) => isFileEdited));
   if (edited === '') return undefined;
+
   return warning(
     `the configuration file on ${edited} has changes that are not applied`,
     advise('Make the changes in the file on the master, and run there', 'gnt-ha setup'),
@@ -261,28 +293,33 @@ function assessTags(facts: CheckFacts): Finding {
       ),
     );
   }
+
+  const problem = findWorst([
+    assessDrift(facts),
+    selectProblems(facts, hasCode(Reason.invalidClusterTag, Reason.invalidRepairTag)),
+  ]);
+  if (problem !== undefined) return problem;
+
   const isUnread = facts.master !== undefined && facts.master.needs === undefined;
-  return (
-    findWorst([
-      assessDrift(facts),
-      selectProblems(facts, hasCode(Reason.invalidClusterTag, Reason.invalidRepairTag)),
-    ]) ?? (isUnread ? GANETI_UNREADABLE : ok('all tags are valid'))
-  );
+  return isUnread ? GANETI_UNREADABLE : ok('all tags are valid');
 }
 
-/** Each node may be the one that is left to send. */
+/** Checks that every node can send notifications, because any of them may be the only survivor. */
 function assessNotifications(facts: FactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(facts.master.readiness);
   if (known.length === 0 && unresponsive) return unresponsive;
+
   const refusals = known.flatMap(({ node, notify }) => notify.refusals.map((text) => `${node}: ${text}`));
   if (refusals.length > 0) {
     return warning(listSome(refusals, '; '), advise('After the fix', 'gnt-ha check --notify'));
   }
+
   const all = [...new Set(known.flatMap(({ notify }) => notify.receivers))];
   if (all.length === 0) {
     const remedy = advise('Run', 'gnt-ha setup --notify mailto:ADDRESS');
     return warningUnlessAccepted(facts, 'no-notifications', 'no notifications are configured', remedy);
   }
+
   const lacking = nameNodes(known.filter(({ notify }) => notify.receivers.length < all.length));
   const copy = advise(
     `Copy your own scripts in ${NOTIFY_DIR} to all nodes. For the others, run`,
@@ -290,6 +327,7 @@ function assessNotifications(facts: FactsOnMaster): Finding {
   );
   const noCron = nameNodes(known.filter(({ notify }) => !notify.hasCron));
   const startCron = advise('Install cron there, and run', 'systemctl enable --now cron');
+
   return (
     findWorst([
       lacking !== '' && warning(`some receivers are missing on ${lacking}`, copy),

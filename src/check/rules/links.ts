@@ -1,4 +1,4 @@
-// The question of `gnt-ha check` about the links of Corosync, and about the addresses that were copied from Ganeti.
+// Checks Corosync's links, and the addresses that setup has copied from Ganeti.
 
 import { ganetiNameOf } from '../../cluster/rules/node.ts';
 import { listSome } from '../../env/format.ts';
@@ -10,24 +10,27 @@ import { SEE_COROSYNC } from './advice.ts';
 import { type CheckFacts, listPacemakerNodes } from './facts.ts';
 import { type Finding, needsSetup, ok, unknown, warning, warningUnlessAccepted } from './finding.ts';
 
-/** If the last link to a healthy member fails, that member is fenced. */
+/** Checks that Corosync has redundant working links. A healthy member is fenced if its last link fails. */
 export function assessLinks(facts: CheckFacts): Finding {
   const { detection } = facts;
   const outdated = findOutdated(facts);
   if (outdated !== undefined) return outdated;
+
   if (detection.kind === 'unknown') return unknown(detection.message, SEE_COROSYNC);
   if (detection.peers.length === 0) {
     return unknown('Corosync reaches no other member', advise('See the check "quorum"'));
   }
-  const broken = detection.peers.flatMap(({ id, links }) =>
-    links.includes(false) ? [findName(facts, id)] : [],
-  );
+
+  const broken = detection.peers
+    .filter(({ links }) => links.includes(false))
+    .map(({ id }) => findName(facts, id));
   if (broken.length > 0) {
     return (
       findLost(facts) ??
       warning(`a link of Corosync to ${listSome(broken)} is down`, advise('See', 'journalctl -u corosync'))
     );
   }
+
   const fewest = Math.min(...detection.peers.map(({ links }) => links.length));
   return fewest > 1
     ? ok(`Corosync reaches each member over ${fewest} links`)
@@ -44,33 +47,45 @@ function findName({ snapshot }: CheckFacts, id: string): string {
   return listPacemakerNodes(snapshot).find((node) => node.id === id)?.name ?? id;
 }
 
-/** Names what setup has copied, and Ganeti has changed since. The old address may still work, but only for a while. */
+/**
+ * Reports addresses that have changed in Ganeti since setup copied them. An old one may work only for a
+ * while.
+ */
 function findOutdated({ corosyncNodes, setup, snapshot }: CheckFacts): Finding | undefined {
   const { cluster, ssconf } = snapshot;
-  const inGaneti = (name: string) => addressesOf(ganetiNameOf(cluster, name) ?? '', ssconf);
-  const ofMembers = corosyncNodes.flatMap((entry) =>
+  const inGaneti = (name: string): readonly string[] =>
+    addressesOf(ganetiNameOf(cluster, name) ?? '', ssconf);
+
+  const outdated = corosyncNodes.flatMap((entry) =>
     listOutdatedLinks(entry, inGaneti(entry.name)).map(({ from }) => `${from} of ${entry.name}`),
   );
-  const ofRemote = (setup?.ownConnections ?? []).flatMap(({ name, address }) =>
-    address === (inGaneti(name)[0] ?? address) ? [] : [`${address} of ${name}`],
+  for (const { name, address } of setup?.ownConnections ?? []) {
+    const [primary] = inGaneti(name);
+    if (primary !== undefined && primary !== address) outdated.push(`${address} of ${name}`);
+  }
+  if (outdated.length === 0) return undefined;
+
+  return needsSetup(
+    `the cluster still uses addresses that the nodes no longer have in Ganeti: ${listSome(outdated)}`,
   );
-  const all = [...ofMembers, ...ofRemote];
-  const text = `the cluster still uses addresses that the nodes no longer have in Ganeti: ${listSome(all)}`;
-  return all.length === 0 ? undefined : needsSetup(text);
 }
 
-/** Explains a link that is down, also in a file that a person has written. */
+/**
+ * Reports link addresses that are on no working interface of their node, even in a handwritten corosync.conf.
+ */
 function findLost(facts: CheckFacts): Finding | undefined {
   const { corosyncNodes, master, snapshot } = facts;
   const lost = corosyncNodes.flatMap(({ id, addresses }) => {
     const name = findName(facts, String(id));
     const answer = master?.readiness.get(ganetiNameOf(snapshot.cluster, name) ?? '');
-    const own = answer?.kind === 'known' ? answer.value.linkAddresses : undefined;
-    return addresses.flatMap((address) =>
-      addressFamily(address) && own?.includes(address) === false ? [`${address} of ${name}`] : [],
-    );
+    const working = answer?.kind === 'known' ? answer.value.linkAddresses : undefined;
+
+    return addresses
+      .filter((address) => addressFamily(address) && working?.includes(address) === false)
+      .map((address) => `${address} of ${name}`);
   });
   if (lost.length === 0) return undefined;
+
   return warning(
     `a link of Corosync is down, because no working interface has its address: ${listSome(lost)}`,
     advise(`Repair that interface. If the address has changed, correct it in ${COROSYNC_CONF}`),

@@ -1,4 +1,4 @@
-// The questions of `gnt-ha check` about Pacemaker: resources, constraints, quorum and the master role.
+// The checks of `gnt-ha check` that concern Pacemaker: resources, constraints, quorum and the master role.
 
 import { countTolerableFailures, listMayBeOff } from '../../cluster/rules/quorum.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
@@ -24,7 +24,7 @@ import {
   withSetup,
 } from './question.ts';
 
-/** Is Pacemaker configured as documented, and would it have quorum? */
+/** The checks of whether Pacemaker is configured as documented, and would keep quorum. */
 export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   agents: (facts) => findUnmanaged(facts) ?? withSetup(assessAgents)(facts),
   'clone-notify': withSetup(assessNotify),
@@ -40,18 +40,22 @@ export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
   pause: assessPause,
 };
 
-/** Pacemaker sends such a resource no notification, and may not monitor it. The line `pause` has the maintenance mode. */
+/**
+ * Reports an unmanaged agent, which gets no notifications and may not be monitored.
+ * Maintenance mode is left to the check `pause`.
+ */
 function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined {
   const instance = placement?.instances.find(({ unmanaged }) => unmanaged);
   if (instance === undefined || isInMaintenanceMode(snapshot.cluster)) return undefined;
-  const { id, nodes } = instance;
+
+  const resource = [instance.id, ...instance.nodes].join(' on ');
   if (instance.blocked) {
     return critical(
-      `the stop of ${[id, ...nodes].join(' on ')} has failed`,
+      `the stop of ${resource} has failed`,
       advise('To try the agent again now', 'gnt-ha resume'),
     );
   }
-  return critical(`Pacemaker does not manage ${[id, ...nodes].join(' on ')}`, RUN_CLEANUP);
+  return critical(`Pacemaker does not manage ${resource}`, RUN_CLEANUP);
 }
 
 function assessAgents({ agents }: PacemakerSetup): Finding {
@@ -60,6 +64,7 @@ function assessAgents({ agents }: PacemakerSetup): Finding {
   const [node] = nodes;
   if (node === undefined) return critical('there is no resource ganeti-node', RUN_SETUP);
   if (masters.length === 0) return critical('there is no resource ganeti-master', RUN_SETUP);
+
   const duplicates = [nodes, masters].find(({ length }) => length > 1)?.map(({ id }) => id);
   if (duplicates !== undefined) {
     return critical(
@@ -67,6 +72,7 @@ function assessAgents({ agents }: PacemakerSetup): Finding {
       advise('Delete all but one of them'),
     );
   }
+
   return node.cloned
     ? ok('ganeti-node and the master role are configured')
     : critical(
@@ -75,15 +81,19 @@ function assessAgents({ agents }: PacemakerSetup): Finding {
       );
 }
 
-/** A cluster with remote nodes must not use Pacemaker's notifications. `NO_NOTIFY_CONFIGURATION` says why. */
+/**
+ * Checks that clone notifications are on, or off if there are remote nodes (see `NO_NOTIFY_CONFIGURATION`).
+ */
 function assessNotify({ agents, hasRemoteNodes }: PacemakerSetup): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
   const agent = nodes.find(({ notify }) => notify) ?? nodes[0];
-  if (agent?.notify !== hasRemoteNodes) {
+  const isMisconfigured = agent !== undefined && agent.notify === hasRemoteNodes;
+  if (!isMisconfigured) {
     return ok(
       hasRemoteNodes ? 'no failover waits for remote nodes' : 'Pacemaker reports fenced nodes at once',
     );
   }
+
   const text = hasRemoteNodes
     ? `${agent.id} has notify=true. With remote nodes, this can delay a failover by two minutes`
     : `${agent.id} has no notify=true, so a dead node is marked offline up to 20 s later`;
@@ -96,39 +106,49 @@ function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
       return critical(`${primitive} has no monitor`, adviseSetting('add one with interval=20s'));
     }
     if (!short) return unknown(`the metadata of ${type} cannot be read`, advise('Install ganeti-ha again'));
+
     const texts = short.map((op) => `${op.operation} ${op.seconds} s instead of ${op.neededSeconds} s`);
     const text = `timeouts of ${primitive} are too short: ${texts.join(', ')}`;
     return short.length > 0 && warning(text, adviseSetting('raise them'));
   });
+
   const text = `Pacemaker never retries ${listSome(neverRetried)} after a failed start`;
   const ofRetries = neverRetried.length > 0 && warning(text, adviseSetting('set failure-timeout=10min'));
   return findWorst([...ofAgents, ofRetries]) ?? ok('all operations have enough time');
 }
 
-/** What the agents have published. Other lines have the codes that are left out here. */
+/** Whether a problem that an agent has published belongs to a check other than `monitors`. */
+const isCoveredElsewhere = hasCode(
+  Reason.simulated,
+  Reason.internalError,
+  Reason.masterDisputed,
+  Reason.cloneWithoutNotify,
+  Reason.clusterStateUnknown,
+);
+
+/** Reports lost monitors, and the problems that the agents have published. */
 function assessMonitors(facts: CheckFacts): Finding {
-  const isSelected = (problem: Problem): boolean =>
-    problem.code === Reason.monitorNotRunning ||
-    (is('monitor', 'action', 'event')(problem) &&
-      !hasCode(
-        Reason.simulated,
-        Reason.internalError,
-        Reason.masterDisputed,
-        Reason.cloneWithoutNotify,
-        Reason.clusterStateUnknown,
-      )(problem));
   if (facts.lostMonitors === null) return noPacemaker(facts);
+
+  const isFromAgent = is('monitor', 'action', 'event');
+  const isSelected = (problem: Problem): boolean =>
+    problem.code === Reason.monitorNotRunning || (isFromAgent(problem) && !isCoveredElsewhere(problem));
+
   return (
     selectProblems(facts, isSelected) ?? ok('Pacemaker has lost no monitor, and no monitor reports a problem')
   );
 }
 
-/** The promotable form needs no constraints: its scores do the same. */
+/**
+ * Checks the constraints of the master role. The promotable agent needs none, because its scores replace
+ * them.
+ */
 function assessConstraints({ agents, constraints }: PacemakerSetup): Finding {
   const { colocation, order, candidates, manualFailover } = constraints;
   const master = agents.find(({ type }) => type === 'ganeti-master');
   const node = agents.find(({ type }) => type === 'ganeti-node');
   if (master === undefined || node === undefined) return ok('no constraints are needed');
+
   const gaps = [
     !colocation && `without a colocation, ${master.id} may run where ${node.id} does not`,
     !candidates && 'without the rule on ganeti-master-candidate, any node may be tried as the master',
@@ -136,6 +156,7 @@ function assessConstraints({ agents, constraints }: PacemakerSetup): Finding {
     order === 'none' && `without an optional order, ${master.id} may start before ${node.id}`,
     !manualFailover && 'without the rule on ganeti-master-moved, Pacemaker does not follow a manual failover',
   ].filter((gap) => gap !== false);
+
   return gaps.length === 0
     ? ok('order, colocation and rules are as documented')
     : warning(gaps.join('; '), adviseSetting('correct the constraints'));
@@ -144,8 +165,10 @@ function assessConstraints({ agents, constraints }: PacemakerSetup): Finding {
 function assessQuorum(facts: CheckFacts): Finding {
   const { answer } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return noPacemaker(facts);
+
   const { votes, snapshot } = facts;
   if (votes.kind === 'unknown') return unknown(votes.message, SEE_COROSYNC);
+
   const off = listMayBeOff(snapshot);
   const down = answer.state.nodes
     .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
@@ -156,6 +179,7 @@ function assessQuorum(facts: CheckFacts): Finding {
       ? advise(`Bring back ${away.join(', ')}`)
       : advise(`Add a node, set two_node, or start the quorum device: see ${DOCS_DIR}/how-to/two-nodes.md`);
   if (!answer.state.quorum) return critical('this partition has no quorum', remedy);
+
   const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
   if (mayFail === null) return unknown('Corosync does not report its votes', SEE_COROSYNC);
   return mayFail === 0
@@ -167,16 +191,19 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   if (corosync.kind === 'unknown') {
     return unknown(corosync.message, advise('Run gnt-ha as root on a cluster node'));
   }
+
   const { nodes, twoNode, others } = corosync.conf;
   const edit = (setting: string): Remedy =>
     advise(
       `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then restart Corosync on one node after the other`,
     );
+
   if (nodes > 2 && twoNode) {
     return critical(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
   }
   if (nodes !== 2) return ok('not a cluster of two nodes');
   if (setup === undefined) return CIB_UNREADABLE;
+
   // With a shared disk, sbd does not reset a single node.
   const hasSbdDisk = setup.fencing.devices.some(({ agent }) => agent.endsWith('sbd'));
   if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk) {
@@ -185,6 +212,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
       advise('Add a quorum device', 'gnt-ha setup --set corosync.qdevice=HOST'),
     );
   }
+
   return twoNode && others.includes('quorum.wait_for_all')
     ? warning('after a start, both nodes may fence each other', edit('wait_for_all: 1'))
     : ok('after a start, the two nodes do not fence each other');
@@ -199,7 +227,8 @@ function assessDetection({ detection }: CheckFacts): Finding {
 function assessNames(facts: CheckFacts): Finding {
   const { answer, states } = facts.snapshot.cluster;
   if (answer.kind === 'unavailable') return noPacemaker(facts);
-  const wrong = states.flatMap(({ unmapped }) => unmapped ?? []);
+
+  const wrong = states.map(({ unmapped }) => unmapped).filter((unmapped) => unmapped !== undefined);
   const [first] = wrong;
   return first === undefined
     ? ok('each Ganeti node is one node in Pacemaker')
@@ -210,16 +239,18 @@ function assessMaster(facts: CheckFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   const { roleHolders } = facts;
   if (roleHolders === null) return noPacemaker(facts);
+
   const areSame = areMastersSame(ssconf, cluster, roleHolders);
   if (areSame === null) {
     return unknown(`${ssconf.masterNode} has no name in Pacemaker`, advise('See the check "names"'));
   }
-  return (
-    selectProblems(facts, hasCode(Reason.masterDisputed, Reason.noMaster), () => true) ??
-    (areSame
-      ? ok(`${ssconf.masterNode} is the master in Ganeti and in Pacemaker`)
-      : unknown('without quorum no node is the master', advise('See the check "quorum"')))
-  );
+
+  const problem = selectProblems(facts, hasCode(Reason.masterDisputed, Reason.noMaster), () => true);
+  if (problem !== undefined) return problem;
+
+  return areSame
+    ? ok(`${ssconf.masterNode} is the master in Ganeti and in Pacemaker`)
+    : unknown('without quorum no node is the master', advise('See the check "quorum"'));
 }
 
 function assessPause(facts: CheckFacts): Finding {
@@ -230,8 +261,10 @@ function assessPause(facts: CheckFacts): Finding {
       advise('To end it', 'gnt-ha resume'),
     );
   }
+
   if (overrides.kind === 'unknown') {
     return unknown(overrides.message, advise('See', 'gnt-ha resume --dry-run'));
   }
+
   return selectProblems(facts, hasCode(Reason.paused), () => true) ?? ok('no pause, no maintenance mode');
 }

@@ -1,4 +1,4 @@
-// What a question of `gnt-ha check` is, and how it answers if a fact is missing.
+// The type of a single check in `gnt-ha check`, and helpers for checks whose facts may be missing.
 
 import { listSome } from '../../env/format.ts';
 import type { ReasonCode } from '../../problems/codes.ts';
@@ -9,21 +9,33 @@ import { adviseSilent, SEE_PACEMAKER } from './advice.ts';
 import { type Answer, type CheckFacts, type FactsOnMaster, isOnMaster } from './facts.ts';
 import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
 
-/** Undefined: only the master can answer. */
+/**
+ * One check of `gnt-ha check`. Returns undefined if the check needs the master and this host is not the
+ * master.
+ */
 export type Question = (facts: CheckFacts) => Finding | undefined;
 
+/** Wraps a check that only the master can run. */
 export function onMaster(assess: (facts: FactsOnMaster) => Finding): Question {
   return (facts) => (isOnMaster(facts) ? assess(facts) : undefined);
 }
 
+/** Wraps a check that needs Pacemaker's configuration, and reports `unknown` if that is unreadable. */
 export function withSetup(assess: (setup: PacemakerSetup) => Finding): (facts: CheckFacts) => Finding {
   return ({ setup }) => (setup === undefined ? CIB_UNREADABLE : assess(setup));
 }
 
-/** The answers of the nodes. `unresponsive` is undefined if all nodes have answered. */
-export function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>> = new Map()) {
+interface SplitAnswers<T> {
+  readonly known: readonly (T & { readonly node: string })[];
+  /** One finding for all nodes that have not answered, if there are any. */
+  readonly unresponsive: Finding | undefined;
+}
+
+/** Separates the nodes that have answered from those that have not. */
+export function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>> = new Map()): SplitAnswers<T> {
   const known: (T & { readonly node: string })[] = [];
   const missing: Finding[] = [];
+
   for (const [node, answer] of answers) {
     if (answer.kind === 'known') {
       known.push({ ...answer.value, node });
@@ -31,41 +43,49 @@ export function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>> = new Ma
       missing.push(unknown(`${node}: ${answer.message}`, adviseSilent(answers.values())));
     }
   }
+
   return { known, unresponsive: findWorst(missing) };
 }
 
+/** Formats the nodes of these answers as a short list. */
 export function nameNodes(answers: readonly { readonly node: string }[]): string {
   return listSome(answers.map(({ node }) => node));
 }
 
-/** Selects from the problems of the health. Undefined if none is selected. */
+/**
+ * Merges the selected health problems into one finding. Returns undefined if none is selected.
+ *
+ * @param isFatal Whether a problem is critical. By default each is a warning.
+ */
 export function selectProblems(
   { problems }: Pick<CheckFacts, 'problems'>,
   isSelected: (problem: Problem) => boolean,
   isFatal: (problem: Problem) => boolean = () => false,
 ): Finding | undefined {
   const selected = problems.filter(isSelected);
+
   // The remedy for one instance may be wrong for another.
   const remedy =
     selected.length > 1 ? advise('For the remedy of each problem, run', 'gnt-ha status') : undefined;
-  return findWorst(
-    selected.map((problem) => ({
-      ...(isFatal(problem) ? critical : warning)(
-        `${problem.code} ${problem.text.replace(/\.$/, '')}`,
-        remedy ?? remedyOf(problem),
-      ),
-      ...(problem.node !== undefined && { cause: { key: problem.code, subject: problem.node } }),
-    })),
-  );
+
+  const findings = selected.map((problem) => {
+    const { code, text, node } = problem;
+    const toFinding = isFatal(problem) ? critical : warning;
+    const finding = toFinding(`${code} ${text.replace(/\.$/, '')}`, remedy ?? remedyOf(problem));
+    return node === undefined ? finding : { ...finding, cause: { key: code, subject: node } };
+  });
+  return findWorst(findings);
 }
 
+/** Returns a predicate that matches problems with any of the reason codes. */
 export function hasCode(...codes: readonly ReasonCode[]): (problem: Problem) => boolean {
   return ({ code }) => codes.includes(code);
 }
 
+/** The cause shared by all findings that are unknown because Pacemaker does not answer. */
 export const NO_PACEMAKER = { key: 'no-pacemaker', subject: '' } as const;
 
-/** The answer to every question about Pacemaker while it does not answer. */
+/** Returns the finding of a check that needs Pacemaker while Pacemaker does not answer. */
 export function noPacemaker({ snapshot: { cluster } }: CheckFacts): Finding {
   const why = cluster.answer.kind === 'unavailable' ? cluster.answer.message : 'its answer was incomplete';
   return { ...unknown(`Pacemaker does not answer: ${why}`, SEE_PACEMAKER), cause: NO_PACEMAKER };

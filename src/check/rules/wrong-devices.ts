@@ -18,23 +18,24 @@ import { CORRECT_DEVICE } from './advice.ts';
 
 /** The ways in which Pacemaker would fence a node if no device were distrusted. */
 export interface FencingMethods {
-  /** Each entry lists the devices whose joint success counts as a fencing. */
+  /** The fencing levels. Each lists the devices that must all succeed to fence the node. */
   readonly levels: readonly (readonly string[])[];
   readonly hasWatchdog: boolean;
 }
 
-/** All names are Pacemaker's. */
+/** The facts by which fence devices are judged. All node names are Pacemaker's. */
 export interface DeviceFacts {
   readonly setup: Pick<FencingSetup, 'devices'>;
-  /** Has an entry for each node that is up. */
+  /** The fencing methods of each node that is up. */
   readonly methods: ReadonlyMap<string, FencingMethods>;
-  /** Has an entry for each node that has answered. */
+  /** The report of each node that has answered. */
   readonly readiness: ReadonlyMap<string, Pick<Readiness, 'trials' | 'bmcAddresses' | 'sbd'>>;
   /** The addresses with which each device reaches its BMC. */
   readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
   readonly distrusted: readonly Distrust[];
 }
 
+/** A fault of a fence device, with its description and remedy. */
 export interface WrongDevice extends Distrust {
   readonly text: string;
   readonly remedy: Remedy;
@@ -50,7 +51,10 @@ export function listWrongDevices(facts: DeviceFacts, node: string): readonly Wro
   return ofWatchdog === undefined ? ofLevels : [...ofLevels, ofWatchdog];
 }
 
-/** These succeed only if the node is down anyway, or never alone. */
+/**
+ * The agents that cannot give false proof: they succeed only if the node is down anyway, or never on their
+ * own.
+ */
 const HARMLESS_AGENTS = ['fence_kdump', 'fence_watchdog'];
 
 function listDevices({ setup }: DeviceFacts, ids: readonly string[]): readonly ConfiguredDevice[] {
@@ -109,7 +113,10 @@ export function isStillConfigured(
   return fault === 'no-reset' || devices.some((found) => found.id === device && maySwitchNode(found, node));
 }
 
-/** Compares a device with those of the other nodes. The records count too, or the fault would end when such a node leaves. */
+/**
+ * Returns a message if another node's device would switch the same machine. Distrusted devices are compared
+ * too, or the fault would seem to end when the other node leaves.
+ */
 function findNodeWithSameTarget(
   facts: DeviceFacts,
   node: string,
@@ -134,7 +141,7 @@ function findNodeWithSameTarget(
   return others.map((other) => findSharedTarget([own, other])).find((text) => text !== undefined);
 }
 
-/** Pacemaker only waits for a watchdog, and then assumes that the node has reset itself. */
+/** Reports a watchdog that would not reset its node. Pacemaker only waits, and then assumes that it has. */
 function examineWatchdog({ readiness }: DeviceFacts, node: string): WrongDevice | undefined {
   const sbd = readiness.get(node)?.sbd;
   if (sbd?.isRunning === undefined) return undefined;
@@ -185,7 +192,11 @@ export interface DistrustPlan {
   readonly ended: readonly Distrust[];
 }
 
-/** Returns how the records have to change. `nodes`: all nodes that Pacemaker knows, including those that are down. */
+/**
+ * Decides which distrust records to add and which to delete.
+ *
+ * @param nodes All nodes that Pacemaker knows, including those that are down.
+ */
 export function planDistrust(facts: DeviceFacts, nodes: readonly string[]): DistrustPlan {
   const wrong = nodes.flatMap((node) => listWrongDevices(facts, node));
   const wrongIds = wrong.map(distrustId);
