@@ -5,13 +5,13 @@ import { GANETI_RUN_DIR } from '../env/paths.ts';
 import { askGuestsHook } from '../ganeti/guests-hook.ts';
 import { fileSizeOn, type Noded } from '../ganeti/noded.ts';
 
-/** Under systemd the daemons may end after noded has answered. */
+/** How to poll for the end of the daemons. Under systemd they may exit after noded has answered. */
 const STOP_WAIT = { pauseMs: 500, limitMs: 3_000 } as const;
 
 /**
- * Stops the master daemons on another node if they may run, and checks that they have ended. noded reports success
- * even if they still run (lib/backend.py, StopMasterDaemons). `stop` is the action that stops them. It is also
- * called if only the master IP is left, so that it can remove that address.
+ * Stops the master daemons on another node if they may run, and checks that they have ended. noded reports
+ * success even if they still run (lib/backend.py, StopMasterDaemons). `stop` is the action that stops them.
+ * It is also called if only the master IP is left, so that it can remove that address.
  *
  * @returns `keeps-ip` if the daemons have ended, but the node still has the master IP.
  */
@@ -46,7 +46,10 @@ export async function deposeMaster(
   }
 }
 
-/** A killed daemon leaves its pid file, so the hook looks at the processes. Without the hook, only the file tells. */
+/**
+ * Asks the node whether its master daemons run. The hook looks at the processes, because a killed daemon
+ * leaves its pid file behind. Without the hook, only a missing pid file proves that they have stopped.
+ */
 async function askMasterDaemons(noded: Noded): Promise<'running' | 'only-ip' | 'stopped' | 'unknown'> {
   const reported = await askGuestsHook(noded, { kind: 'report-master' });
   if (reported.kind === 'ok') {

@@ -1,4 +1,4 @@
-// Follows and cancels the jobs of earlier passes. Also has what all steps need to submit a job.
+// Follows and cancels the jobs of earlier node passes, and provides the context in which a pass submits jobs.
 
 import type { Env } from '../env/env.ts';
 import { timeOfDay } from '../env/format.ts';
@@ -25,7 +25,10 @@ import { advise, type Remedy } from '../problems/remedy.ts';
 import type { EventLog } from '../state/event-log.ts';
 import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } from './rules/jobs.ts';
 
-/** Says which filter stops the offline job of this node, and how to delete the filter. */
+/**
+ * Returns the problem that a job filter stops the node's offline job, with the command that deletes the
+ * filter.
+ */
 export function describeFilter(job: number, node: string, { uuid, action, why }: JobFilter): Problem {
   const reason = why === '' ? '' : ` ("${why}")`;
   const text = `A job filter${reason} with ${action} keeps job ${job} from marking ${node} offline.`;
@@ -42,35 +45,48 @@ export function describeFilter(job: number, node: string, { uuid, action, why }:
 type JobFollower = PassContext & { readonly call: LuxiCall; readonly members: ReadonlySet<string> };
 
 /**
- * Follows the jobs of earlier passes: logs how they ended and reports failures. Cancels jobs against nodes that are
- * members again. Throws LuxiError.
+ * Follows the jobs of earlier passes: logs how they ended and reports failures. Cancels jobs against nodes
+ * that are members again. Throws LuxiError.
  */
 export async function followJobs(pass: JobFollower): Promise<void> {
   const { call, eventLog, members } = pass;
   const pending = pendingJobs(eventLog.entries());
   if (pending.length === 0) return;
-  const outcomes = await queryJobOutcomes(
-    call,
-    pending.map(({ job }) => job),
-  );
-  // Newest first. If the offline job is cancelled, Ganeti also ends the power job that depends on it. The power job
-  // could then no longer be cancelled, and a false problem would be reported.
+
+  const ids = pending.map(({ job }) => job);
+  const outcomes = await queryJobOutcomes(call, ids);
+
+  // Handle the newest job first. Cancelling an offline job also ends the power job that depends on it, whose
+  // own cancellation would then fail and be reported as a problem.
   for (const job of pending.toReversed()) {
     const outcome: JobOutcome = outcomes.get(job.job) ?? { kind: 'gone' };
-    if (outcome.kind === 'unfinished') {
-      if (isOutdated(job, members)) await cancelOutdatedJob(pass, job);
-      continue;
-    }
-    const ended = readJobEnd(job, outcome);
-    const filter = await findRejectingFilter(call, job, outcome);
-    const rejected = filter === undefined ? {} : { filter };
-    eventLog.add({ event: 'job-ended', node: job.node, job: job.job, what: job.what, ...ended, ...rejected });
-    if (filter !== undefined) {
-      eventLog.report(describeFilter(job.job, job.node, filter));
-    } else if (ended.outcome === 'failed') {
-      eventLog.report(describeFailedJob(job, ended.text));
+    if (outcome.kind !== 'unfinished') {
+      await recordJobEnd(pass, job, outcome);
+    } else if (isOutdated(job, members)) {
+      await cancelOutdatedJob(pass, job);
     }
   }
+}
+
+/** Logs how a job has ended, and reports a failure. Throws LuxiError. */
+async function recordJobEnd(
+  { call, eventLog }: JobFollower,
+  pending: PendingJob,
+  outcome: EndedOutcome,
+): Promise<void> {
+  const { job, node, what } = pending;
+  const end = readJobEnd(pending, outcome);
+  const event = { event: 'job-ended', node, job, what, ...end } as const;
+
+  const filter = await findRejectingFilter(call, pending, outcome);
+  if (filter !== undefined) {
+    eventLog.add({ ...event, filter });
+    eventLog.report(describeFilter(job, node, filter));
+    return;
+  }
+
+  eventLog.add(event);
+  if (end.outcome === 'failed') eventLog.report(describeFailedJob(pending, end.text));
 }
 
 /** Returns the filter that rejected an offline job: Ganeti only reports a cancellation. Throws LuxiError. */
@@ -79,27 +95,30 @@ async function findRejectingFilter(
   { job, what }: PendingJob,
   outcome: JobOutcome,
 ): Promise<JobFilter | undefined> {
-  if (what !== 'offline' || outcome.kind !== 'failed' || outcome.status !== 'canceled') return undefined;
+  const wasCanceled = outcome.kind === 'failed' && outcome.status === 'canceled';
+  if (what !== 'offline' || !wasCanceled) return undefined;
+
   const filter = await findBlockingFilter(call, { id: job, opcode: 'OP_NODE_SET_PARAMS', source: undefined });
   return filter?.action === 'REJECT' ? filter : undefined;
 }
 
 /**
- * Cancels jobs of a previous master against nodes that are members again. The event log of this host does not have
- * these jobs. Throws LuxiError.
+ * Cancels jobs of a previous master against nodes that are members again. The event log of this host does not
+ * have these jobs. Throws LuxiError.
  */
 export async function cancelJobsOfOldMaster(
   pass: JobFollower,
   jobs: readonly UnfinishedJob[],
 ): Promise<void> {
   const known = new Set(pendingJobs(pass.eventLog.entries()).map(({ job }) => job));
+
   for (const { id, offlines, powers, source } of jobs.toReversed()) {
-    if (known.has(id)) continue;
-    for (const node of [...offlines, ...powers]) {
+    if (known.has(id) || !isAgentSource(source)) continue;
+
+    const rejoined = [...offlines, ...powers].filter((node) => pass.members.has(node));
+    for (const node of rejoined) {
       const what = offlines.includes(node) ? 'offline' : 'poweroff';
-      if (pass.members.has(node) && isAgentSource(source)) {
-        await cancelOutdatedJob(pass, { job: id, what, node });
-      }
+      await cancelOutdatedJob(pass, { job: id, what, node });
     }
   }
 }
@@ -109,15 +128,19 @@ type JobEnd = { readonly outcome: 'success' | 'failed' | 'gone'; readonly text: 
 function readJobEnd(job: PendingJob, outcome: EndedOutcome): JobEnd {
   if (outcome.kind === 'gone') return { outcome: 'gone', text: 'the job is no longer known to Ganeti' };
   if (outcome.kind === 'failed') return { outcome: 'failed', text: outcome.error };
+  if (job.what !== 'poweroff') return { outcome: 'success', text: '' };
+
   // The job of OP_OOB_COMMAND succeeds even if its result for the node is "no data" or "unavailable".
-  const results =
-    job.what === 'poweroff' ? outcome.results.flatMap((result) => oobResults(result) ?? []) : [];
-  const bad = results.flatMap(({ node, status }) => (status === 'ok' ? [] : `${node}: ${status}`));
-  return { outcome: bad.length === 0 ? 'success' : 'failed', text: bad.join(', ') };
+  const errors = outcome.results
+    .flatMap((result) => oobResults(result) ?? [])
+    .filter(({ status }) => status !== 'ok')
+    .map(({ node, status }) => `${node}: ${status}`);
+  return { outcome: errors.length === 0 ? 'success' : 'failed', text: errors.join(', ') };
 }
 
 /**
- * Cancels a job because its node is a member again. Reports whether luxid could still cancel it. Throws LuxiError.
+ * Cancels a job because its node is a member again. Reports whether luxid could still cancel it. Throws
+ * LuxiError.
  */
 async function cancelOutdatedJob(
   { call, env, eventLog }: JobFollower,
@@ -126,6 +149,7 @@ async function cancelOutdatedJob(
   const { done, message } = await cancelOwnJob(call, env, job);
   const report = (text: string, remedy: Remedy): void =>
     eventLog.report({ code: Reason.nodeBackBeforeOffline, node, job, text, remedy });
+
   if (done) {
     const text = 'cancelled: the node is a member again';
     eventLog.add({ event: 'job-ended', node, job, what, outcome: 'gone', text });
@@ -135,6 +159,7 @@ async function cancelOutdatedJob(
     );
     return;
   }
+
   const remedy =
     what === 'offline'
       ? advise('When it is healthy, run', `gnt-ha readmit ${node}`)
@@ -145,7 +170,12 @@ async function cancelOutdatedJob(
   );
 }
 
-/** `text`: the error of the job. `againMs`: when an offline job is tried again. */
+/**
+ * Returns the problem to report for a failed job of the node pass.
+ *
+ * @param text The error message of the job.
+ * @param againMs When an offline job is tried again.
+ */
 export function describeFailedJob(
   { job, node, what }: Omit<PendingJob, 'sinceMs'>,
   text: string,
@@ -163,14 +193,15 @@ export function describeFailedJob(
     'master-ip': [Reason.masterIpMissing, 'to activate the master IP', '; it is tried again'],
     readmit: [Reason.readmissionFailed, `to set ${node} online`, '; it is not tried again'],
   } as const;
+
   const [code, purpose, consequence] = byPurpose[what];
   return { code, node, job, text: `Job ${job} ${purpose} failed (${text})${consequence}.` };
 }
 
 /**
- * Finds jobs that luxid accepted although its answer was lost, and adds them to the event log. Without that entry
- * nobody would follow the job or know who marked the node offline. No power job or ownership tag follows: the node
- * may be starting again, or its entry may have changed. Throws LuxiError.
+ * Finds jobs that luxid accepted although its answer was lost, and adds them to the event log. Without that
+ * entry nobody would follow the job or know who marked the node offline. No power job or ownership tag
+ * follows: the node may be starting again, or its entry may have changed. Throws LuxiError.
  * Scenario: `an-offline-job-whose-answer-is-lost-is-found-and-followed`.
  */
 export async function findUnacknowledgedJobs(
@@ -178,14 +209,18 @@ export async function findUnacknowledgedJobs(
   nowMs: number,
   eventLog: EventLog,
 ): Promise<void> {
-  const open = findDecisionsWithoutJob(eventLog.entries(), nowMs);
-  const known = new Set(eventLog.entries().flatMap((entry) => ('job' in entry ? [entry.job] : [])));
-  const nodes = open.map(({ node }) => node);
+  const decisions = findDecisionsWithoutJob(eventLog.entries(), nowMs);
+  const known = new Set<number | undefined>();
+  for (const entry of eventLog.entries()) {
+    if ('job' in entry) known.add(entry.job);
+  }
+
   // A job that luxid has not accepted yet is missed here. A second offline job for the node does no harm.
-  const jobs = (await queryOfflineJobs(call, nodes)).filter(
-    ({ id, source }) => !known.has(id) && isAgentSource(source),
-  );
-  for (const { node, at, text: because, evidence } of open) {
+  const nodes = decisions.map(({ node }) => node);
+  const offlineJobs = await queryOfflineJobs(call, nodes);
+  const jobs = offlineJobs.filter(({ id, source }) => !known.has(id) && isAgentSource(source));
+
+  for (const { node, at, text: because, evidence } of decisions) {
     const ownJobs = jobs.filter((job) => job.node === node && job.receivedMs >= at);
     for (const { id, autoPromote } of ownJobs) {
       eventLog.add({ event: 'offline-submitted', node, job: id, because, autoPromote, evidence });
@@ -193,20 +228,23 @@ export async function findUnacknowledgedJobs(
   }
 }
 
-/** Who submits the jobs of a pass. */
+/** The context in which a node pass submits jobs. */
 export interface Submitter {
   readonly env: Env;
   readonly call: LuxiCall;
   readonly situation: Situation;
   readonly eventLog: EventLog;
-  /** For Ganeti's reason trail, e.g. `ocf:ganeti:ganeti-node`. */
+  /** The submitter's name in Ganeti's reason trail, such as `ocf:ganeti:ganeti-node`. */
   readonly source: string;
   readonly nowMs: number;
 }
 
 /**
- * Submits one job, and returns its id. A refusal is reported, and the caller can go on with the next job. Throws
- * LuxiError if the connection cannot be used any more. `subject`: what is not done without the job.
+ * Submits one job, and returns its ID. If the job is refused, reports that and returns undefined, so that the
+ * caller can go on with the next job.
+ *
+ * @param subject What remains undone without the job, for the report.
+ * @throws LuxiError if the connection cannot be used any more.
  */
 export async function submitOrReport(
   { call, env, situation, eventLog }: Pick<Submitter, 'call' | 'env' | 'situation' | 'eventLog'>,
@@ -215,12 +253,13 @@ export async function submitOrReport(
 ): Promise<number | undefined> {
   const answer = await submitJob(call, env, situation, ops);
   if (answer.kind === 'submitted') return answer.job;
+
   const text = `${answer.text}; not done: ${subject}. It is tried again.`;
   eventLog.report({ code: Reason.luxidUnusable, text, remedy: advise('See', 'gnt-cluster queue info') });
   return undefined;
 }
 
-/** What every step of a pass needs. */
+/** The context that all steps of a node pass share. */
 export interface PassContext extends Omit<ActionContext, 'call'> {
   /** The agent's name in Ganeti's reason trail. */
   readonly source: string;
@@ -230,5 +269,5 @@ export interface PassContext extends Omit<ActionContext, 'call'> {
   readonly eventLog: EventLog;
 }
 
-/** For the steps that the table of permissions guards. */
+/** The context of the steps that have to consult the permissions table. */
 export type MasterContext = PassContext & { readonly situation: Situation };

@@ -16,33 +16,39 @@ interface OfflineSubmitter extends Submitter {
   isExpired(): boolean;
 }
 
-/** The offline jobs that this pass has submitted. Key: name of the node. */
+/** The IDs of the offline jobs that this pass has submitted, by node name. */
 type OfflineJobs = ReadonlyMap<string, number>;
 
 /**
- * Submits the offline jobs and does not wait for them. If the snapshot gets too old (`isExpired`), the next pass does
- * the rest. Throws LuxiError; jobs submitted before that are in the event log.
+ * Submits the offline jobs and does not wait for them. If the snapshot expires, the next pass does the rest.
+ *
+ * @throws LuxiError. The jobs that were submitted before the error are in the event log.
  */
-export async function submitOffline(from: OfflineSubmitter, ganeti: GanetiSnapshot): Promise<OfflineJobs> {
-  const { call, eventLog, plan, isExpired } = from;
+export async function submitOffline(
+  submitter: OfflineSubmitter,
+  ganeti: GanetiSnapshot,
+): Promise<OfflineJobs> {
+  const { call, eventLog, plan, isExpired, source, nowMs } = submitter;
   const submitted = new Map<string, number>();
-  const inOrder = actionsOf(plan, 'mark-offline');
-  if (inOrder.length === 0) return submitted;
+  const actions = actionsOf(plan, 'mark-offline');
+  if (actions.length === 0) return submitted;
+
   let pool: readonly PoolNode[] = ganeti.nodes;
   const { poolSize } = await queryClusterInfo(call);
-  for (const [index, { node, because, evidence }] of inOrder.entries()) {
-    // The first job is always submitted. Otherwise a luxid that is always slow would never get any.
+
+  for (const [index, { node, because, evidence }] of actions.entries()) {
+    // The first job is always submitted, or a luxid that is always slow would never get any.
     if (index > 0 && isExpired()) break;
-    // Logged before the submission. If luxid's answer is lost, the next pass knows that it has to look for the job.
+
+    // Log the decision first. If luxid's answer is lost, the next pass knows that it has to look for the job.
     eventLog.addOnce({ event: 'decided', node, decision: 'offline', text: because, evidence });
+
     const autoPromote = needsAutoPromote(node, pool, poolSize);
-    const op = offlineNode(node, { autoPromote }, { source: from.source, text: because, nowMs: from.nowMs });
-    const job = await submitOrReport(
-      { ...from, situation: causedBy(from.situation, node) },
-      `${node} marked offline`,
-      [op],
-    );
+    const op = offlineNode(node, { autoPromote }, { source, text: because, nowMs });
+    const situation = causedBy(submitter.situation, node);
+    const job = await submitOrReport({ ...submitter, situation }, `${node} marked offline`, [op]);
     if (job === undefined) continue;
+
     eventLog.add({ event: 'offline-submitted', node, job, because, autoPromote, evidence });
     submitted.set(node, job);
     pool = pool.map((entry) =>
@@ -53,74 +59,95 @@ export async function submitOffline(from: OfflineSubmitter, ganeti: GanetiSnapsh
 }
 
 /**
- * Submits power jobs if the cluster has the tag `use-poweroff`. The offline job never depends on them.
- * Returns the nodes that got a job.
+ * Submits the power-off jobs that the cluster tag `use-poweroff` asks for. No offline job depends on them.
+ *
+ * @returns The nodes for which a job was submitted.
  */
 export async function submitPowerJobs(
-  from: OfflineSubmitter,
-  offlined: OfflineJobs,
+  submitter: OfflineSubmitter,
+  offlineJobs: OfflineJobs,
 ): Promise<readonly string[]> {
-  const done: string[] = [];
-  // No power job with an old snapshot (`isExpired`): the node may be starting again.
-  for (const { node, offlineJob: earlier } of actionsOf(from.plan, 'power')) {
-    const offlineJob = offlined.get(node) ?? earlier;
+  const { plan, eventLog, source, nowMs } = submitter;
+  const nodes: string[] = [];
+
+  for (const { node, offlineJob: earlierJob } of actionsOf(plan, 'power')) {
+    const offlineJob = offlineJobs.get(node) ?? earlierJob;
     if (offlineJob === undefined) continue;
-    if (from.isExpired()) break;
-    const why = { source: from.source, text: 'tag ocf:node-offline:use-poweroff', nowMs: from.nowMs };
-    // Ganeti refuses to power off a node that is not offline yet. So this job waits for the offline job.
-    const job = await submitOrReport(from, `poweroff of ${node}`, [
-      onlyAfter(powerOffNode(node, why), offlineJob),
-    ]);
+
+    // An expired snapshot must not power off a node, because that node may be starting again.
+    if (submitter.isExpired()) break;
+
+    // Ganeti refuses to power off a node that is not offline yet, so the job waits for the offline job.
+    const op = powerOffNode(node, { source, text: 'tag ocf:node-offline:use-poweroff', nowMs });
+    const job = await submitOrReport(submitter, `poweroff of ${node}`, [onlyAfter(op, offlineJob)]);
     if (job === undefined) continue;
-    from.eventLog.add({ event: 'power-submitted', node, job, power: 'poweroff' });
-    done.push(node);
+
+    eventLog.add({ event: 'power-submitted', node, job, power: 'poweroff' });
+    nodes.push(node);
   }
-  return done;
+  return nodes;
 }
 
 /**
- * Sets an ownership tag, so that a later master knows that these agents marked the node offline. The tag has a job of
- * its own, because the offline job must not depend on it. Returns the nodes that got one. Throws LuxiError.
+ * Sets an ownership tag on each node, so that a later master knows that ganeti-ha marked the node offline.
+ * The tag has a job of its own, because the offline job must not depend on it.
+ *
+ * @returns The nodes for which a job was submitted.
+ * @throws LuxiError
  */
 export async function submitOwnershipTags(
-  from: OfflineSubmitter,
-  offlined: OfflineJobs,
+  submitter: OfflineSubmitter,
+  offlineJobs: OfflineJobs,
 ): Promise<readonly string[]> {
-  const done: string[] = [];
-  for (const { node, serial } of actionsOf(from.plan, 'tag-offline')) {
-    const job = offlined.get(node);
-    if (job === undefined) continue;
-    // luxid is slow, maybe because it waits for a dead node. Pacemaker may fence that node only after this call.
-    if (from.isExpired()) break;
-    const why = { source: from.source, text: `marked offline by job ${job}`, nowMs: from.nowMs };
-    const tag = setTags({ kind: 'node', name: node }, [offlinedTag(serial)], why);
-    if ((await submitOrReport(from, `ownership tag of ${node}`, [onlyAfter(tag, job)])) !== undefined) {
-      done.push(node);
-    }
+  const { plan, source, nowMs } = submitter;
+  const nodes: string[] = [];
+
+  for (const { node, serial } of actionsOf(plan, 'tag-offline')) {
+    const offlineJob = offlineJobs.get(node);
+    if (offlineJob === undefined) continue;
+
+    // A slow luxid may be waiting for a dead node, which Pacemaker may fence only after this agent has
+    // exited.
+    if (submitter.isExpired()) break;
+
+    const why = { source, text: `marked offline by job ${offlineJob}`, nowMs };
+    const op = setTags({ kind: 'node', name: node }, [offlinedTag(serial)], why);
+    const job = await submitOrReport(submitter, `ownership tag of ${node}`, [onlyAfter(op, offlineJob)]);
+    if (job !== undefined) nodes.push(node);
   }
-  return done;
+  return nodes;
 }
 
 /**
- * The text of GNH302 if the connection to luxid failed. `waiting`: nodes without a known offline job. `tried`: nodes
- * for which a job was being submitted. luxid may have accepted it, and the next pass looks for it.
+ * Describes a failed connection to luxid, and what the pass has therefore left undone (GNH302).
+ *
+ * @param waiting The nodes without a known offline job.
+ * @param tried The nodes for which a job was being submitted. luxid may have accepted such a job, and the
+ *   next pass looks for it.
  */
 export function describeLuxidFailure(
   { reason, method, message }: LuxiError,
   waiting: readonly string[],
   tried: readonly string[],
 ): string {
-  const isLost = (reason === 'timeout' || reason === 'closed') && method?.startsWith('Submit') === true;
-  const lost = isLost ? waiting.filter((node) => tried.includes(node)) : [];
-  const rest = waiting.filter((node) => !lost.includes(node));
-  const consequences = [
-    ...(lost.length === 0 ? [] : [`it is not known yet whether ${lost.join(', ')} is being marked offline`]),
-    ...(rest.length === 0 ? [] : [`not marked offline: ${rest.join(', ')}`]),
-  ];
-  const followed = method !== undefined ? 'not all jobs were checked' : 'jobs were not checked';
-  const nothing = isLost ? 'luxid may still have accepted the job' : followed;
-  const problem = isLost ? 'took too long' : 'cannot be used';
-  return `luxid on this master ${problem} (${message}); ${consequences.join('; ') || nothing}.`;
+  const isAnswerLost = (reason === 'timeout' || reason === 'closed') && method?.startsWith('Submit') === true;
+  const uncertain = isAnswerLost ? waiting.filter((node) => tried.includes(node)) : [];
+  const unmarked = waiting.filter((node) => !uncertain.includes(node));
+
+  const consequences: string[] = [];
+  if (uncertain.length > 0) {
+    consequences.push(`it is not known yet whether ${uncertain.join(', ')} is being marked offline`);
+  }
+  if (unmarked.length > 0) {
+    consequences.push(`not marked offline: ${unmarked.join(', ')}`);
+  }
+  if (consequences.length === 0) {
+    const unchecked = method !== undefined ? 'not all jobs were checked' : 'jobs were not checked';
+    consequences.push(isAnswerLost ? 'luxid may still have accepted the job' : unchecked);
+  }
+
+  const problem = isAnswerLost ? 'took too long' : 'cannot be used';
+  return `luxid on this master ${problem} (${message}); ${consequences.join('; ')}.`;
 }
 
 /** The nodes for which each kind of job was submitted. */
@@ -131,8 +158,8 @@ interface SubmittedNodes {
 }
 
 /**
- * The text of GNH302 if luxid was so slow that the snapshot is too old for more jobs. Undefined if nothing was left
- * undone. Refused jobs are reported separately.
+ * Describes the jobs that were skipped because luxid was so slow that the snapshot expired (GNH302). Returns
+ * undefined if no job was skipped. Refused jobs are reported separately.
  */
 export function describeExpiredSnapshot(
   wanted: readonly string[],
@@ -142,11 +169,12 @@ export function describeExpiredSnapshot(
   const left = wanted.filter((node) => !offlined.includes(node));
   const unpowered = usePoweroff ? offlined.filter((node) => !powered.includes(node)) : [];
   const untagged = onReturn === 'readmit' ? offlined.filter((node) => !tagged.includes(node)) : [];
-  const undone = [
-    ...(left.length === 0 ? [] : [`the next passes mark ${left.join(', ')} offline`]),
-    ...(unpowered.length === 0 ? [] : [`the next pass powers off ${unpowered.join(', ')}`]),
-    ...(untagged.length === 0 ? [] : [`${untagged.join(', ')} is not set online automatically`]),
-  ];
+
+  const undone: string[] = [];
+  if (left.length > 0) undone.push(`the next passes mark ${left.join(', ')} offline`);
+  if (unpowered.length > 0) undone.push(`the next pass powers off ${unpowered.join(', ')}`);
+  if (untagged.length > 0) undone.push(`${untagged.join(', ')} is not set online automatically`);
   if (undone.length === 0) return undefined;
+
   return `luxid on this master took too long for a job, so this pass submits no more jobs: ${undone.join('; ')}.`;
 }

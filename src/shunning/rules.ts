@@ -7,7 +7,7 @@ import type { CorosyncNode } from '../pacemaker/corosync-conf.ts';
 import type { VotesAnswer } from '../pacemaker/quorum.ts';
 import type { ShunEntry } from '../state/shunned-nodes.ts';
 
-/** Belongs to ganeti-shun alone. */
+/** The nftables table of `ganeti-shun`, which no other program uses. */
 const SHUN_TABLE = 'inet ganeti_ha_shun';
 
 /** Returns the sections of corosync.conf that belong to this Ganeti node, by name or by address. */
@@ -23,21 +23,37 @@ export function findOwnEntries(
   );
 }
 
-/** Returns the node's addresses in Ganeti and in Corosync. Over a link of its own it would stay a member. */
-export function listAddresses(node: string, ssconf: Ssconf, own: readonly CorosyncNode[]): readonly string[] {
-  const links = own.flatMap(({ addresses }) => addresses).filter((link) => addressFamily(link) !== undefined);
+/**
+ * Returns the node's addresses in Ganeti and in Corosync. Both are dropped, because the node would otherwise
+ * remain a member over a dedicated Corosync link.
+ */
+export function listAddresses(
+  node: string,
+  ssconf: Ssconf,
+  corosyncEntries: readonly CorosyncNode[],
+): readonly string[] {
+  const links = corosyncEntries
+    .flatMap(({ addresses }) => addresses)
+    .filter((link) => addressFamily(link) !== undefined);
   return [...new Set([...addressesOf(node, ssconf), ...links])];
 }
 
 /**
- * Whether shunning this node could end the master. To shun a member splits Corosync. Without quorum the master stops,
- * and a watchdog resets it with its guests. Of two members either may win, and fence the other.
- * Votes that cannot be read are a danger, too.
+ * Whether shunning the node with these Corosync entries could take down the master. Shunning a member splits
+ * Corosync. A master without quorum stops, and a watchdog resets it with its guests. Of two members, either
+ * may win and fence the other. Unknown votes count as dangerous.
  */
-export function endangersMaster(votes: VotesAnswer, own: readonly CorosyncNode[]): boolean {
+export function endangersMaster(votes: VotesAnswer, corosyncEntries: readonly CorosyncNode[]): boolean {
   if (votes.kind === 'unknown') return true;
-  const [lost] = own.flatMap(({ id }) => votes.byNode.get(String(id)) ?? []);
-  return lost !== undefined && (votes.byNode.size <= 2 || votes.total - lost < votes.needed);
+
+  const lostVotes = corosyncEntries
+    .map(({ id }) => votes.byNode.get(String(id)))
+    .find((count) => count !== undefined);
+  if (lostVotes === undefined) return false;
+
+  const mayLoseFencingRace = votes.byNode.size <= 2;
+  const wouldLoseQuorum = votes.total - lostVotes < votes.needed;
+  return mayLoseFencingRace || wouldLoseQuorum;
 }
 
 /** Returns the newest entry of each node, sorted by name. The order of the lists does not matter. */
@@ -50,8 +66,8 @@ export function mergeEntries(...lists: readonly (readonly ShunEntry[])[]): reado
 }
 
 /**
- * Returns a serial above those of all known entries, even if a clock is wrong. The clock is used only to exceed an
- * entry that this host has not heard of.
+ * Returns a serial above those of all known entries, even if a clock is wrong. The clock is used only to
+ * exceed an entry that this host has not heard of.
  */
 export function nextSerial(entries: readonly ShunEntry[], nowMs: number): number {
   return Math.max(nowMs, ...entries.map(({ serial }) => serial + 1));
@@ -61,25 +77,31 @@ export function listShunned(entries: readonly ShunEntry[]): readonly ShunEntry[]
   return entries.filter(({ state }) => state !== 'free');
 }
 
-/** Returns the addresses to keep out. `own`: those of this host. Anything that is no address is left out. */
-export function listDropped(entries: readonly ShunEntry[], own: readonly string[]): readonly string[] {
+/** Returns the valid IP addresses of all shunned nodes, except those of an entry for this host itself. */
+export function listDropped(
+  entries: readonly ShunEntry[],
+  localAddresses: readonly string[],
+): readonly string[] {
   const addresses = listShunned(entries)
-    .filter((entry) => !entry.addresses.some((address) => own.includes(address)))
+    .filter((entry) => !entry.addresses.some((address) => localAddresses.includes(address)))
     .flatMap((entry) => entry.addresses);
   return [...new Set(addresses.filter((address) => addressFamily(address) !== undefined))];
 }
 
-/** Marks our routes. The port of the maintenance daemon, as a number that nobody else is likely to use. */
+/**
+ * The metric that identifies our routes. It is the maintenance daemon's port, which others are unlikely to
+ * use.
+ */
 const ROUTE_METRIC = 1816;
 
-/** `ip` needs one call for each family to remove our routes. */
+/** Returns the arguments with which `ip` removes our routes of one address family. */
 export function buildRouteFlush(family: '-4' | '-6'): readonly string[] {
   return [family, 'route', 'flush', 'type', 'blackhole', 'metric', String(ROUTE_METRIC)];
 }
 
 /**
- * Returns the input for `ip -batch -`. Without a way back no connection comes about. systemd-networkd removes routes
- * that it has not made, except those of the kernel.
+ * Returns the input for `ip -batch -` that adds a blackhole route for each address, so that no connection can
+ * be established. The routes have `proto kernel`, because systemd-networkd removes all other foreign routes.
  */
 export function buildBlackholes(addresses: readonly string[]): string {
   return addresses
@@ -88,22 +110,30 @@ export function buildBlackholes(addresses: readonly string[]): string {
 }
 
 /**
- * Returns the input for `nft -f -`: one transaction that replaces the whole table. All ports and protocols are
- * dropped, also of open connections. So DRBD, Corosync and migrations end, too. `own`: the addresses of this host.
+ * Returns the input for `nft -f -`: one transaction that replaces the whole table. The rules drop all ports
+ * and protocols, including open connections, so DRBD, Corosync and migrations are cut off too.
  */
-export function buildShunRuleset(entries: readonly ShunEntry[], own: readonly string[]): string {
-  const addresses = listDropped(entries, own);
-  const chain = (hook: 'input' | 'output', side: 'saddr' | 'daddr'): string => {
-    const rules = (['ip', 'ip6'] as const).flatMap((family) => {
-      const elements = addresses.filter((address) => addressFamily(address) === family);
-      // At boot this host has no addresses yet, and its list may name itself. Its own packets use `lo`.
-      const device = hook === 'input' ? 'iifname' : 'oifname';
-      return elements.length === 0
-        ? []
-        : [`    ${device} != "lo" ${family} ${side} { ${elements.join(', ')} } drop\n`];
-    });
-    return `  chain ${hook} {\n    type filter hook ${hook} priority raw; policy accept;\n${rules.join('')}  }\n`;
-  };
-  const table = `table ${SHUN_TABLE} {\n${chain('input', 'saddr')}${chain('output', 'daddr')}}\n`;
-  return `add table ${SHUN_TABLE}\ndelete table ${SHUN_TABLE}\n${addresses.length === 0 ? '' : table}`;
+export function buildShunRuleset(entries: readonly ShunEntry[], localAddresses: readonly string[]): string {
+  const removal = `add table ${SHUN_TABLE}\ndelete table ${SHUN_TABLE}\n`;
+  const addresses = listDropped(entries, localAddresses);
+  if (addresses.length === 0) return removal;
+
+  const chains = buildChain('input', addresses) + buildChain('output', addresses);
+  return `${removal}table ${SHUN_TABLE} {\n${chains}}\n`;
+}
+
+function buildChain(hook: 'input' | 'output', addresses: readonly string[]): string {
+  const device = hook === 'input' ? 'iifname' : 'oifname';
+  const side = hook === 'input' ? 'saddr' : 'daddr';
+
+  let rules = '';
+  for (const family of ['ip', 'ip6']) {
+    const elements = addresses.filter((address) => addressFamily(address) === family);
+    if (elements.length === 0) continue;
+
+    // Loopback traffic is exempt: at boot this host has no addresses yet, and may be on its own list.
+    rules += `    ${device} != "lo" ${family} ${side} { ${elements.join(', ')} } drop\n`;
+  }
+
+  return `  chain ${hook} {\n    type filter hook ${hook} priority raw; policy accept;\n${rules}  }\n`;
 }

@@ -1,4 +1,5 @@
-// The maintenance daemon sends the list of shunned nodes again to nodes that were off or have lost their rules.
+// The maintenance daemon sends the list of shunned nodes again to nodes that were off or have lost their
+// rules.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Env } from '../env/env.ts';
@@ -15,14 +16,15 @@ import { listShunned } from './rules.ts';
 
 const INTERVAL_MS = 30_000;
 
+/** The daemon task that keeps the list of shunned nodes the same on all nodes. */
 export class ShunTask implements Task {
   readonly name = 'shunning';
   readonly waitsFirst = true;
   problems: readonly Problem[] = [];
   readonly #env: Env;
   /**
-   * The nodes and the list at the last exchange after which every node had the list, and no node was shunned. While
-   * these are unchanged, no exchange is needed.
+   * The nodes and the list at the last exchange after which every node had the list, and no node was shunned.
+   * While these are unchanged, no exchange is needed.
    */
   #settled: unknown;
 
@@ -34,25 +36,29 @@ export class ShunTask implements Task {
     return sinceEndMs >= INTERVAL_MS;
   }
 
-  /** Asks no node in a cluster that does not use shunning. */
+  /** Exchanges the list with all nodes. No node is contacted in a cluster that does not use shunning. */
   async run(): Promise<boolean> {
     const env = this.#env;
     const { ssconf } = readSsconf(env.files);
     if (ssconf === undefined) return false;
+
     const entries = readShunEntries(env);
-    const marks = [ssconf.nodeList, ssconf.offlineNodes, ringIdentity(env), entries];
-    if (isDeepStrictEqual(marks, this.#settled)) return true;
+    const fingerprint = [ssconf.nodeList, ssconf.offlineNodes, ringIdentity(env), entries];
+    if (isDeepStrictEqual(fingerprint, this.#settled)) return true;
+
     const isUsed = entries.length > 0 || isConfigured(env);
     const unconfirmed = isUsed ? await exchangeEntries(env, ssconf) : [];
     this.problems = listProblems(env, unconfirmed);
-    this.#settled = unconfirmed.length + this.problems.length === 0 ? marks : undefined;
+
+    const isSettled = unconfirmed.length === 0 && this.problems.length === 0;
+    this.#settled = isSettled ? fingerprint : undefined;
     return unconfirmed.length === 0;
   }
 }
 
 /**
- * Whether any node uses `ganeti-shun`. An empty list here proves nothing, because a new master may have missed the
- * first order.
+ * Whether any node has `ganeti-shun` as its out-of-band program. An empty list on this host does not show
+ * that shunning is unused, because a new master may have missed the first entry.
  */
 function isConfigured(env: Env): boolean {
   const config = readConfig(env);
@@ -62,13 +68,14 @@ function isConfigured(env: Env): boolean {
 function listProblems(env: Env, unconfirmed: readonly Unconfirmed[]): readonly Problem[] {
   const nodes = listShunned(readShunEntries(env)).map(({ node }) => node);
   if (nodes.length === 0) return [];
-  const gap = `The shunning may not hold on ${describeUnconfirmed(unconfirmed)}; it is sent again`;
-  return [
-    ...(unconfirmed.length === 0 ? [] : [{ code: Reason.shunningIncomplete, text: gap } as const]),
-    {
-      code: Reason.nodeShunned,
-      node: nodes[0],
-      text: `Shunned, but maybe still running: ${nodes.join(', ')}.`,
-    },
-  ];
+
+  const problems: Problem[] = [];
+  if (unconfirmed.length > 0) {
+    const text = `The shunning may not hold on ${describeUnconfirmed(unconfirmed)}; it is sent again`;
+    problems.push({ code: Reason.shunningIncomplete, text });
+  }
+
+  const text = `Shunned, but maybe still running: ${nodes.join(', ')}.`;
+  problems.push({ code: Reason.nodeShunned, node: nodes[0], text });
+  return problems;
 }

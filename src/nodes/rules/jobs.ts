@@ -2,7 +2,7 @@
 
 import type { GanetiSnapshot, NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { JobPurpose, LogEntry } from '../../state/event-log.ts';
+import type { EntryOf, Evidence, JobPurpose, LogEntry } from '../../state/event-log.ts';
 import type { OfflineEvent } from './limits.ts';
 
 /** A job of ganeti-ha that has not ended according to the event log. */
@@ -10,15 +10,21 @@ export interface PendingJob {
   readonly job: number;
   readonly what: JobPurpose;
   readonly node: string;
-  /** Milliseconds since the epoch. */
+  /** When the job was submitted, in milliseconds since the epoch. */
   readonly sinceMs: number;
 }
 
 /** Returns the jobs that were submitted and have not ended according to the event log, oldest first. */
 export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[] {
   const pending = new Map<number, PendingJob>();
-  const add = ({ job, at }: { readonly job: number; readonly at: number }, what: JobPurpose, node: string) =>
+  const add = (
+    { job, at }: { readonly job: number; readonly at: number },
+    what: JobPurpose,
+    node: string,
+  ): void => {
     pending.set(job, { job, what, node, sinceMs: at });
+  };
+
   for (const entry of entries) {
     if (entry.event === 'offline-submitted') add(entry, 'offline', entry.node);
     if (entry.event === 'power-submitted') add(entry, entry.power, entry.node);
@@ -31,7 +37,11 @@ export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[]
 }
 
 /** Returns how the jobs with this purpose ended for this node, oldest first. */
-export function listEndedJobs(entries: readonly LogEntry[], node: string, purpose: JobPurpose) {
+export function listEndedJobs(
+  entries: readonly LogEntry[],
+  node: string,
+  purpose: JobPurpose,
+): readonly EntryOf<'job-ended'>[] {
   return entries
     .filter((entry) => entry.event === 'job-ended')
     .filter((entry) => entry.node === node && entry.what === purpose);
@@ -39,12 +49,14 @@ export function listEndedJobs(entries: readonly LogEntry[], node: string, purpos
 
 /** Returns when the offline jobs of this host were submitted. The offline limit counts them. */
 export function submittedOfflineJobs(entries: readonly LogEntry[]): readonly OfflineEvent[] {
-  return entries.flatMap((entry) =>
-    entry.event === 'offline-submitted' ? [{ node: entry.node, atMs: entry.at }] : [],
-  );
+  return entries
+    .filter((entry) => entry.event === 'offline-submitted')
+    .map(({ node, at }) => ({ node, atMs: at }));
 }
 
-/** The wait after the first failed offline job. It doubles with each further failure, up to `MAX_RETRY_MS`. */
+/**
+ * The wait after the first failed offline job. It doubles with each further failure, up to `MAX_RETRY_MS`.
+ */
 const FIRST_RETRY_MS = 30_000;
 
 const MAX_RETRY_MS = 15 * 60_000;
@@ -56,28 +68,33 @@ export interface WaitingRetry {
   readonly againMs: number;
 }
 
-/**
- * Returns the nodes that wait for another attempt to mark them offline. If the clock was set back, entries may lie in
- * the future. Their distance to now is used, otherwise nothing would be tried until that time.
- */
+/** Returns the nodes whose offline job has failed, and whose next attempt is not due yet. */
 export function findWaitingRetries(
   entries: readonly LogEntry[],
   nodes: readonly string[],
   nowMs: number,
 ): readonly WaitingRetry[] {
-  return nodes.flatMap((node) => {
+  const retries: WaitingRetry[] = [];
+  for (const node of nodes) {
     const failed = lastOfflineFailure(entries, node);
-    if (failed === undefined) return [];
+    if (failed === undefined) continue;
+
     const ended = listEndedJobs(entries, node, 'offline');
     const failuresInRow = ended.length - 1 - ended.findLastIndex(({ outcome }) => outcome !== 'failed');
     const waitMs = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** (failuresInRow - 1));
-    if (Math.abs(nowMs - failed.at) >= waitMs) return [];
-    return [{ node, againMs: failed.at + waitMs }];
-  });
+
+    // After the clock was set back, the failure may lie in the future. The retry must not wait until then.
+    const isDue = Math.abs(nowMs - failed.at) >= waitMs;
+    if (!isDue) retries.push({ node, againMs: failed.at + waitMs });
+  }
+  return retries;
 }
 
-/** Returns the last failed offline job of the node; undefined if another one was submitted since. */
-export function lastOfflineFailure(entries: readonly LogEntry[], node: string) {
+/** Returns the last failed offline job of the node, or undefined if another one was submitted since. */
+export function lastOfflineFailure(
+  entries: readonly LogEntry[],
+  node: string,
+): EntryOf<'job-ended'> | undefined {
   const submitted = entries.findLastIndex(
     (entry) => entry.event === 'offline-submitted' && entry.node === node,
   );
@@ -91,27 +108,29 @@ export function nodesBeingMarked(ganeti: GanetiSnapshot | undefined): readonly s
 }
 
 /**
- * Whether an unfinished job changes this node. luxid knows the jobs of all users. The event log adds the jobs that
- * this host has just submitted.
+ * Whether an unfinished job changes this node. luxid knows the jobs of all users. The event log adds the jobs
+ * that this host has just submitted.
  */
 export function hasUnfinishedJob(
   node: string,
   { onMaster, entries, ganeti }: Pick<NodesSnapshot, 'onMaster' | 'entries' | 'ganeti'>,
 ): boolean {
-  return (
-    (onMaster && pendingJobs(entries).some((job) => job.node === node)) ||
-    ganeti?.jobs.some(({ about }) => about.includes(node)) === true
-  );
+  const isPendingInLog = onMaster && pendingJobs(entries).some((job) => job.node === node);
+  return isPendingInLog || ganeti?.jobs.some(({ about }) => about.includes(node)) === true;
 }
 
-/** An offline job normally starts within two seconds. If it takes longer, another job has a lock that it needs. */
+/**
+ * The age at which an unfinished offline job is overdue. Such a job normally starts within two seconds,
+ * unless another job holds a lock that it needs.
+ */
 const OVERDUE_MS = 30_000;
 
+/** An offline job that has not ended after `OVERDUE_MS`. */
 export interface OverdueJob extends Pick<PendingJob, 'job' | 'node'> {
   readonly status: UnfinishedJob['status'];
   /**
-   * When the job was submitted. For a job of another user: when this host decided to mark the node offline.
-   * Milliseconds since the epoch.
+   * When the job was submitted, in milliseconds since the epoch. For another user's job, this is when this
+   * host decided to mark the node offline.
    */
   readonly sinceMs: number;
 }
@@ -124,46 +143,60 @@ export function overdueJobs(
   nowMs: number,
 ): readonly OverdueJob[] {
   const submitted = new Map(pendingJobs(entries).map(({ job, sinceMs }) => [job, sinceMs]));
-  return jobs.flatMap(({ id, status, offlines }) =>
-    offlines.flatMap((node) => {
+  const overdue: OverdueJob[] = [];
+
+  for (const { id, status, offlines } of jobs) {
+    for (const node of offlines) {
       const decidedMs = entries.findLast((entry) => entry.event === 'decided' && entry.node === node)?.at;
       const sinceMs = submitted.get(id) ?? decidedMs;
-      // The distance to now is used: after the clock was set back, the job must still become overdue.
+
+      // The absolute difference lets a job become overdue even after the clock was set back.
       const isOverdue = sinceMs !== undefined && Math.abs(nowMs - sinceMs) > OVERDUE_MS;
-      return isOverdue && !members.has(node) ? [{ job: id, node, status, sinceMs }] : [];
-    }),
-  );
+      if (isOverdue && !members.has(node)) overdue.push({ job: id, node, status, sinceMs });
+    }
+  }
+  return overdue;
 }
 
 /**
- * How long to search for a job after the decision to submit it. A decision that still stands is logged again after
- * half of this time (`LOG_DECISION_AGAIN_MS`), so the search goes on.
+ * How long to search for a job after the decision to submit it. A decision that still stands is logged again
+ * after half of this time (`LOG_DECISION_AGAIN_MS`), so the search goes on.
  */
 const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
+/** A logged decision of this host to submit an offline job. */
+type DecisionWithEvidence = EntryOf<'decided'> & { readonly evidence: readonly Evidence[] };
+
 /**
- * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed before it
- * logged the job, or luxid did not answer in time. Decisions without evidence are left out: they wait for a job that
- * somebody else submitted.
+ * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed
+ * before it logged the job, or luxid did not answer in time. Decisions without evidence are left out: they
+ * wait for a job that somebody else submitted.
  */
-export function findDecisionsWithoutJob(entries: readonly LogEntry[], nowMs: number) {
-  const last = new Map<string, LogEntry>();
+export function findDecisionsWithoutJob(
+  entries: readonly LogEntry[],
+  nowMs: number,
+): readonly DecisionWithEvidence[] {
+  const lastByNode = new Map<string, LogEntry>();
   for (const entry of entries) {
-    if (
-      entry.event === 'decided' ||
-      entry.event === 'offline-submitted' ||
-      (entry.event === 'job-ended' && entry.what === 'offline')
-    ) {
-      last.set(entry.node, entry);
+    const isOfflineJobEnd = entry.event === 'job-ended' && entry.what === 'offline';
+    if (entry.event === 'decided' || entry.event === 'offline-submitted' || isOfflineJobEnd) {
+      lastByNode.set(entry.node, entry);
     }
   }
-  return [...last.values()].flatMap((entry) => {
-    if (entry.event !== 'decided' || entry.evidence === undefined) return [];
-    return Math.abs(nowMs - entry.at) < SEARCH_WINDOW_MS ? [{ ...entry, evidence: entry.evidence }] : [];
-  });
+
+  const decisions: DecisionWithEvidence[] = [];
+  for (const entry of lastByNode.values()) {
+    const isRecent = Math.abs(nowMs - entry.at) < SEARCH_WINDOW_MS;
+    if (entry.event === 'decided' && entry.evidence !== undefined && isRecent) {
+      decisions.push({ ...entry, evidence: entry.evidence });
+    }
+  }
+  return decisions;
 }
 
-/** Later, somebody may already work on the machine. */
+/**
+ * How long after its offline job a node may be powered off. Later, somebody may be working on the machine.
+ */
 const POWER_WINDOW_MS = 5 * 60 * 1000;
 
 /** Returns the offline jobs of the last minutes that have not failed, and that no power job has followed. */
@@ -176,9 +209,11 @@ export function findOfflinesWithoutPowerJob(
     if (entry.event === 'offline-submitted') {
       open.set(entry.node, { job: entry.job, what: 'offline', node: entry.node, sinceMs: entry.at });
     }
+
     const hasFailed = entry.event === 'job-ended' && entry.what === 'offline' && entry.outcome !== 'success';
     if (hasFailed || entry.event === 'power-submitted') open.delete(entry.node);
   }
+
   return [...open.values()].filter(({ sinceMs }) => Math.abs(nowMs - sinceMs) < POWER_WINDOW_MS);
 }
 

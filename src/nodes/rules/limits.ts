@@ -10,8 +10,9 @@ export interface OfflineEvent {
 }
 
 /**
- * Returns how many nodes may be marked offline within the window. Without a limit: fewer than half of them, but at
- * least one. A fraction is rounded down, but allows at least one node unless it is 0. A count of 0 allows none.
+ * Returns how many nodes may be marked offline within the window of the offline limit. The default is fewer
+ * than half of the nodes, but at least one. A fraction is rounded down, but allows at least one node unless
+ * it is 0. A count of 0 allows none.
  */
 export function offlineSlots(limit: OfflineLimit | undefined, nodeCount: number): number {
   if (limit === undefined) return Math.max(1, Math.ceil(nodeCount / 2) - 1);
@@ -21,9 +22,9 @@ export function offlineSlots(limit: OfflineLimit | undefined, nodeCount: number)
 }
 
 /**
- * Returns the nodes that use a slot: marked within the window, and still offline or about to be. If an administrator
- * sets a node online again, its slot is free. Entries in the future also count, because a clock that was set back
- * must not lift the limit.
+ * Returns the nodes that use a slot: marked within the window, and still offline or about to be. If an
+ * administrator sets a node online again, its slot is free. Entries in the future also count, because a clock
+ * that was set back must not lift the limit.
  */
 export function usedSlots(
   recent: readonly OfflineEvent[],
@@ -37,21 +38,21 @@ export function usedSlots(
 }
 
 /**
- * More nodes failed than the offline limit allows. They probably have a common cause, and another node may look
- * failed for the same reason. No further node is marked offline until it is over and the cooldown has passed.
+ * The state of a mass failure, in which more nodes have failed than the offline limit allows. Such failures
+ * probably have a common cause, which may also make a healthy node look failed. No further node is marked
+ * offline until the mass failure is over and the cooldown has passed.
  */
 export type MassFailure =
   | { readonly kind: 'none' }
   | { readonly kind: 'on' }
-  /** `atMs`: when a pass first found enough free slots again. */
+  /** The mass failure has ended. `atMs` is when a pass first found enough free slots again. */
   | { readonly kind: 'over'; readonly atMs: number };
 
 export const NO_MASS_FAILURE: MassFailure = { kind: 'none' };
 
 /**
- * Returns when slots may be used again: a time, `unknown` during a mass failure, or undefined if nothing blocks them.
- * If the clock was set back, `atMs` may lie in the future. Its distance to now is used, otherwise the cooldown would
- * last until that time.
+ * Returns when the cooldown after a mass failure ends. The result is `unknown` while the mass failure lasts,
+ * and undefined if no cooldown applies.
  * Scenario: `after-a-mass-failure-the-next-node-waits-for-the-cooldown`.
  */
 export function cooldownEnd(
@@ -61,18 +62,21 @@ export function cooldownEnd(
 ): number | 'unknown' | undefined {
   if (cooldownMs === 0 || massFailure.kind === 'none') return undefined;
   if (massFailure.kind === 'on') return 'unknown';
+
+  // After the clock was set back, `atMs` may lie in the future. The cooldown must not last until then.
   return Math.abs(nowMs - massFailure.atMs) < cooldownMs ? massFailure.atMs + cooldownMs : undefined;
 }
 
-/** The part of a decision about a node that matters here. */
+/** The fields of an `OfflineDecision` that are needed to detect a mass failure. */
 type Decision =
   | { readonly kind: 'blocked'; readonly node: string; readonly rule: string }
   | { readonly kind: 'offline' | 'nothing' };
 
 /**
- * Returns the state after a pass with these decisions. A mass failure starts only if all slots were in use before the
- * pass (`isLimitReached`). Until then the allowed nodes must still be marked, even if a job failed or luxid did
- * not answer.
+ * Returns the state of the mass failure after a pass with these decisions.
+ *
+ * @param isLimitReached Whether all slots were in use before the pass. A mass failure starts only then, so
+ *   that the nodes within the limit are still marked offline if a job failed or luxid did not answer.
  */
 export function nextMassFailure(
   before: MassFailure,
@@ -82,18 +86,23 @@ export function nextMassFailure(
 ): MassFailure {
   const isAnyBlockedBy = (rules: readonly string[]): boolean =>
     decisions.some((decision) => decision.kind === 'blocked' && rules.includes(decision.rule));
-  // These nodes are blocked for another reason, so it is not known how many would be marked offline.
+
+  // A pause or a lost quorum hides how many nodes would be marked offline.
   if (isAnyBlockedBy(['pause', 'pause-unknown', 'no-quorum'])) return before;
-  if (isAnyBlockedBy(['limit'])) return before.kind === 'on' || isLimitReached ? { kind: 'on' } : before;
+
+  if (isAnyBlockedBy(['limit'])) {
+    return before.kind === 'on' || isLimitReached ? { kind: 'on' } : before;
+  }
   return before.kind === 'on' ? { kind: 'over', atMs: nowMs } : before;
 }
 
 /**
- * An ongoing mass failure is logged again after this time. Otherwise it would disappear from the part of the event
- * log that a pass reads.
+ * The interval at which an ongoing mass failure is logged again, so that it stays within the part of the
+ * event log that a pass reads.
  */
 const LOG_AGAIN_MS = 3_600_000;
 
+/** Returns the state of the mass failure according to the event log. */
 export function massFailureIn(entries: readonly LogEntry[]): MassFailure {
   const last = lastMassFailureEntry(entries);
   if (last === undefined) return NO_MASS_FAILURE;
@@ -101,8 +110,8 @@ export function massFailureIn(entries: readonly LogEntry[]): MassFailure {
 }
 
 /**
- * Returns the event if a mass failure starts, continues or is over. Log it after the jobs of a pass were submitted,
- * because a new mass failure must not stop them.
+ * Returns the event to log if a mass failure starts, continues or ends. Log it after the jobs of the pass
+ * were submitted, because a new mass failure must not stop them.
  */
 export function findMassFailureEvent(
   decisions: readonly Decision[],
@@ -113,13 +122,16 @@ export function findMassFailureEvent(
   const before = massFailureIn(entries);
   const after = nextMassFailure(before, decisions, isLimitReached, nowMs);
   if (after.kind === 'none') return undefined;
+
   const loggedMs = lastMassFailureEntry(entries)?.at ?? nowMs;
-  if (after.kind === before.kind && (after.kind === 'over' || Math.abs(nowMs - loggedMs) < LOG_AGAIN_MS)) {
-    return undefined;
+  const isLoggedRecently = Math.abs(nowMs - loggedMs) < LOG_AGAIN_MS;
+  const isUnchanged = after.kind === before.kind;
+  if (isUnchanged && (after.kind === 'over' || isLoggedRecently)) return undefined;
+
+  const blocked: string[] = [];
+  for (const decision of decisions) {
+    if (decision.kind === 'blocked' && decision.rule === 'limit') blocked.push(decision.node);
   }
-  const blocked = decisions.flatMap((decision) =>
-    decision.kind === 'blocked' && decision.rule === 'limit' ? [decision.node] : [],
-  );
   return { event: 'mass-failure', state: after.kind, blocked };
 }
 

@@ -24,91 +24,20 @@ import {
   usedSlots,
 } from './limits.ts';
 
-type Wanted = Extract<OfflineDecision, { kind: 'offline' }>;
-
-/**
- * Selects the nodes that are marked offline now. Nodes with a lifted limit are always
- * included, then as many others as there are free slots. Nodes with a failed job come before new ones, because they
- * already have a slot.
- */
-function selectWithinLimits(wanted: readonly Wanted[], input: OfflineInput): readonly OfflineDecision[] {
-  const exempt = nodesWithLiftedLimit(input.overrides, input.nowMs);
-  const rank = ({ node }: Wanted): number => (exempt.has(node) ? 0 : input.retries.includes(node) ? 1 : 2);
-  const unfinished = [...input.beingMarked];
-  return wanted
-    .toSorted((first, second) => rank(first) - rank(second))
-    .map((request, index) => {
-      const { node, text } = request;
-      const isExempt = rank(request) === 0;
-      const block =
-        findLimitBlock(index, input) ??
-        findCooldownBlock(node, input) ??
-        findCandidateBlock(node, unfinished, input);
-      if (block !== undefined && !isExempt) return blocked(node, block.rule, `${text}; but ${block.why}`);
-      unfinished.push(node);
-      return isExempt
-        ? { ...request, text: `${text}; an administrator overrode the offline limit for it` }
-        : request;
-    });
-}
-
-type SlotBlock = { readonly rule: OfflineBlocker; readonly why: string } | undefined;
-
-/** `ahead`: how many nodes get a slot before this one. */
-function findLimitBlock(ahead: number, input: OfflineInput): SlotBlock {
-  const taken = takenSlots(input);
-  const slots = slotsOf(input);
-  if (taken.length + ahead < slots) return undefined;
-  const used = taken.length === 0 ? '' : ` (${taken.join(', ')})`;
-  const minutes = OFFLINE_LIMIT_WINDOW_MS / 60_000;
-  return {
-    rule: 'limit',
-    why: `no more than ${slots} may be marked offline within ${minutes} minutes${used}`,
-  };
-}
-
-function findCooldownBlock(
-  node: string,
-  { retries, massFailure, cooldownMs, nowMs }: OfflineInput,
-): SlotBlock {
-  const untilMs = retries.includes(node) ? undefined : cooldownEnd(massFailure, cooldownMs, nowMs);
-  if (untilMs === undefined) return undefined;
-  const endText =
-    untilMs === 'unknown'
-      ? `until all failed nodes have a slot, and ${Math.round(cooldownMs / 1000)} s after that`
-      : `before ${timeOfDay(untilMs)}`;
-  const why = `more nodes failed than the offline limit allows; no more are marked offline ${endText}`;
-  return { rule: 'cooldown', why };
-}
-
-/**
- * Blocks a master candidate while offline jobs of other candidates run (`unfinished`), unless more than half of the
- * candidates stay. Ganeti needs their copies of the configuration to promote others. If no other candidate is affected,
- * the node is never blocked, because it is dead anyway.
- * Scenario: `two-of-three-candidates-that-fail-are-marked-offline-one-after-the-other`.
- */
-function findCandidateBlock(node: string, unfinished: readonly string[], input: OfflineInput): SlotBlock {
-  const { candidates } = input;
-  if (!candidates.includes(node)) return undefined;
-  const others = candidates.filter((other) => unfinished.includes(other) && other !== node);
-  if (others.length === 0 || 2 * (candidates.length - others.length - 1) > candidates.length) {
-    return undefined;
-  }
-  const why = `a majority of the ${candidates.length} master candidates must stay; it is marked offline after the job for ${others.join(', ')} has ended`;
-  return { rule: 'candidates', why };
-}
-
+/** The input of `decideOffline`. */
 export interface OfflineInput {
   readonly states: readonly ObservedNodeState[];
   readonly situation: SituationFrom<'cluster' | 'overrides'>;
-  /** `lost` marks nodes offline without proof that they are down. Only an administrator can choose this. */
+  /**
+   * The state from which a node is marked offline. An administrator can choose `lost`, which needs no proof.
+   */
   readonly evidenceWanted: 'fenced' | 'lost';
   /** Ganeti's name of the current master. If it is not known, no node is marked offline. */
   readonly master: string | undefined;
   readonly offlineInGaneti: readonly string[];
   /** Nodes with an offline job that has not ended, or that failed and is tried again later. */
   readonly pendingJobs: readonly string[];
-  /** Only the nodes with an offline job that has not ended. */
+  /** Nodes with an offline job that has not ended. */
   readonly beingMarked: readonly string[];
   /** Nodes with an offline job that failed. They are tried again and keep their slot. */
   readonly retries: readonly string[];
@@ -126,8 +55,8 @@ export interface OfflineInput {
 }
 
 /**
- * Why a failed node is not marked offline. All of these are problems to report, except `fencing`: its proof normally
- * follows within seconds.
+ * Why a failed node is not marked offline. Each blocker is reported as a problem, except `fencing`, where the
+ * proof normally follows within seconds.
  */
 export type OfflineBlocker =
   | 'name'
@@ -144,24 +73,27 @@ export type OfflineBlocker =
   | 'cooldown'
   | 'candidates';
 
-/** Whether the node is blocked only because other nodes failed at the same time. `gnt-ha recover --ignore-limit` lifts this. */
+/**
+ * Whether the node is blocked only because other nodes failed at the same time.
+ * `gnt-ha recover --ignore-limit` lifts this.
+ */
 export function waitsForSlot(rule: string): boolean {
   return rule === 'limit' || rule === 'cooldown' || rule === 'candidates';
 }
 
 /**
- * Whether a blocked node can become free without a change that this node notices. A wrong name stays wrong until an
- * administrator corrects it.
+ * Whether the decision is a block that can end without this host noticing a change. A wrong name is not
+ * temporary, because it stays wrong until an administrator corrects it.
  */
 export function isTemporaryBlock(decision: OfflineDecision): boolean {
   return decision.kind === 'blocked' && decision.rule !== 'name';
 }
 
-/** Whether a node is marked offline. */
+/** The decision whether to mark one node offline. */
 export type OfflineDecision = {
   readonly about: 'offline';
   readonly node: string;
-  /** Why, in sentences without the last full stop. */
+  /** The reason for the decision, in sentences without the final period. */
   readonly text: string;
 } & (
   | { readonly kind: 'offline' }
@@ -169,13 +101,23 @@ export type OfflineDecision = {
   | { readonly kind: 'nothing'; readonly rule: 'member' | 'left' | 'already-offline' | 'job-pending' }
 );
 
+/** A decision to mark a node offline, before the limits are applied. */
+type OfflineRequest = Extract<OfflineDecision, { kind: 'offline' }>;
+
+/** A limit that keeps a failed node from being marked offline. */
+interface SlotBlock {
+  readonly rule: OfflineBlocker;
+  readonly why: string;
+}
+
 /**
- * Returns exactly one decision for each node, sorted by name, so that the offline limit always selects the same
- * nodes.
+ * Decides which nodes are marked offline now. Returns exactly one decision for each node, sorted by name, so
+ * that the offline limit always selects the same nodes.
  */
 export function decideOffline(input: OfflineInput): readonly OfflineDecision[] {
   const names = [...new Set(input.states.map(({ node }) => node))].sort();
   const decisions = names.map((node) => decideNode(node, input));
+
   const wanted = decisions.filter((decision) => decision.kind === 'offline');
   const selected = new Map(selectWithinLimits(wanted, input).map((decision) => [decision.node, decision]));
   return decisions.map((decision) => selected.get(decision.node) ?? decision);
@@ -183,15 +125,18 @@ export function decideOffline(input: OfflineInput): readonly OfflineDecision[] {
 
 /** Decides on one node, without the limits. */
 function decideNode(node: string, input: OfflineInput): OfflineDecision {
-  const [state, ...more] = input.states.filter((candidate) => candidate.node === node);
-  if (state === undefined || more.length > 0 || node === '' || !input.knownNodes.includes(node)) {
+  const [state, ...duplicates] = input.states.filter((candidate) => candidate.node === node);
+  const isGanetiNode = node !== '' && input.knownNodes.includes(node);
+  if (state === undefined || duplicates.length > 0 || !isGanetiNode) {
     return blocked(node, 'name', `"${node}" is not exactly one Ganeti node; nothing is done to it`);
   }
+
   const because = explainNodeState(state);
   if (state.state === 'member') return nothing(node, 'member', because);
   if (input.offlineInGaneti.includes(node)) {
     return nothing(node, 'already-offline', 'it is marked offline in Ganeti');
   }
+
   switch (state.state) {
     case 'left':
       return nothing(node, 'left', because);
@@ -216,11 +161,14 @@ function blockerOfUnknown(state: ObservedNodeState): OfflineBlocker {
   return hasReason(state, 'gone-but-answers') ? 'answers' : 'unknown';
 }
 
-/** The evidence is sufficient. Checks whether anything else forbids marking the node offline. */
+/**
+ * Decides on a node whose failure is sufficiently proven, by checking what else forbids marking it offline.
+ */
 function decideFailedNode(node: string, because: string, input: OfflineInput): OfflineDecision {
+  // A pause is reported last, because it neither withdraws a job nor changes which node is the master.
   const refusal = predictRefusal(causedBy(input.situation, node), 'mark-offline');
-  // A pause does not take back a job, and does not make another node the master.
   if (refusal !== undefined && refusal.kind !== 'pause') return refuse(node, because, refusal);
+
   if (input.master === undefined) {
     return blocked(node, 'master', `${because}; but it is not known which node is Ganeti's master`);
   }
@@ -230,18 +178,108 @@ function decideFailedNode(node: string, because: string, input: OfflineInput): O
   if (input.pendingJobs.includes(node)) {
     return nothing(node, 'job-pending', 'a job to mark it offline is under way');
   }
-  return refusal
-    ? refuse(node, because, refusal)
-    : { about: 'offline', node, kind: 'offline', text: because };
+
+  if (refusal !== undefined) return refuse(node, because, refusal);
+  return { about: 'offline', node, kind: 'offline', text: because };
+}
+
+/**
+ * Applies the offline limit, the cooldown and the protection of master candidates. Nodes with a lifted limit
+ * are always selected, followed by as many others as there are free slots. Nodes with a failed job come
+ * before new ones, because they already have a slot.
+ */
+function selectWithinLimits(
+  wanted: readonly OfflineRequest[],
+  input: OfflineInput,
+): readonly OfflineDecision[] {
+  const exempt = nodesWithLiftedLimit(input.overrides, input.nowMs);
+  const rank = ({ node }: OfflineRequest): number => {
+    if (exempt.has(node)) return 0;
+    return input.retries.includes(node) ? 1 : 2;
+  };
+  const inOrder = wanted.toSorted((first, second) => rank(first) - rank(second));
+
+  const beingMarked = [...input.beingMarked];
+  const decisions: OfflineDecision[] = [];
+  for (const [index, request] of inOrder.entries()) {
+    const { node, text } = request;
+    const block =
+      findLimitBlock(index, input) ??
+      findCooldownBlock(node, input) ??
+      findCandidateBlock(node, beingMarked, input);
+
+    if (exempt.has(node)) {
+      beingMarked.push(node);
+      decisions.push({ ...request, text: `${text}; an administrator overrode the offline limit for it` });
+    } else if (block === undefined) {
+      beingMarked.push(node);
+      decisions.push(request);
+    } else {
+      decisions.push(blocked(node, block.rule, `${text}; but ${block.why}`));
+    }
+  }
+  return decisions;
+}
+
+/** Blocks a node if no slot is left after the `nodesAhead` that come before it in this pass. */
+function findLimitBlock(nodesAhead: number, input: OfflineInput): SlotBlock | undefined {
+  const taken = takenSlots(input);
+  const slots = slotsOf(input);
+  if (taken.length + nodesAhead < slots) return undefined;
+
+  const used = taken.length === 0 ? '' : ` (${taken.join(', ')})`;
+  const minutes = OFFLINE_LIMIT_WINDOW_MS / 60_000;
+  return {
+    rule: 'limit',
+    why: `no more than ${slots} may be marked offline within ${minutes} minutes${used}`,
+  };
+}
+
+/** Blocks a node during a mass failure and its cooldown, unless the node's offline job is being retried. */
+function findCooldownBlock(
+  node: string,
+  { retries, massFailure, cooldownMs, nowMs }: OfflineInput,
+): SlotBlock | undefined {
+  if (retries.includes(node)) return undefined;
+
+  const untilMs = cooldownEnd(massFailure, cooldownMs, nowMs);
+  if (untilMs === undefined) return undefined;
+
+  const endText =
+    untilMs === 'unknown'
+      ? `until all failed nodes have a slot, and ${Math.round(cooldownMs / 1000)} s after that`
+      : `before ${timeOfDay(untilMs)}`;
+  const why = `more nodes failed than the offline limit allows; no more are marked offline ${endText}`;
+  return { rule: 'cooldown', why };
+}
+
+/**
+ * Blocks a master candidate while other candidates are being marked offline, unless more than half of the
+ * candidates remain. Ganeti needs their copies of the configuration to promote others. If no other candidate
+ * is affected, the node is never blocked, because it is dead anyway.
+ * Scenario: `two-of-three-candidates-that-fail-are-marked-offline-one-after-the-other`.
+ */
+function findCandidateBlock(
+  node: string,
+  beingMarked: readonly string[],
+  input: OfflineInput,
+): SlotBlock | undefined {
+  const { candidates } = input;
+  if (!candidates.includes(node)) return undefined;
+
+  const others = candidates.filter((other) => beingMarked.includes(other) && other !== node);
+  const remaining = candidates.length - others.length - 1;
+  const isMajorityLeft = 2 * remaining > candidates.length;
+  if (others.length === 0 || isMajorityLeft) return undefined;
+
+  const why = `a majority of the ${candidates.length} master candidates must stay; it is marked offline after the job for ${others.join(', ')} has ended`;
+  return { rule: 'candidates', why };
 }
 
 function refuse(node: string, because: string, refusal: Refusal): OfflineDecision {
-  const rule = kindAmong(refusal, 'no-quorum', 'pause');
-  return blocked(
-    node,
-    rule === 'pause' && refusal.isUnknown ? 'pause-unknown' : rule,
-    `${because}; but ${refusal.text}`,
-  );
+  const kind = kindAmong(refusal, 'no-quorum', 'pause');
+  const rule = kind === 'pause' && refusal.isUnknown ? 'pause-unknown' : kind;
+  return blocked(node, rule, `${because}; but ${refusal.text}`);
 }
 
 function blocked(node: string, rule: OfflineBlocker, text: string): OfflineDecision {
@@ -256,20 +294,27 @@ function nothing(
   return { about: 'offline', node, kind: 'nothing', rule, text };
 }
 
-/** Combines what luxid, ssconf and the event log know. `states`: the node states after the check over the network. */
+/**
+ * Builds the input of `decideOffline` from what luxid, ssconf and the event log know.
+ *
+ * @param states The node states after the check over the network.
+ */
 export function buildOfflineInput(
   snapshot: NodesSnapshot,
   states: readonly ObservedNodeState[],
 ): OfflineInput {
   const { ssconf, settings, entries, ganeti, nowMs } = snapshot;
   const justFailed = findWaitingRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
+
   // A former master never logs the end of the jobs that outlived its role.
   const pending = pendingJobs(snapshot.onMaster ? entries : [])
     .filter(({ what }) => what === 'offline')
     .map(({ node }) => node);
   const beingMarked = [...pending, ...nodesBeingMarked(ganeti)];
+
   const offline = ganeti?.nodes.filter((node) => node.offline).map(({ name }) => name) ?? [];
   const candidates = ganeti?.nodes.filter((node) => node.masterCandidate).map(({ name }) => name);
+
   return {
     states,
     situation: situationOf(snapshot),
@@ -295,53 +340,54 @@ export function buildOfflineInput(
 }
 
 /**
- * Returns the nodes that luxid lists as offline or about to be, and since when. A node without a known time counts as
- * changed now. So the offline limit may allow too few nodes, but never too many.
+ * Returns the nodes that luxid lists as offline or about to be, and since when. A node without a known time
+ * counts as changed now, so the offline limit may allow too few nodes, but never too many.
  */
 function offlineEvents({ ganeti, nowMs }: Pick<NodesSnapshot, 'ganeti' | 'nowMs'>): readonly OfflineEvent[] {
   const nodes = ganeti?.nodes ?? [];
-  // The maintenance daemon emptied these nodes. They are no failures, and must not delay the next failover.
-  const emptied = nodes.flatMap(({ name, tags }) => (isEmptied(tags) ? [name] : []));
-  return [
-    ...nodes.flatMap(({ name, offline, changedMs }) =>
-      offline ? [{ node: name, atMs: changedMs ?? nowMs }] : [],
-    ),
-    ...nodesBeingMarked(ganeti).map((node) => ({ node, atMs: nowMs })),
-  ].filter(({ node }) => !emptied.includes(node));
+  const offline = nodes
+    .filter((node) => node.offline)
+    .map(({ name, changedMs }) => ({ node: name, atMs: changedMs ?? nowMs }));
+  const beingMarked = nodesBeingMarked(ganeti).map((node) => ({ node, atMs: nowMs }));
+
+  // Nodes that the maintenance daemon has emptied have not failed, and must not delay the next failover.
+  const emptied = nodes.filter(({ tags }) => isEmptied(tags)).map(({ name }) => name);
+  return [...offline, ...beingMarked].filter(({ node }) => !emptied.includes(node));
 }
 
 /**
- * Returns the nodes that the previous master marked offline, with the time at which this host saw their fencing.
- * Ganeti's own time comes from the clock of that master, and a wrong clock could hide them from the limit. Only a new
- * master needs this; later its own event log has them. An old offline node may be fenced again, and must not use a
- * slot then.
+ * Returns the nodes that the previous master marked offline, with the time at which this host saw their
+ * fencing. Ganeti's own time comes from the clock of that master, and a wrong clock could hide them from the
+ * limit. Only a new master needs this; later its own event log has them. An old offline node may be fenced
+ * again, and must not use a slot then.
  * Scenario: `a-wrong-clock-on-the-old-master-does-not-reset-the-offline-limit`.
  */
 function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly OfflineEvent[] {
   const { cluster, entries, trigger, nowMs } = snapshot;
-  const isNew =
+  const isNewMaster =
     trigger === 'master-start' ||
     entries.some(({ event, at }) => event === 'master-taken' && nowMs - at < OFFLINE_LIMIT_WINDOW_MS);
-  if (!isNew) return [];
-  return offlineEvents(snapshot).flatMap(({ node }) =>
-    (cluster.evidence.get(node) ?? []).flatMap(({ source, atMs }) =>
-      source === 'own-memory' ? [{ node, atMs }] : [],
-    ),
-  );
+  if (!isNewMaster) return [];
+
+  return offlineEvents(snapshot).flatMap(({ node }) => {
+    const evidence = cluster.evidence.get(node) ?? [];
+    return evidence.filter(({ source }) => source === 'own-memory').map(({ atMs }) => ({ node, atMs }));
+  });
 }
 
-/** Whether all slots are in use. False if the administrator allows no slots at all. */
+/** Whether all slots of the offline limit are in use. A limit of zero never counts as reached. */
 export function isLimitReached(input: OfflineInput): boolean {
   const slots = slotsOf(input);
   return slots > 0 && takenSlots(input).length >= slots;
 }
 
+/** Returns how many nodes of this cluster may be marked offline within the window of the offline limit. */
 export function slotsOf({ limit, knownNodes }: OfflineInput): number {
   return offlineSlots(limit, new Set(knownNodes).size);
 }
 
 /** Returns the nodes that use a slot: marked within the window, and still offline or about to be. */
 export function takenSlots(input: OfflineInput): readonly string[] {
-  const onTheWay = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
-  return usedSlots(input.recentOfflinings, onTheWay, input.nowMs);
+  const offlineOrPending = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
+  return usedSlots(input.recentOfflinings, offlineOrPending, input.nowMs);
 }

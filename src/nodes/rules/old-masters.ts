@@ -11,22 +11,28 @@ import {
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 
-/** What the master knows about another candidate. What is undefined was not asked yet. */
+/**
+ * What the master knows about another candidate. The optional fields are fetched only when the rule needs
+ * them.
+ */
 export interface OldMasterFacts {
   readonly node: string;
   readonly ssconf: Pick<Ssconf, 'masterNode' | 'nodeList'>;
-  /** No round of stops has reached the node, so it may have missed the failover. */
+  /** Whether the stop rounds have ended without reaching the node, which may have missed the failover. */
   readonly isRetry: boolean;
-  /** The old master of the failover to this node. Undefined if the role was found here. */
+  /** The old master of the failover to this node, or undefined if the agent found the role here already. */
   readonly takenFrom: string | undefined;
+  /** The answers of the candidate's noded and, in a retry, of its confd. */
   readonly answers?: Peers;
+  /** The answer of this master's own noded. */
   readonly ownNoded?: Peers;
+  /** The answers of noded on all other nodes. */
   readonly allNodes?: Peers;
-  /** The serial is undefined if the configuration here cannot be read. */
+  /** The serial of this master's configuration, which is undefined if the file cannot be read. */
   readonly own?: { readonly serial: number | undefined };
 }
 
-/** `wait`: the node is asked again later. */
+/** The decision to stop the master daemons on a candidate, or to ask that node again later. */
 export type OldMasterDecision =
   | { readonly kind: 'stop' }
   | { readonly kind: 'wait'; readonly problem?: string; readonly remedy?: Remedy };
@@ -35,10 +41,12 @@ type MissingFact =
   | { readonly missing: 'own' }
   | { readonly missing: 'answers' | 'ownNoded' | 'allNodes'; readonly questions: readonly PeerQuestion[] };
 
-/** Short, because most of the nodes that do not answer are switched off. */
+/** The timeout of a call to noded. It is short, because most nodes that do not answer are switched off. */
 const NODED_TIMEOUT_MS = 1_000;
 
-/** If too few nodes answer, master daemons may be stopped. So slow nodes get a longer timeout. */
+/**
+ * The timeout of the poll of all nodes. It is longer, because missing answers can get master daemons stopped.
+ */
 const MAJORITY_TIMEOUT_MS = 4_000;
 
 function askNoded(nodes: readonly string[], timeoutMs = NODED_TIMEOUT_MS): PeerQuestion {
@@ -46,41 +54,55 @@ function askNoded(nodes: readonly string[], timeoutMs = NODED_TIMEOUT_MS): PeerQ
 }
 
 /**
- * A node that names this master must not run master daemons. An old master that was isolated during the failover
- * still names itself, and has the master IP. If it has left Pacemaker or is in standby, no agent stops it.
+ * Decides whether to stop the master daemons on another candidate, or names the fact that is still needed.
+ *
+ * A node that names this node as master must not run them. An old master that was isolated during the
+ * failover still names itself, and has the master IP. If it has left Pacemaker or is in standby, no agent
+ * stops it.
  * Scenario: `an-isolated-old-master-is-stopped-as-soon-as-it-is-reachable-again`.
  */
 export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | MissingFact {
   const { node, ssconf, isRetry, answers } = facts;
   if (answers === undefined) {
-    const confd: readonly PeerQuestion[] = isRetry ? [{ ask: 'confd', nodes: [node] }] : [];
-    return { missing: 'answers', questions: [askNoded([node]), ...confd] };
+    const questions = [askNoded([node])];
+    if (isRetry) questions.push({ ask: 'confd', nodes: [node] });
+    return { missing: 'answers', questions };
   }
+
   const named = masterByNoded(answers, node);
   if (named === ssconf.masterNode) return { kind: 'stop' };
   if (!isRetry) return { kind: 'wait' };
-  // The health reports such a node as the other side of a fork.
+
+  // The health assessment reports a returning node that rejects our certificate as the other side of a fork.
   const isFork =
     answers.noded.get(node)?.kind === 'rejects-certificate' && answers.peerAnswers[0]?.isReturning;
   if (isFork) return { kind: 'wait' };
   if (named === undefined) return decideWithoutNoded(facts, answers);
+
   const isOlder = hasOlderConfiguration(facts, answers, named);
   if (typeof isOlder !== 'boolean') return isOlder;
+  if (isOlder) return { kind: 'stop' };
+
   const problem = `${node} names ${named} as master, and its configuration may be newer than the one here; its master daemons were not stopped.`;
-  return isOlder ? { kind: 'stop' } : { kind: 'wait', problem };
+  return { kind: 'wait', problem };
 }
 
-/** If ConfD answers, the node is up, and its master daemons may still run. Only an administrator can stop them. */
+/**
+ * Decides on a candidate whose noded does not answer. If its confd does, the node is up, and may run master
+ * daemons that only an administrator can stop.
+ */
 function decideWithoutNoded(
-  { node, ssconf: { masterNode }, takenFrom = node, ownNoded }: OldMasterFacts,
+  { node, ssconf, takenFrom, ownNoded }: OldMasterFacts,
   { peerAnswers }: Peers,
 ): OldMasterDecision | MissingFact {
-  if (takenFrom !== node || peerAnswers.every(({ report }) => report.kind === 'no-reply')) {
-    return { kind: 'wait' };
-  }
-  if (ownNoded === undefined) return { missing: 'ownNoded', questions: [askNoded([masterNode])] };
-  // The problem is on this host: a wrong certificate, or no time left.
-  if (masterByNoded(ownNoded, masterNode) === undefined) return { kind: 'wait' };
+  const mayBeOldMaster = takenFrom === undefined || takenFrom === node;
+  const isUp = peerAnswers.some(({ report }) => report.kind !== 'no-reply');
+  if (!mayBeOldMaster || !isUp) return { kind: 'wait' };
+
+  // If our own noded does not answer either, the problem is here: a wrong certificate, or no time left.
+  if (ownNoded === undefined) return { missing: 'ownNoded', questions: [askNoded([ssconf.masterNode])] };
+  if (masterByNoded(ownNoded, ssconf.masterNode) === undefined) return { kind: 'wait' };
+
   const problem = `${node} is up, but its noded does not answer; master daemons that may still run there could not be stopped.`;
   return {
     kind: 'wait',
@@ -90,11 +112,11 @@ function decideWithoutNoded(
 }
 
 /**
- * Without an answer from ConfD the serial is not known. Then only the old master of our own failover counts as older,
- * unless most nodes agree with it.
+ * Whether the candidate's configuration is older than this master's. If confd does not report the serial,
+ * only the old master of our own failover counts as older, unless most nodes agree with it.
  */
 function hasOlderConfiguration(
-  { node, ssconf: { masterNode, nodeList }, takenFrom, own, allNodes }: OldMasterFacts,
+  { node, ssconf, takenFrom, own, allNodes }: OldMasterFacts,
   { peerAnswers }: Peers,
   named: string,
 ): boolean | MissingFact {
@@ -103,7 +125,10 @@ function hasOlderConfiguration(
     if (own === undefined) return { missing: 'own' };
     return own.serial !== undefined && report.serial < own.serial;
   }
+
   if (node !== takenFrom) return false;
+
+  const { masterNode, nodeList } = ssconf;
   if (allNodes === undefined) {
     return { missing: 'allNodes', questions: [askNoded(without(nodeList, masterNode), MAJORITY_TIMEOUT_MS)] };
   }

@@ -3,15 +3,12 @@
 import { liftedLimitProperty, type Overrides, pauseProperty } from '../../permissions/rules/overrides.ts';
 import type { OfflineDecision } from './offline.ts';
 
-/**
- * An expired pause is kept for this time. Otherwise a master with a fast clock could delete a pause that is still
- * active.
- */
+/** How long an expired pause is kept, so that a master with a fast clock does not delete an active one. */
 const KEEP_PAUSE_MS = 3_600_000;
 
 /**
- * Returns the names of the cluster properties to delete. A lifted limit also ends once its node is offline or a member
- * again. It is for one failure only.
+ * Returns the cluster properties of the pauses and lifted limits that have expired. A lifted limit applies to
+ * one failure only, so it also ends once its node is offline or a member again.
  */
 export function findExpiredOverrides(
   overrides: Overrides,
@@ -19,17 +16,19 @@ export function findExpiredOverrides(
   nowMs: number,
 ): readonly string[] {
   if (overrides.kind === 'unknown') return [];
-  const settled = new Set(decisions.flatMap((decision) => (isDone(decision) ? [decision.node] : [])));
-  return [
-    ...overrides.pauses
-      .filter(({ untilMs }) => untilMs !== undefined && untilMs + KEEP_PAUSE_MS < nowMs)
-      .map(({ id }) => pauseProperty(id)),
-    ...overrides.releases
-      .filter(({ node, untilMs }) => untilMs <= nowMs || settled.has(node))
-      .map(({ node }) => liftedLimitProperty(node)),
-  ];
+
+  const expiredPauses = overrides.pauses
+    .filter(({ untilMs }) => untilMs !== undefined && untilMs + KEEP_PAUSE_MS < nowMs)
+    .map(({ id }) => pauseProperty(id));
+
+  const settled = new Set(decisions.filter(isMemberOrOffline).map(({ node }) => node));
+  const expiredLifts = overrides.releases
+    .filter(({ node, untilMs }) => untilMs <= nowMs || settled.has(node))
+    .map(({ node }) => liftedLimitProperty(node));
+
+  return [...expiredPauses, ...expiredLifts];
 }
 
-function isDone(decision: OfflineDecision): boolean {
+function isMemberOrOffline(decision: OfflineDecision): boolean {
   return decision.kind === 'nothing' && (decision.rule === 'member' || decision.rule === 'already-offline');
 }

@@ -34,7 +34,7 @@ import { decideReadmit, type ReadmitDecision } from './readmit.ts';
 /** What happens to a node: it is marked offline, set online again, or nothing changes. */
 export type NodeDecision = OfflineDecision | ReadmitDecision;
 
-/** Something that the master does. All but `block-traffic` are jobs of Ganeti. */
+/** An action that the master takes in a node pass. All except `block-traffic` are Ganeti jobs. */
 export type PassAction =
   | { readonly do: 'block-traffic'; readonly states: readonly ClusterNode[] }
   | {
@@ -43,9 +43,9 @@ export type PassAction =
       readonly because: string;
       readonly evidence: readonly Evidence[];
     }
-  /** `offlineJob`: only if an earlier pass has submitted it. */
+  /** Powers the node off. `offlineJob` is set only if an earlier pass has submitted the offline job. */
   | { readonly do: 'power'; readonly node: string; readonly offlineJob?: number }
-  /** `serial`: of the node, before its offline job. */
+  /** Sets the ownership tag. `serial` is the node's serial number before its offline job. */
   | { readonly do: 'tag-offline'; readonly node: string; readonly serial: number }
   | { readonly do: 'push-config'; readonly nodes: readonly string[]; readonly because: string }
   | { readonly do: 'activate-master-ip' }
@@ -55,52 +55,62 @@ export type PassAction =
 export interface Plan {
   /** Whether the other candidates still agree with this master. */
   readonly master: PeerAgreement;
-  /** What the table of permissions decides on. */
+  /** The conditions against which the permissions table checks each action. */
   readonly situation: Situation;
-  /** In their order. Empty until luxid has answered, and all nodes to mark offline were asked. */
+  /** The actions in order. The list is empty until luxid has answered and the failed nodes were probed. */
   readonly actions: readonly PassAction[];
   /** The node states after the check over the network. */
   readonly states: readonly ClusterNode[];
-  /** One for each node: whether it is marked offline. */
+  /** The decision for each node on whether to mark it offline. */
   readonly offline: readonly OfflineDecision[];
-  /** One for each node: the decision that applies to it. */
+  /**
+   * The final decision for each node: on readmission if it is offline and has rejoined, or else `offline`.
+   */
   readonly nodes: readonly NodeDecision[];
   /** The facts behind the offline limit. */
   readonly input: OfflineInput;
-  /** Nodes to mark offline or to power off that were not asked over the network yet. Nothing is done to them before. */
+  /** Nodes that must be probed over the network before they can be marked offline or powered off. */
   readonly unasked: readonly string[];
-  /** Nodes to set online that were not checked yet. Nothing is done to them before. */
+  /** Nodes that must pass the readmission checks before they can be set online. */
   readonly unchecked: readonly string[];
 }
 
-/** Decides on every node. Pure: the same snapshot always gives the same plan. */
+/** Plans a node pass, with a decision on every node. The same snapshot always gives the same plan. */
 export function decide(snapshot: NodesSnapshot): Plan {
   const states = applyNetworkAnswers(snapshot.cluster.states, snapshot.network);
   const input = buildOfflineInput(snapshot, states);
   const offline = decideOffline(input);
   const nodes = states.map((state) => decideNode(state, offline, snapshot));
-  const wanted = (kind: NodeDecision['kind']) => nodes.filter((decision) => decision.kind === kind);
-  const toAsk = [...wanted('offline'), ...listLatePowerOffs(states, snapshot)];
-  const { ssconf, peers = { peerAnswers: [], mySerial: undefined } } = snapshot;
-  const agreement = checkPeerAgreement({ me: ssconf.masterNode, ssconfMaster: ssconf.masterNode, ...peers });
-  const outdated = agreement.outdated.filter(
-    ({ master }) => predictRefusal(causedBy(input.situation, master), 'assert-master') === undefined,
-  );
-  const master = { ...agreement, outdated };
-  const decisions = {
-    situation: withConditions(input.situation, {
-      ...examineMaster(ssconf.masterNode, snapshot.peers, 'proof'),
-      ...examineQueue(snapshot.ganeti?.queueDrained),
-    }),
-    master,
-    states,
-    offline,
-    nodes,
-    input,
-    unasked: [...new Set(without(nodesOf(toAsk), ...nodesOf(snapshot.network)))],
-    unchecked: without(nodesOf(wanted('readmit')), ...nodesOf(snapshot.checks)),
-  };
+
+  const toOffline = nodes.filter(({ kind }) => kind === 'offline');
+  const toAsk = [...toOffline, ...listLatePowerOffs(states, snapshot)];
+  const unasked = [...new Set(without(nodesOf(toAsk), ...nodesOf(snapshot.network)))];
+
+  const toReadmit = nodes.filter(({ kind }) => kind === 'readmit');
+  const unchecked = without(nodesOf(toReadmit), ...nodesOf(snapshot.checks));
+
+  const master = assessPeers(snapshot, input);
+  const situation = withConditions(input.situation, {
+    ...examineMaster(snapshot.ssconf.masterNode, snapshot.peers, 'proof'),
+    ...examineQueue(snapshot.ganeti?.queueDrained),
+  });
+
+  const decisions = { situation, master, states, offline, nodes, input, unasked, unchecked };
   return { ...decisions, actions: planActions(decisions, snapshot) };
+}
+
+/**
+ * Checks whether the peers agree with this master. Lists an outdated peer only if it may be corrected now.
+ */
+function assessPeers(snapshot: NodesSnapshot, { situation }: OfflineInput): PeerAgreement {
+  const { masterNode } = snapshot.ssconf;
+  const peers = snapshot.peers ?? { peerAnswers: [], mySerial: undefined };
+  const agreement = checkPeerAgreement({ me: masterNode, ssconfMaster: masterNode, ...peers });
+
+  const outdated = agreement.outdated.filter(
+    ({ master }) => predictRefusal(causedBy(situation, master), 'assert-master') === undefined,
+  );
+  return { ...agreement, outdated };
 }
 
 function decideNode(
@@ -110,18 +120,23 @@ function decideNode(
 ): NodeDecision {
   const decision = offline.find(({ node }) => node === state.node);
   if (decision === undefined) throw new Error(`no decision about ${state.node}`);
+
   const hasRejoined = state.state === 'member' && isOfflineInGaneti(state.node, snapshot);
   return hasRejoined ? decideReadmit(state, snapshot) : decision;
 }
 
-/** luxid is more up to date than ssconf. */
+/** Whether the node has Ganeti's offline flag. luxid's answer is preferred, because ssconf lags behind. */
 function isOfflineInGaneti(node: string, { ganeti, ssconf }: NodesSnapshot): boolean {
   return ganeti?.nodes.find(({ name }) => name === node)?.offline ?? ssconf.offlineNodes.includes(node);
 }
 
-/** Whether luxid must be asked to submit or follow jobs. `needsLuxidForMembers` covers the jobs for living nodes. */
+/**
+ * Whether luxid must be asked to submit or follow jobs. `needsLuxidForMembers` covers the jobs for living
+ * nodes.
+ */
 export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: Plan): boolean {
   const { entries, nowMs, trigger } = snapshot;
+
   // A new master cancels the offline jobs of its predecessor for nodes that have rejoined.
   const hasEarlierWork =
     pendingJobs(entries).length > 0 ||
@@ -132,10 +147,11 @@ export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: Plan): boolean 
     plan.master.outdated.length > 0 ||
     needsMasterIp(snapshot) ||
     plan.offline.some(dependsOnLuxid);
+
   return hasEarlierWork || (hasNewWork && !plan.master.isReplaced);
 }
 
-/** The cooldown after a mass failure also depends on the nodes that are already offline in Ganeti. */
+/** Whether the decision needs luxid. A cooldown does, because it depends on the nodes that are offline. */
 function dependsOnLuxid(decision: OfflineDecision): boolean {
   return decision.kind === 'offline' || (decision.kind === 'blocked' && decision.rule === 'cooldown');
 }
@@ -144,6 +160,7 @@ function dependsOnLuxid(decision: OfflineDecision): boolean {
 export function needsLuxidForMembers(snapshot: NodesSnapshot): boolean {
   const { cluster, settings, ssconf } = snapshot;
   if (!hasQuorum(cluster)) return false;
+
   const hasRejoined = cluster.states.some(
     (state) => ssconf.offlineNodes.includes(state.node) && isFullMember(state),
   );
@@ -152,7 +169,11 @@ export function needsLuxidForMembers(snapshot: NodesSnapshot): boolean {
 
 type Decisions = Omit<Plan, 'actions'>;
 
-export function actionsOf<Kind extends PassAction['do']>({ actions }: Plan, kind: Kind) {
+/** Returns the plan's actions of one kind, in order. */
+export function actionsOf<Kind extends PassAction['do']>(
+  { actions }: Plan,
+  kind: Kind,
+): readonly (PassAction & { readonly do: Kind })[] {
   return actions.filter((action): action is PassAction & { readonly do: Kind } => action.do === kind);
 }
 
@@ -160,16 +181,20 @@ export function nodesOf(items: readonly { readonly node: string }[]): readonly s
   return items.map(({ node }) => node);
 }
 
+/** Returns the decisions that mark a node offline in this pass. */
 export function toMark({ offline }: Decisions): readonly OfflineDecision[] {
   return offline.filter(({ kind }) => kind === 'offline');
 }
 
-/** Right after a failover or a boot, Ganeti may still be activating the master IP. That is no problem yet. */
+/**
+ * Whether the pass has to activate the master IP. Right after a failover or a boot, a missing address is
+ * ignored, because Ganeti may still be activating it.
+ */
 export function needsMasterIp({ isMasterIpMissing, trigger }: NodesSnapshot): boolean {
   return isMasterIpMissing === true && trigger !== 'master-start' && trigger !== 'start';
 }
 
-/** Whether this master may submit any job at all. No job needs less permission than one that changes tags. */
+/** Whether this master may submit any job at all. A tag change is the test, as the least restricted job. */
 export function maySubmit({ situation }: Decisions): boolean {
   const refusal = predictRefusal(situation, 'change-tags');
   // With a drained queue, the pass still reports the jobs that it cannot submit, and frees those that hang.
@@ -178,31 +203,45 @@ export function maySubmit({ situation }: Decisions): boolean {
 
 function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PassAction[] {
   const { ganeti } = snapshot;
-  const { outdated } = plan.master;
   const wereAllAsked =
     plan.unasked.length === 0 && snapshot.network.every(({ answers }) => answers !== undefined);
   if (ganeti === undefined || !maySubmit(plan) || !wereAllAsked) return [];
-  // After an offline job, Ganeti may make a living node a master candidate. So the next pass handles these nodes.
-  const living = (toMark(plan).length > 0 ? [] : plan.nodes).flatMap(({ kind, node, text }) =>
-    kind === 'readmit' ? [{ do: kind, node, because: text }] : [],
-  );
-  // The check before a readmit reports the drained queue.
-  if (ganeti.queueDrained) return living;
+
+  // Readmissions stay in the plan with a drained queue, because their own check reports that queue.
+  const readmissions = planReadmissions(plan);
+  if (ganeti.queueDrained) return readmissions;
+
   const actions = [...planTrafficBlock(plan, snapshot, ganeti), ...planOfflineJobs(plan, snapshot, ganeti)];
   for (const { node, job } of listLatePowerOffs(plan.states, snapshot)) {
     if (isOfflineInGaneti(node, snapshot) || nodesBeingMarked(ganeti).includes(node)) {
       actions.push({ do: 'power', node, offlineJob: job });
     }
   }
-  const because = outdated.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
-  if (outdated.length > 0) actions.push({ do: 'push-config', nodes: candidatesOf(outdated), because });
+
+  const { outdated } = plan.master;
+  if (outdated.length > 0) {
+    const because = outdated.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
+    actions.push({ do: 'push-config', nodes: candidatesOf(outdated), because });
+  }
+
   if (needsMasterIp(snapshot)) actions.push({ do: 'activate-master-ip' });
-  return [...actions, ...living];
+  return [...actions, ...readmissions];
+}
+
+function planReadmissions(plan: Decisions): readonly PassAction[] {
+  // An offline job may make Ganeti promote a node to master candidate, so readmissions wait for the next
+  // pass.
+  if (toMark(plan).length > 0) return [];
+
+  return plan.nodes
+    .filter(({ kind }) => kind === 'readmit')
+    .map(({ node, text }) => ({ do: 'readmit', node, because: text }));
 }
 
 /**
- * Fenced nodes delay the offline jobs. luxid copies each job and each configuration change to all candidates, and
- * waits for dead ones. A node that only waits for a slot under the offline limit delays them, too.
+ * Plans to reject this host's traffic to fenced nodes, which would delay the offline jobs: luxid copies each
+ * job and each configuration change to all candidates, and waits for dead ones. A node that is still waiting
+ * for a slot under the offline limit causes the same delay.
  */
 function planTrafficBlock(
   plan: Decisions,
@@ -210,17 +249,17 @@ function planTrafficBlock(
   ganeti: GanetiSnapshot,
 ): readonly PassAction[] {
   if (toMark(plan).length === 0 && nodesBeingMarked(ganeti).length === 0) return [];
-  const delaying = plan.offline.flatMap((decision) =>
-    decision.kind === 'offline' || (decision.kind === 'blocked' && waitsForSlot(decision.rule))
-      ? [decision.node]
-      : [],
-  );
+
+  const isToBeMarked = (decision: OfflineDecision): boolean =>
+    decision.kind === 'offline' || (decision.kind === 'blocked' && waitsForSlot(decision.rule));
+  const delaying = nodesOf(plan.offline.filter(isToBeMarked));
+
   // A node that was power-cycled delays nothing, and the repairs must be able to ask it.
-  const states = cluster.states.filter((seen) => isOff(seen) && delaying.includes(seen.node));
+  const states = cluster.states.filter((state) => isOff(state) && delaying.includes(state.node));
   return states.length === 0 ? [] : [{ do: 'block-traffic', states }];
 }
 
-/** Skips nodes that are already offline, or that any unfinished job marks offline. */
+/** Plans the offline, power and tag jobs. Skips nodes that are offline, or that a job is marking offline. */
 function planOfflineJobs(
   plan: Decisions,
   snapshot: NodesSnapshot,
@@ -230,11 +269,12 @@ function planOfflineJobs(
   const beingMarked = nodesBeingMarked(ganeti);
   const nodes = toMark(plan)
     .flatMap(({ node, text }) =>
-      ganeti.nodes.flatMap((entry) => (entry.name === node ? [{ ...entry, node, text }] : [])),
+      ganeti.nodes.filter(({ name }) => name === node).map((entry) => ({ ...entry, node, text })),
     )
     .filter(({ node, offline, role }) => !offline && role !== 'master' && !beingMarked.includes(node))
     // Master candidates last: Ganeti replaces each of them with an online node, which must not be a dead one.
     .toSorted((first, second) => Number(first.masterCandidate) - Number(second.masterCandidate));
+
   const actions = nodes.map(
     ({ node, text }): PassAction => ({
       do: 'mark-offline',
@@ -243,7 +283,10 @@ function planOfflineJobs(
       evidence: evidenceOf(node, snapshot),
     }),
   );
-  if (usePoweroff) for (const { node } of nodes) actions.push({ do: 'power', node });
+
+  if (usePoweroff) {
+    for (const { node } of nodes) actions.push({ do: 'power', node });
+  }
   if (onReturn === 'readmit') {
     for (const { node, serial } of nodes) actions.push({ do: 'tag-offline', node, serial });
   }
@@ -251,14 +294,16 @@ function planOfflineJobs(
 }
 
 /**
- * A slow luxid leaves a pass time only for the offline job. Without fencing that is the rule, and there the power job
- * shuns the node. So a later pass submits it, if the node is still gone.
+ * Returns the offline jobs of earlier passes whose nodes are still gone, and still need their power-off job.
+ * A slow luxid leaves a pass time only for the offline job. Such a delay is normal in a cluster without
+ * fencing, where the power job shuns the node.
  * Scenario: `after-a-slow-luxid-the-next-pass-submits-the-poweroff-job`.
  */
 function listLatePowerOffs(states: readonly ClusterNode[], snapshot: NodesSnapshot): readonly PendingJob[] {
   const { settings, entries, nowMs } = snapshot;
   if (!settings.usePoweroff || predictRefusal(situationOf(snapshot), 'power-job')) return [];
-  const gone = states.flatMap(({ node, state }) => (hasVanished(state) ? [node] : []));
+
+  const gone = nodesOf(states.filter(({ state }) => hasVanished(state)));
   return findOfflinesWithoutPowerJob(entries, nowMs).filter(({ node }) => gone.includes(node));
 }
 

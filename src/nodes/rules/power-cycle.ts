@@ -1,4 +1,5 @@
-// When the tag `use-powercycle` reboots a node that has left Corosync, and when that reboot counts as its fencing.
+// When the tag `use-powercycle` reboots a node that has left Corosync, and when that reboot counts as its
+// fencing.
 
 import { hasRebootedEmpty } from '../../cluster/rules/dead.ts';
 import { findNode } from '../../cluster/rules/node.ts';
@@ -14,85 +15,99 @@ import {
   RETRY_MS,
 } from './missing.ts';
 
+/** The input of `decidePowerCycle` for one node. */
 export interface PowerCycleFacts extends Omit<MissingFacts, 'signOfLife' | 'power'> {
   readonly boot: BootAnswer;
-  /** Its boot ID when a power cycle was requested, by whichever host. Undefined if none was. */
+  /** The node's boot ID at the time when any host requested its power cycle, or undefined if none has. */
   readonly cycledBootId: string | undefined;
-  /** Ganeti's flag. */
+  /** Whether the node is marked offline in Ganeti. */
   readonly isOffline: boolean;
 }
 
-/** Pacemaker starts some seconds after noded. On a node that has just joined, it stops when it hears of its own fencing. */
+/**
+ * How long a rebooted node may take to rejoin before it is confirmed as fenced. Pacemaker starts some seconds
+ * after noded, and stops again if it learns that its own node was fenced.
+ */
 const JOIN_MS = 30_000;
 
-/** Decides the next step for a node that is `lost`. Whatever forbids its power cycle also starts its time again. */
+/** Decides the next step for a `lost` node. Anything that forbids its power cycle also restarts the delay. */
 export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): MissingDecision {
-  const { boot, cycledBootId, isOffline, upMs } = facts;
+  const { boot, cycledBootId, isOffline } = facts;
   const record = { requestsMs: facts.record.requestsMs };
   const hasRebooted = boot.kind === 'ok' && cycledBootId !== undefined && boot.bootId !== cycledBootId;
-  // Somebody may work on a node that is offline, and a person chooses between two copies of a guest.
+
+  // An offline node is left to the administrator, who may be working on it, and who has to choose if a guest
+  // runs twice.
   if (isOffline && !hasRebooted) return { kind: 'nothing', record };
+
+  // A silent node is marked offline only with `evidence:lost`, just as without `use-powercycle`.
+  // Scenario: `silence-after-a-power-cycle-is-no-proof`.
   if (boot.kind === 'failed') {
-    // Only `evidence:lost` acts on silence, as it does without this tag.
-    // Scenario: `silence-after-a-power-cycle-is-no-proof`.
-    const text = `does not answer after its power cycle, which proves nothing`;
+    const text = 'does not answer after its power cycle, which proves nothing';
     return cycledBootId === undefined ? { kind: 'nothing', record } : { kind: 'wait', text, record };
   }
+
   // Scenarios: `a-pause-holds-back-the-power-cycle`, `observe-only-power-cycles-no-node`.
   const obstacle = findPowerObstacle(missing, facts, 'power-cycle') ?? findTie(missing, facts);
   const undone = hasRebooted ? 'has rebooted, but does not count as fenced' : 'is not power-cycled';
   if (obstacle !== undefined) return { kind: 'wait', text: `${undone}: ${obstacle}`, record };
+
   if (!hasRebooted) return decideRequest(missing, facts, boot.bootId);
+
   // Scenario: `a-node-that-runs-its-guests-again-after-its-power-cycle-keeps-them`.
   if (!hasRebootedEmpty(cycledBootId, boot)) {
     return { kind: 'blocked', text: `${undone}: it runs guests again`, record };
   }
-  const { poweredMs = upMs } = facts.record;
-  return upMs - poweredMs < JOIN_MS
-    ? {
-        kind: 'wait',
-        text: 'has rebooted, and counts as fenced unless it rejoins',
-        record: { ...record, poweredMs },
-      }
-    : {
-        kind: 'confirm',
-        text: `has the new boot ID ${boot.bootId}, and runs no guest`,
-        record: { ...record, poweredMs },
-      };
+  return decideConfirmation(facts, boot.bootId);
 }
 
 /**
- * Both halves of two nodes have quorum, and each would reboot the other. Only the master does.
+ * Returns an obstacle if a partition without a majority would power-cycle the master. In a two-node cluster
+ * both halves have quorum, and each would reboot the other, so only the master may do that.
  * Scenario: `of-two-nodes-only-the-master-power-cycles-the-other`.
  */
-function findTie(
-  { node }: MissingNode,
-  { master, cluster: { answer } }: PowerCycleFacts,
-): string | undefined {
-  const isTie = node === master && !(answer.kind === 'ok' && hasMajority(answer.state));
-  return isTie ? 'it is the master, and this partition has no majority of the nodes' : undefined;
+function findTie({ node }: MissingNode, { master, cluster }: PowerCycleFacts): string | undefined {
+  if (node !== master) return undefined;
+
+  const isInMajority = cluster.answer.kind === 'ok' && hasMajority(cluster.answer.state);
+  return isInMajority ? undefined : 'it is the master, and this partition has no majority of the nodes';
 }
 
+/** Decides whether to request a power cycle of a node that has not rebooted yet. */
 function decideRequest(missing: MissingNode, facts: PowerCycleFacts, bootId: string): MissingDecision {
   const { upMs } = facts;
   const { requestsMs, quietMs = upMs } = facts.record;
   const record = { requestsMs, quietMs };
-  if (requestsMs.some((atMs) => upMs - atMs < RETRY_MS)) {
+
+  const hasRecentRequest = requestsMs.some((atMs) => upMs - atMs < RETRY_MS);
+  if (hasRecentRequest) {
     return { kind: 'wait', text: 'was asked for a power cycle, and has not rebooted yet', record };
   }
+
   // Scenario: `a-node-that-ignores-its-power-cycle-keeps-its-guests`.
   if (requestsMs.length >= MAX_REQUESTS) {
-    return {
-      kind: 'blocked',
-      text: `has not rebooted after ${MAX_REQUESTS} power cycles`,
-      record,
-    };
+    return { kind: 'blocked', text: `has not rebooted after ${MAX_REQUESTS} power cycles`, record };
   }
+
   // Scenario: `a-slow-fence-device-comes-before-the-power-cycle`.
-  const isFencing = hasReason(findNode(facts.cluster, missing.node), 'fencing-under-way');
-  if (upMs - quietMs < missing.delayMs || isFencing) {
+  const mayStillReturn = upMs - quietMs < missing.delayMs;
+  const isBeingFenced = hasReason(findNode(facts.cluster, missing.node), 'fencing-under-way');
+  if (mayStillReturn || isBeingFenced) {
     return { kind: 'wait', text: 'is power-cycled unless it returns or is fenced', record };
   }
+
   const text = 'has not returned to Corosync, and no fence device has fenced it';
   return { kind: 'power-cycle', text, bootId, record: { ...record, requestsMs: [...requestsMs, upMs] } };
+}
+
+/** Decides whether a node that has rebooted without guests is confirmed as fenced, or may still rejoin. */
+function decideConfirmation(facts: PowerCycleFacts, bootId: string): MissingDecision {
+  const { upMs } = facts;
+  const { requestsMs, poweredMs = upMs } = facts.record;
+  const record = { requestsMs, poweredMs };
+
+  if (upMs - poweredMs < JOIN_MS) {
+    return { kind: 'wait', text: 'has rebooted, and counts as fenced unless it rejoins', record };
+  }
+  return { kind: 'confirm', text: `has the new boot ID ${bootId}, and runs no guest`, record };
 }

@@ -1,6 +1,6 @@
-// The problems that follow from a snapshot. The monitor on the master and the health both get them from here.
+// Describes the problems of nodes, for both the monitor on the master and the health assessment.
 
-import { findNode } from '../../cluster/rules/node.ts';
+import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { hasReason } from '../../cluster/rules/node-state.ts';
 import {
   type ClusterSnapshot,
@@ -23,96 +23,135 @@ import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
 import type { OfflineBlocker, OfflineDecision } from './offline.ts';
 import type { NodeDecision, Plan } from './plan.ts';
 
+/** Returns the problem that Pacemaker does not answer on this node, with its error message. */
 export function describeSilentPacemaker(message: string): Problem {
   const text = `Pacemaker does not answer on this node ${inBrackets(message)}; nothing was decided.`;
   return { code: Reason.clusterStateUnknown, text };
 }
 
+/** Returns one problem if a pause is active, or if the pauses cannot be read. */
 export function listPauses(overrides: Overrides, nowMs: number): readonly Problem[] {
   const nothing = 'failures are not handled';
   if (overrides.kind === 'unknown') {
     const text = `It is not known whether a pause is active (${overrides.message}); ${nothing}.`;
     return [{ code: Reason.pausesUnreadable, text }];
   }
+
   const active = activePauses(overrides.pauses, nowMs);
-  return active.length === 0
-    ? []
-    : [{ code: Reason.paused, text: `Paused (${pauseText(active)}); ${nothing}.` }];
+  if (active.length === 0) return [];
+
+  return [{ code: Reason.paused, text: `Paused (${pauseText(active)}); ${nothing}.` }];
 }
 
+/** Returns the problem that no other node can take the master role. */
 export function describeNoSuccessor(successors: Successors): Problem {
   const text = `No other node can take the master role: ${obstaclesText(successors)}.`;
   return { code: Reason.noSuccessor, text, remedy: successors.remedy ?? undefined };
 }
 
-/** One problem for each node that is not a member, or is offline in Ganeti. */
+/**
+ * Returns one problem for each node that is not a member or is offline in Ganeti, except for planned work.
+ */
 export function listNodeProblems(snapshot: NodesSnapshot, plan: Plan): readonly Problem[] {
-  const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
+  return plan.states
+    .map((observed) => describeNode(observed, snapshot, plan))
+    .filter((problem) => problem !== undefined);
+}
+
+function describeNode(observed: ClusterNode, snapshot: NodesSnapshot, plan: Plan): Problem | undefined {
+  const { node, state } = observed;
+  const decision = plan.nodes.find((entry) => entry.node === node);
+
+  const isOffline = plan.input.offlineInGaneti.includes(node);
+  if (!isOffline) return state === 'member' ? undefined : describeAbsentNode(observed, decision, snapshot);
+
+  // A rehearsal readmits its own node, and is reported as GNH335. Following the usual advice would disturb
+  // it.
+  if (tagsOf(node, snapshot).includes(rehearsalTag)) return undefined;
+  if (state === 'member') return describeRejoined(node, decision, snapshot);
+
   const couldElectOldMaster = canWinVote(plan.states.length, snapshot.ssconf.offlineNodes.length);
-  return plan.states.flatMap((observed): Problem | [] => {
-    const { node, state } = observed;
-    const decision = plan.nodes.find((entry) => entry.node === node);
-    const isOffline = plan.input.offlineInGaneti.includes(node);
-    // The rehearsal brings its node back, and GNH335 tells of it. A person who followed this advice would disturb it.
-    if (isOffline && tagsOf(node, snapshot).includes(rehearsalTag)) return [];
-    if (state === 'member') return isOffline ? describeRejoined(node, decision, snapshot) : [];
-    const down = { code: Reason.nodeDown, node, cause: state, isPublic: true } as const;
-    if (isOffline) {
-      const found = hasReason(observed, 'gone-but-answers', 'power-cycled')
-        ? {
-            cause: 'offline-answering',
-            text: `${node} has answered over the network, but is not in the cluster, and is offline in Ganeti.`,
-            remedy: advise(
-              'Start Pacemaker there, then run',
-              `gnt-ha readmit --bring-back ${node}`,
-              THE_MASTER,
-            ),
-          }
-        : {
-            cause: state === 'fenced' ? 'offline-fenced' : 'offline-absent',
-            text: `${node} is ${state === 'fenced' ? 'down' : 'not in the cluster'}, and offline in Ganeti.`,
-            ...(couldElectOldMaster && {
-              remedy: advise(
-                'Boot one node at a time, and readmit it before the next',
-                `gnt-ha readmit ${node}`,
-              ),
-            }),
-          };
-      return findReportedFault(node, snapshot) ?? { ...down, ...found };
-    }
-    if (state === 'left') {
-      const text = `${node} was shut down, or its Pacemaker was stopped.`;
-      const remedy = [
-        ...advise(`Boot ${node}, or start Pacemaker there.`),
-        ...(isObserving ? adviseRecovery(node) : []),
-      ];
-      return isInMaintenance(tagsOf(node, snapshot)) ? [] : { ...down, text, remedy };
-    }
-    if (isObserving && state === 'lost') {
-      const text = `${node} is gone, and nothing is done, because ${ONLY_OBSERVES}.`;
-      return { ...down, code: Reason.nodeNotFenced, text };
-    }
-    if (decision?.about === 'offline' && decision.kind === 'blocked') {
-      return describeBlocked(decision, snapshot.cluster);
-    }
-    const remedy = advise('Wait until ganeti-ha has marked it offline, then boot it.');
-    const text = `${node} is ${state}, and not marked offline yet.`;
-    return { code: Reason.nodeDown, node, cause: state, text, remedy };
-  });
+  return findReportedFault(node, snapshot) ?? describeOfflineNode(observed, couldElectOldMaster);
+}
+
+/**
+ * Describes a node that is offline in Ganeti, and not a member.
+ *
+ * @param couldElectOldMaster Whether the offline nodes could win Ganeti's vote if they booted together.
+ */
+function describeOfflineNode(observed: ClusterNode, couldElectOldMaster: boolean): Problem {
+  const { node, state } = observed;
+  const code = Reason.nodeDown;
+
+  if (hasReason(observed, 'gone-but-answers', 'power-cycled')) {
+    const text = `${node} has answered over the network, but is not in the cluster, and is offline in Ganeti.`;
+    const remedy = advise(
+      'Start Pacemaker there, then run',
+      `gnt-ha readmit --bring-back ${node}`,
+      THE_MASTER,
+    );
+    return { code, node, cause: 'offline-answering', isPublic: true, text, remedy };
+  }
+
+  const cause = state === 'fenced' ? 'offline-fenced' : 'offline-absent';
+  const text = `${node} is ${state === 'fenced' ? 'down' : 'not in the cluster'}, and offline in Ganeti.`;
+  const problem: Problem = { code, node, cause, isPublic: true, text };
+  if (!couldElectOldMaster) return problem;
+
+  const remedy = advise('Boot one node at a time, and readmit it before the next', `gnt-ha readmit ${node}`);
+  return { ...problem, remedy };
+}
+
+/**
+ * Describes a node that is not a member, but still online in Ganeti. A shutdown for maintenance is no
+ * problem.
+ */
+function describeAbsentNode(
+  { node, state }: ClusterNode,
+  decision: NodeDecision | undefined,
+  snapshot: NodesSnapshot,
+): Problem | undefined {
+  const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
+
+  if (state === 'left') {
+    if (isInMaintenance(tagsOf(node, snapshot))) return undefined;
+
+    const text = `${node} was shut down, or its Pacemaker was stopped.`;
+    const remedy = [...advise(`Boot ${node}, or start Pacemaker there.`)];
+    if (isObserving) remedy.push(...adviseRecovery(node));
+    return { code: Reason.nodeDown, node, cause: state, isPublic: true, text, remedy };
+  }
+
+  if (isObserving && state === 'lost') {
+    const text = `${node} is gone, and nothing is done, because ${ONLY_OBSERVES}.`;
+    return { code: Reason.nodeNotFenced, node, cause: state, isPublic: true, text };
+  }
+
+  if (decision?.about === 'offline' && decision.kind === 'blocked') {
+    return describeBlocked(decision, snapshot.cluster);
+  }
+
+  const text = `${node} is ${state}, and not marked offline yet.`;
+  const remedy = advise('Wait until ganeti-ha has marked it offline, then boot it.');
+  return { code: Reason.nodeDown, node, cause: state, text, remedy };
 }
 
 function tagsOf(node: string, { ganeti }: NodesSnapshot): readonly string[] {
   return ganeti?.nodes.find(({ name }) => name === node)?.tags ?? [];
 }
 
-/** A node that was emptied because of its fault has not failed, and must not be set online before it is fixed. */
+/**
+ * Returns a problem if the node is offline because of a fault that it reported, and that has to be fixed
+ * first.
+ */
 function findReportedFault(node: string, snapshot: NodesSnapshot): Problem | undefined {
   if (findUnfixedFaults(tagsOf(node, snapshot)).length === 0) return undefined;
+
   const text = `${node} has reported a fault, and is offline in Ganeti.`;
   return { code: Reason.nodeFault, node, cause: 'offline', text, isPublic: true };
 }
 
-/** For a member that is offline in Ganeti. */
+/** Returns the problem of a node that has rejoined the cluster, but is still offline in Ganeti. */
 export function describeRejoined(
   node: string,
   decision: NodeDecision | undefined,
@@ -120,58 +159,63 @@ export function describeRejoined(
 ): Problem {
   const fault = findReportedFault(node, snapshot);
   if (fault !== undefined) return fault;
-  const own = decision?.about === 'readmit' ? decision : undefined;
-  if (own?.rule === 'objection') {
-    return { code: Reason.readmissionBlocked, node, text: own.text, remedy: own.remedy };
+
+  const readmission = decision?.about === 'readmit' ? decision : undefined;
+  if (readmission?.rule === 'objection') {
+    return { code: Reason.readmissionBlocked, node, text: readmission.text, remedy: readmission.remedy };
   }
-  if (own?.kind === 'wait') {
-    return {
-      code: Reason.nodeBackButOffline,
-      node,
-      text: own.text,
-      remedy: advise('Wait until then.'),
-      isPublic: true,
-    };
+
+  const code = Reason.nodeBackButOffline;
+  if (readmission?.kind === 'wait') {
+    return { code, node, text: readmission.text, remedy: advise('Wait until then.'), isPublic: true };
   }
-  // The default needs no explanation. Other reasons may quote a person.
-  const isExplained = own?.kind === 'blocked' && own.rule !== 'on-return';
-  const text = isExplained ? own.text : `${node} is back, but still offline in Ganeti`;
-  return {
-    code: Reason.nodeBackButOffline,
-    node,
-    text,
-    ...(!isExplained && { cause: 'on-return', isPublic: true }),
-  };
+
+  // The default of `on-return` needs no explanation. Other reasons may quote an administrator, so they are
+  // private.
+  if (readmission?.kind === 'blocked' && readmission.rule !== 'on-return') {
+    return { code, node, text: readmission.text };
+  }
+
+  const text = `${node} is back, but still offline in Ganeti`;
+  return { code, node, text, cause: 'on-return', isPublic: true };
 }
 
+/** A failed node, and the rule that keeps it from being marked offline. */
 export type BlockedOffline = Pick<Extract<OfflineDecision, { kind: 'blocked' }>, 'node' | 'rule' | 'text'>;
 
 type BlockedCluster = Pick<ClusterSnapshot, 'states' | 'evidence' | 'answer'>;
 
-/** For a node that has failed, and is not marked offline. */
+/** Returns the problem of a failed node that a rule keeps from being marked offline. */
 export function describeBlocked({ node, rule, text }: BlockedOffline, cluster: BlockedCluster): Problem {
   const remedy =
     rule === 'name' ? findNode(cluster, node).unmapped?.remedy : adviseOnFencing(rule, node, cluster);
-  const isSimulated = cluster.evidence.get(node)?.some(({ source }) => source === 'simulation') === true;
   const state = cluster.states.find((entry) => entry.node === node)?.state;
   const cause = rule === 'name' ? undefined : [rule, state, remedy?.[0]?.text].join(' ');
-  return { code: BLOCKER_CODES[rule], node, cause, text, remedy, ...(isSimulated && { isSimulated }) };
+  const problem = { code: BLOCKER_CODES[rule], node, cause, text, remedy };
+
+  const isSimulated = cluster.evidence.get(node)?.some(({ source }) => source === 'simulation') === true;
+  return isSimulated ? { ...problem, isSimulated } : problem;
 }
 
-/** Undefined if the default remedy of the code fits. */
+/**
+ * Returns a specific remedy for a blocked node, or undefined if the default remedy of its reason code fits.
+ */
 function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedCluster): Remedy | undefined {
-  const { fencings } = findNode(cluster, node);
   if (rule === 'master') return advise('Another node must become the master first. Fix what prevents that.');
   if (BLOCKER_CODES[rule] === Reason.nodeStateUnknown && !hasQuorum(cluster)) {
     return advise(`Boot ${node}, or fix the network between the nodes.`);
   }
+
+  const { fencings } = findNode(cluster, node);
   if (rule === 'fencing') {
-    return fencings.some(({ status, heldFor }) => status === 'pending' && heldFor === 'pause')
+    const isHeldByPause = fencings.some(({ status, heldFor }) => status === 'pending' && heldFor === 'pause');
+    return isHeldByPause
       ? advise('Wait for it to return. To have it fenced, end the pause', 'gnt-ha resume')
       : advise('Wait for the fencing. If it does not end, test the device', 'gnt-ha check');
   }
-  const hasFailed = isFencingOn(cluster) && fencings.some(({ status }) => status === 'failed');
-  return rule === 'evidence' && hasFailed ? adviseFencingByHand(node) : undefined;
+
+  const hasFencingFailed = isFencingOn(cluster) && fencings.some(({ status }) => status === 'failed');
+  return rule === 'evidence' && hasFencingFailed ? adviseFencingByHand(node) : undefined;
 }
 
 const BLOCKER_CODES: Readonly<Record<OfflineBlocker, ReasonCode>> = {

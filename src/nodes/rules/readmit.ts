@@ -38,7 +38,7 @@ type ReadmitRule =
   | 'delay'
   | 'healthy-long-enough';
 
-/** Whether a member that is offline in Ganeti is set online again. */
+/** The decision whether a member that is offline in Ganeti is set online again. */
 export type ReadmitDecision = {
   readonly about: 'readmit';
   readonly node: string;
@@ -50,36 +50,35 @@ export type ReadmitDecision = {
   | { readonly kind: 'wait'; readonly untilMs: number }
 );
 
-/** A node that fails more than once a day needs an administrator before it gets instances again. */
+/**
+ * The minimum time between two automatic readmissions. A node that fails twice a day needs an administrator.
+ */
 export const MIN_READMIT_INTERVAL_MS = 24 * 60 * 60 * 1000;
 
 /** Decides whether a node that has rejoined is set online. If any fact is missing, it stays offline. */
 export function decideReadmit(state: ClusterNode, snapshot: NodesSnapshot): ReadmitDecision {
   const { node } = state;
-  const decide = (kind: 'blocked' | 'nothing', rule: ReadmitRule, text: string): ReadmitDecision => ({
+  const skip = (rule: ReadmitRule, text: string): ReadmitDecision => ({
     about: 'readmit',
     node,
-    kind,
+    kind: 'nothing',
     rule,
     text,
   });
+
   if (!isFullMember(state)) {
-    return decide('nothing', 'joining', `${node} is offline in Ganeti, and has not finished joining`);
+    return skip('joining', `${node} is offline in Ganeti, and has not finished joining`);
   }
   if (hasUnfinishedJob(node, snapshot)) {
-    return decide('nothing', 'job-pending', `${node} is back, and an unfinished job changes it`);
+    return skip('job-pending', `${node} is back, and an unfinished job changes it`);
   }
-  const stays = (rule: ReadmitRule, why: string): ReadmitDecision =>
-    decide('blocked', rule, `${node} is back, but stays offline in Ganeti: ${why}`);
-  const found = findBlocker(state, snapshot);
-  if (found?.rule === 'ganeti-not-known' && !snapshot.onMaster) {
-    return decide(
-      'nothing',
-      'decided-on-master',
-      `${node} is back; the master decides whether it is set online`,
-    );
+
+  const blocker = findBlocker(state, snapshot);
+  if (blocker?.rule === 'ganeti-not-known' && !snapshot.onMaster) {
+    return skip('decided-on-master', `${node} is back; the master decides whether it is set online`);
   }
-  if (found !== undefined) return stays(found.rule, found.why);
+  if (blocker !== undefined) return keepOffline(node, blocker.rule, blocker.why);
+
   const { settings, conditions, nowMs } = snapshot;
   const sinceMs = healthySinceMs(conditions, node) ?? nowMs;
   const untilMs = sinceMs + settings.readmitAfterMs;
@@ -87,36 +86,51 @@ export function decideReadmit(state: ClusterNode, snapshot: NodesSnapshot): Read
     const text = `${node} is back, but offline in Ganeti; it is set online at ${formatTime(untilMs)} if it stays healthy`;
     return { about: 'readmit', node, kind: 'wait', rule: 'delay', text, untilMs };
   }
+
   const [objection] = findReadmitObjections(node, snapshot);
-  if (objection !== undefined) return { ...stays('objection', objection.text), remedy: objection.remedy };
+  if (objection !== undefined) {
+    return { ...keepOffline(node, 'objection', objection.text), remedy: objection.remedy };
+  }
+
   const text = `${node} is set online: in Pacemaker it has been healthy since ${formatTime(sinceMs)}`;
   return { about: 'readmit', node, kind: 'readmit', rule: 'healthy-long-enough', text };
 }
 
+function keepOffline(node: string, rule: ReadmitRule, why: string): ReadmitDecision {
+  const text = `${node} is back, but stays offline in Ganeti: ${why}`;
+  return { about: 'readmit', node, kind: 'blocked', rule, text };
+}
+
 type ReadmitBlock = { readonly rule: ReadmitRule; readonly why: string } | undefined;
 
+/** Returns the first rule that forbids the automatic readmission of the node. */
 function findBlocker(state: ClusterNode, snapshot: NodesSnapshot): ReadmitBlock {
   const { settings, ganeti, nowMs } = snapshot;
   const jobs = listEndedJobs(snapshot.entries, state.node, 'readmit');
   if (snapshot.onMaster && jobs.some(({ outcome }) => outcome === 'failed')) {
     return { rule: 'job-failed', why: 'the job to set it online has failed' };
   }
+
   if (settings.onReturn === 'offline') {
     return { rule: 'on-return', why: 'the setting nodes.on-return is offline' };
   }
+
   const refusal = predictRefusal(situationOf(snapshot), 'readmit');
   if (refusal !== undefined) {
     return { rule: kindAmong(refusal, 'no-quorum', 'maintenance-mode', 'pause'), why: refusal.text };
   }
+
   const node = ganeti?.nodes.find(({ name }) => name === state.node);
   if (node === undefined) return { rule: 'ganeti-not-known', why: 'luxid did not report its state' };
-  return (
-    findNodeBlocker(node, nowMs) ??
-    (isHealthy(state) ? undefined : { rule: 'not-healthy', why: explainNodeState(state) })
-  );
+
+  const tagBlocker = checkOwnershipTags(node, nowMs);
+  if (tagBlocker !== undefined) return tagBlocker;
+
+  return isHealthy(state) ? undefined : { rule: 'not-healthy', why: explainNodeState(state) };
 }
 
-function findNodeBlocker({ serial, ownershipTags }: GanetiNode, nowMs: number): ReadmitBlock {
+/** Blocks a node unless ganeti-ha marked it offline, nobody has changed it since, and it is not flapping. */
+function checkOwnershipTags({ serial, ownershipTags }: GanetiNode, nowMs: number): ReadmitBlock {
   const { offlinedSerial, readmittedMs } = ownershipTags;
   if (offlinedSerial === undefined) {
     return { rule: 'not-ours', why: 'no tag says that ganeti-ha marked it offline' };
@@ -124,6 +138,7 @@ function findNodeBlocker({ serial, ownershipTags }: GanetiNode, nowMs: number): 
   if (offlinedSerial !== serial) {
     return { rule: 'changed-since', why: 'it was changed in Ganeti since it was marked offline' };
   }
+
   if (readmittedMs === undefined || nowMs - readmittedMs >= MIN_READMIT_INTERVAL_MS) return undefined;
   return { rule: 'readmitted-before', why: `it was set online before, at ${formatTime(readmittedMs)}` };
 }
@@ -134,24 +149,25 @@ export interface ReadmitObjection {
   readonly remedy: Remedy;
 }
 
-/** Ganeti does not accept a larger clock difference (constants.NODE_MAX_CLOCK_SKEW). */
+/** The largest clock difference that Ganeti accepts (constants.NODE_MAX_CLOCK_SKEW). */
 const MAX_CLOCK_SKEW_MS = 150_000;
 
 /** Returns all known reasons against setting the node online, the most serious first. */
 export function findReadmitObjections(node: string, snapshot: NodesSnapshot): readonly ReadmitObjection[] {
-  const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
-  // A node that is off has no noded either.
-  const isDown = check?.daemons.kind === 'failed' && findNodeState(snapshot.cluster, node) !== 'member';
+  const found = [...listPacemakerObjections(node, snapshot), ...listGanetiObjections(node, snapshot)];
+
   const refusal = predictRefusal(situationOf(snapshot, 'person'), 'readmit');
-  return [
-    ...pacemakerObjections(node, snapshot),
-    ...ganetiObjections(node, snapshot),
-    ...(refusal === undefined ? [] : [{ text: refusal.text, remedy: adviseOn(refusal) }]),
-    ...(check === undefined || isDown ? [] : nodeObjections(check)),
-  ];
+  if (refusal !== undefined) found.push({ text: refusal.text, remedy: adviseOn(refusal) });
+
+  // The silent noded of a node that is down is not worth a second objection.
+  const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
+  const isDown = check?.daemons.kind === 'failed' && findNodeState(snapshot.cluster, node) !== 'member';
+  if (check !== undefined && !isDown) found.push(...listNodeObjections(check));
+
+  return found;
 }
 
-function pacemakerObjections(node: string, { cluster }: NodesSnapshot): readonly ReadmitObjection[] {
+function listPacemakerObjections(node: string, { cluster }: NodesSnapshot): readonly ReadmitObjection[] {
   const found: ReadmitObjection[] = [];
   const state = findNode(cluster, node);
   if (!isFullMember(state)) {
@@ -160,16 +176,19 @@ function pacemakerObjections(node: string, { cluster }: NodesSnapshot): readonly
       remedy: advise('If it is off, switch it on. See', `gnt-ha why ${node}`),
     });
   }
+
   const isBeingFenced = state.fencings.some(({ status }) => status === 'pending');
-  if (isBeingFenced || (state.pacemaker?.online === true && state.pacemaker.unclean)) {
+  const isUnclean = state.pacemaker?.online === true && state.pacemaker.unclean;
+  if (isBeingFenced || isUnclean) {
     found.push({ text: `${node} is about to be fenced`, remedy: advise('See', `gnt-ha why ${node}`) });
   }
   return found;
 }
 
-function ganetiObjections(node: string, { ganeti }: NodesSnapshot): readonly ReadmitObjection[] {
+function listGanetiObjections(node: string, { ganeti }: NodesSnapshot): readonly ReadmitObjection[] {
   const found: ReadmitObjection[] = [];
   const entry = ganeti?.nodes.find(({ name }) => name === node);
+
   if (entry?.offline !== true) {
     found.push({ text: `${node} is not offline in Ganeti`, remedy: advise('Nothing to do') });
   }
@@ -179,6 +198,7 @@ function ganetiObjections(node: string, { ganeti }: NodesSnapshot): readonly Rea
       remedy: advise('When it is repaired', `gnt-ha readmit ${node}`),
     });
   }
+
   if (nodesBeingMarked(ganeti).includes(node)) {
     found.push({ text: `a job is about to mark ${node} offline`, remedy: advise('See', 'gnt-job list') });
   }
@@ -188,25 +208,9 @@ function ganetiObjections(node: string, { ganeti }: NodesSnapshot): readonly Rea
   return found;
 }
 
-function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonly ReadmitObjection[] {
-  if (daemons.kind === 'failed') {
-    return [
-      {
-        text: `noded on ${node} did not answer this master: ${daemons.message}`,
-        remedy: [
-          ...advise(
-            'Restart ganeti-noded there. If it runs but rejects this master, run',
-            `gnt-ha readmit ${node}`,
-            node,
-          ),
-          ...advise(
-            'If it has missed a renewal of the certificates, run here',
-            `gnt-node add --readd ${node}`,
-          ),
-        ],
-      },
-    ];
-  }
+function listNodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonly ReadmitObjection[] {
+  if (daemons.kind === 'failed') return [describeSilentNoded(node, daemons.message)];
+
   const found: ReadmitObjection[] = [];
   const twice = daemons.running.filter((name) => primaries.has(name) && primaries.get(name) !== node);
   if (twice.length > 0) {
@@ -219,10 +223,14 @@ function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonl
       ),
     });
   }
-  if (!(Math.abs(daemons.clockMs) <= MAX_CLOCK_SKEW_MS)) {
+
+  const isClockAcceptable = Math.abs(daemons.clockMs) <= MAX_CLOCK_SKEW_MS;
+  if (!isClockAcceptable) {
     const seconds = Math.round(daemons.clockMs / 1000);
     found.push({ text: `the clock of ${node} is ${seconds} s off`, remedy: advise('Set the clock') });
   }
+
+  // A wrong clock also silences confd, so its silence is an objection only if the clock does not explain it.
   if (!confd && !isSkewTooLargeForConfd(daemons.clockMs)) {
     found.push({
       text: `ConfD on ${node} does not answer`,
@@ -230,4 +238,16 @@ function nodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonl
     });
   }
   return found;
+}
+
+function describeSilentNoded(node: string, message: string): ReadmitObjection {
+  const remedy = [
+    ...advise(
+      'Restart ganeti-noded there. If it runs but rejects this master, run',
+      `gnt-ha readmit ${node}`,
+      node,
+    ),
+    ...advise('If it has missed a renewal of the certificates, run here', `gnt-node add --readd ${node}`),
+  ];
+  return { text: `noded on ${node} did not answer this master: ${message}`, remedy };
 }
