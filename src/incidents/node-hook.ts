@@ -12,29 +12,32 @@ import { FAULT_STATUSES } from '../state/incident-tags.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
 
-/** The administrator's commands. The directories are those of Ganeti's doc/design-repaird.rst. */
-const DIAGNOSE_COMMANDS = '/etc/ganeti/node-diagnose-commands';
+// The directories of the administrator's commands are those of Ganeti's doc/design-repaird.rst.
+const DIAGNOSE_COMMANDS_DIR = '/etc/ganeti/node-diagnose-commands';
+const REPAIR_COMMANDS_DIR = '/etc/ganeti/node-repair-commands';
 
-const REPAIR_COMMANDS = '/etc/ganeti/node-repair-commands';
-
-/** With the time to kill the scripts, a diagnosis takes at most 20 s. */
+/**
+ * The timeout of a diagnose script. Including the time to kill the scripts, a diagnosis takes at most 20 s.
+ */
 const DIAGNOSE_TIMEOUT_MS = 18_000;
 
 const REPAIR_TIMEOUT_MS = 600_000;
 
 const RECORD_LIFETIME_MS = 30 * 24 * 3_600_000;
 
-/** `Env.run` needs seconds to process a long output, and the other scripts would have to wait for that. */
+/**
+ * The output limit of a script. `Env.run` needs seconds for a long output, which would delay other scripts.
+ */
 const MAX_DIAGNOSE_OUTPUT_BYTES = 1_000_000;
 
-/** In characters of JSON. One script with a long report must not displace the reports of the others. */
+/** The maximum JSON length of one script's report, so that it cannot displace the reports of the others. */
 const MAX_REPORT_LENGTH = 16_000;
 
 const MAX_ANSWER_LENGTH = 64_000;
 
 const MAX_OUTPUT_LENGTH = 1_000;
 
-/** As noded does, this ignores files with a dot in their name, such as backups. */
+/** The valid names of scripts and commands. As in noded, names with a dot, such as backups, are ignored. */
 const COMMAND_NAME = /^[\w-]+$/;
 
 const EVENT_ID = v.pipe(v.string(), v.regex(/^[A-Za-z0-9.-]{1,80}$/));
@@ -47,32 +50,33 @@ const COMMAND_REQUEST = v.variant('kind', [
     command: v.string(),
     report: v.record(v.string(), v.unknown()),
   }),
-  // Only asks what became of the command of this event.
+  // Queries the state of this event's command, and starts nothing.
   v.object({ kind: v.literal('query-command'), event: EVENT_ID }),
 ]);
 
+/** The master's request to start a repair command on a node, or to report its state. */
 export type CommandRequest = v.InferOutput<typeof COMMAND_REQUEST>;
 
 type ScriptReport = Readonly<Record<string, unknown>>;
 
 /**
- * What a node knows about its own faults. If `problems` is empty, every script has reported. Otherwise a fault that is
- * not in `reports` may still exist, so the master must not end its incident.
+ * The schema of a node's answer about its own faults. If `problems` is not empty, a script has failed to
+ * report. A fault that is missing from `reports` may then still exist, and its incident must not end.
  */
 export const DIAGNOSIS = v.object({
-  /** The JSON objects that the scripts printed. Contains none with the status `Ok`. */
+  /** The JSON objects that the scripts printed, except those with the status `Ok`. */
   reports: v.array(v.object({ script: v.string(), original: v.record(v.string(), v.unknown()) })),
-  /** Says for each script without a valid report what happened and what to do. */
+  /** One message for each script without a valid report, which says what happened and what to do. */
   problems: v.array(v.string()),
-  /** The scripts that have looked, and reported `Ok`. Missing if there is none. */
+  /** The scripts that have run their check and reported `Ok`. The field is left out if there are none. */
   healthy: v.optional(v.array(v.string()), []),
 });
 
 type ScriptReports = v.InferInput<typeof DIAGNOSIS>;
 
 /**
- * Runs the diagnose scripts of this node, all at the same time. Ends after 20 s at most: noded waits for it without a
- * time limit, and 20 such calls would block the node for all of Ganeti.
+ * Runs the diagnose scripts of this node, all at the same time. Ends after 20 s at most: noded waits for it
+ * without a time limit, and 20 such calls would block the node for all of Ganeti.
  */
 export async function diagnoseNode(env: Env): Promise<ScriptReports> {
   const warnings: string[] = [];
@@ -82,55 +86,71 @@ export async function diagnoseNode(env: Env): Promise<ScriptReports> {
     const busy = 'No script was run, because an earlier diagnosis still runs on this node.';
     return { reports: [], problems: warnings.length > 0 ? warnings : [busy] };
   }
+
   if (asciiJson(diagnosis).length <= MAX_ANSWER_LENGTH) return diagnosis;
+
   const problem = `The answers of all scripts are longer than ${MAX_ANSWER_LENGTH} characters and were not used. Shorten them.`;
   return { reports: [], problems: [problem] };
 }
 
 async function runScripts(env: Env): Promise<ScriptReports> {
-  if (env.files.stat(DIAGNOSE_COMMANDS).kind === 'missing') return { reports: [], problems: [] };
-  const checked = checkSafeToRun(env, DIAGNOSE_COMMANDS, 'directory');
+  if (env.files.stat(DIAGNOSE_COMMANDS_DIR).kind === 'missing') return { reports: [], problems: [] };
+
+  const checked = checkSafeToRun(env, DIAGNOSE_COMMANDS_DIR, 'directory');
   if (checked.kind === 'failed') return { reports: [], problems: [`No script was run: ${checked.message}`] };
-  const scripts = env.files.list(DIAGNOSE_COMMANDS).filter((name) => COMMAND_NAME.test(name));
+
+  const scripts = env.files.list(DIAGNOSE_COMMANDS_DIR).filter((name) => COMMAND_NAME.test(name));
   const results = await Promise.all(
     scripts.map(async (script) => ({ script, result: await runScript(env, script) })),
   );
-  const healthy = results.flatMap(({ script, result }) => (result.kind === 'healthy' ? [script] : []));
-  return {
-    ...(healthy.length > 0 && { healthy }),
-    reports: results.flatMap(({ script, result }) =>
-      result.kind === 'fault' ? [{ script, original: result.report }] : [],
-    ),
-    problems: results.flatMap(({ result }) => (result.kind === 'failed' ? [result.message] : [])),
-  };
+
+  const healthy: string[] = [];
+  const reports: ScriptReports['reports'] = [];
+  const problems: string[] = [];
+  for (const { script, result } of results) {
+    if (result.kind === 'healthy') healthy.push(script);
+    if (result.kind === 'fault') reports.push({ script, original: result.report });
+    if (result.kind === 'failed') problems.push(result.message);
+  }
+
+  return healthy.length > 0 ? { healthy, reports, problems } : { reports, problems };
 }
 
-/** `failed`: the script itself has a problem, so it says nothing about the node. `unchecked`: it had nothing to check. */
+/**
+ * The result of one diagnose script. `unchecked` means that the script had nothing to check. A failure is a
+ * problem of the script itself, and says nothing about the node.
+ */
 type ScriptResult =
   | { readonly kind: 'healthy' | 'unchecked' }
   | { readonly kind: 'fault'; readonly report: ScriptReport }
   | Failure;
 
 async function runScript(env: Env, script: string): Promise<ScriptResult> {
-  const path = `${DIAGNOSE_COMMANDS}/${script}`;
+  const path = `${DIAGNOSE_COMMANDS_DIR}/${script}`;
   const checked = checkSafeToRun(env, path, 'file');
   if (checked.kind === 'failed') return failure(`${script} was not run: ${checked.message}`);
+
   const unkillable = `${UNKILLABLE_DIR}/${script}`;
   if (isAnyRunning(env, unkillable)) {
     return failure(
       `${script} was not run: an earlier run cannot be killed, probably because a disk does not answer. Check the disks of that node, then reboot it.`,
     );
   }
-  const command = commandIn(DIAGNOSE_COMMANDS, script, DIAGNOSE_TIMEOUT_MS);
+
+  const command = commandIn(DIAGNOSE_COMMANDS_DIR, script, DIAGNOSE_TIMEOUT_MS);
   const outcome = await env.run({ ...command, maxOutputBytes: MAX_DIAGNOSE_OUTPUT_BYTES });
   if (outcome.kind === 'timed-out') recordSurvivors(env, unkillable, outcome.killed ?? []);
+
   const read = readReport(outcome);
   return read.kind === 'failed'
     ? failure(`${script} ${read.message}; its report was not used. Run on that node: ${path}`)
     : read;
 }
 
-/** A script that waits for a broken disk ignores SIGKILL. Without this record, each diagnosis would leave one more. */
+/**
+ * Records the processes that have survived SIGKILL, as a script does while it waits for a broken disk.
+ * Without the record, each diagnosis would leave one more such process behind.
+ */
 function recordSurvivors(env: Env, file: string, killed: readonly number[]): void {
   const running = killed.filter((pid) => env.host.processStart(pid) !== undefined);
   if (running.length > 0) env.files.write(file, running.map((pid) => ownerLine(env, pid)).join(''));
@@ -141,15 +161,19 @@ function isAnyRunning(env: Env, file: string): boolean {
   return read.kind === 'text' && read.text.split('\n').some((line) => isOwnerRunning(env, line));
 }
 
-/** Everything but a complete and valid report is a problem. It never makes Ganeti move instances. */
+/**
+ * Parses a script's output. Anything but a complete and valid report is a failure, which moves no instance.
+ */
 function readReport(outcome: Outcome): ScriptResult {
   if (outcome.kind !== 'exited') return failure(`failed: ${describeOutcome(outcome)}`);
   if (outcome.code !== 0) return failure(`ended with code ${outcome.code}`);
+
   const report = parseJson(outcome.stdout);
   if (!hasFields<{ status: string }>(report, { status: isText })) {
     return failure('printed no JSON object with a status');
   }
   if (report.status === 'Ok') return { kind: 'unchecked' in report ? 'unchecked' : 'healthy' };
+
   if (!FAULT_STATUSES.some((action) => action === report.status)) {
     return failure(`reported the unknown status "${report.status.slice(0, 40)}"`);
   }
@@ -159,49 +183,58 @@ function readReport(outcome: Outcome): ScriptResult {
   return { kind: 'fault', report };
 }
 
-/** How far the repair command of one event is. */
+/** The schema of a node's answer about the repair command of one event. */
 export const REPAIR_ANSWER = v.variant('state', [
-  // It ran. Without a `code` it was killed or could not be started, and `problem` says why.
+  // The command has ended. Without a `code` it was killed or could not be started, and `problem` says why.
   v.object({ state: v.literal('ended'), code: v.optional(v.number()), problem: v.optional(v.string()) }),
-  // It runs, or waits for the command of another event. Only another call can start it then.
+  // The command is running, or that of another event is. In the second case a later call has to start it.
   v.object({ state: v.literal('running') }),
-  // It was started, and there is no result. It is never started again.
+  // The command was started but left no result, and is never started again.
   v.object({ state: v.literal('interrupted') }),
-  // It was not started. Another call may start it.
+  // The command was not started, but a later call may start it.
   v.object({ state: v.literal('refused'), problem: v.string() }),
-  // It was never started, and the request only asks.
+  // The command was never started, and the request was only a query.
   v.object({ state: v.literal('unknown') }),
 ]);
 
 type SentAnswer = v.InferOutput<typeof REPAIR_ANSWER>;
 
-/** `output`: the end of the command's output. The master does not read it. */
+/** The result of a repair command, with the tail of its `output`, which the master does not read. */
 type EndedCommand = Extract<SentAnswer, { state: 'ended' }> & { readonly output: string };
 
+/** The state of a repair command, as the node reports it to the master. */
 export type RepairAnswer = EndedCommand | Exclude<SentAnswer, { state: 'ended' }>;
 
 /**
- * Runs the repair command of an event, or says what became of it. A command runs only once for an event, also if
- * another master calls or the node was rebooted. Only one command runs at a time, because each occupies one of noded's
- * 20 slots for up to 10 minutes.
+ * Runs the repair command of an event, or says what became of it. A command runs only once for an event, also
+ * if another master calls or the node was rebooted. Only one command runs at a time, because each occupies
+ * one of noded's 20 slots for up to 10 minutes.
  */
 export async function repairNode(env: Env): Promise<RepairAnswer> {
   const request = readHookRequest(env.vars, COMMAND_REQUEST);
   if (request === undefined) return { state: 'refused', problem: 'Nothing was run: the request is unknown.' };
+
   const file = `${NODE_REPAIRS_DIR}/${request.event}.json`;
   const recorded = readRepair(env, file);
   if (recorded?.state === 'ended') return recorded;
   if (recorded === undefined && request.kind === 'query-command') return { state: 'unknown' };
-  // Read again, because the command may have run until now.
-  const repair = async (): Promise<RepairAnswer> =>
-    readRepair(env, file) ??
-    (request.kind === 'run-command' ? await startRepair(env, file, request) : { state: 'unknown' });
-  return (await withLock(env, NODE_REPAIR_LOCK, 0, repair)) ?? { state: 'running' };
+
+  const answer = await withLock(env, NODE_REPAIR_LOCK, 0, async (): Promise<RepairAnswer> => {
+    // Read the record again under the lock, because the command may have ended in the meantime.
+    const current = readRepair(env, file);
+    if (current !== undefined) return current;
+
+    return request.kind === 'run-command' ? await startRepair(env, file, request) : { state: 'unknown' };
+  });
+  return answer ?? { state: 'running' };
 }
 
-/** Returns undefined only if the command was certainly never started. */
+/**
+ * Reads the record of a repair command. Returns undefined only if the command was certainly never started.
+ */
 function readRepair(env: Env, file: string): RepairAnswer | undefined {
   if (env.files.lstat(file).kind === 'missing') return undefined;
+
   const ended = readStateFile<EndedCommand>(env, file, {
     state: (value) => value === 'ended',
     code: isOptional(isNumber),
@@ -220,22 +253,29 @@ async function startRepair(
     state: 'refused',
     problem: `${command.slice(0, 80)} was not run: ${problem}`,
   });
-  if (!COMMAND_NAME.test(command)) return refuse(`this cannot be the name of a file in ${REPAIR_COMMANDS}.`);
-  const checked = checkSafeToRun(env, `${REPAIR_COMMANDS}/${command}`, 'file');
+
+  if (!COMMAND_NAME.test(command)) {
+    return refuse(`this cannot be the name of a file in ${REPAIR_COMMANDS_DIR}.`);
+  }
+  const checked = checkSafeToRun(env, `${REPAIR_COMMANDS_DIR}/${command}`, 'file');
   if (checked.kind === 'failed') return refuse(checked.message);
+
   removeOldRepairs(env);
+
+  // Another process can have created the record only if the lock is unavailable because /run is full.
   const created = env.files.create(file, asciiJson({ state: 'interrupted' }));
-  // Only possible without the lock, if /run is full.
   if (created.kind === 'exists') return { state: 'running' };
-  // `append` waits for the disk, `create` does not. Without this, a command that reboots the node would run again after
-  // each reboot.
+
+  // Unlike `create`, `append` syncs the record to disk. Without the sync, a command that reboots the node
+  // would run again after each reboot.
   const saved = created.kind === 'done' ? env.files.append(file, '\n') : created;
   if (saved.kind === 'failed') {
     env.files.remove(file);
     return refuse(`${saved.message}. Make ${NODE_REPAIRS_DIR} writable.`);
   }
+
   const input = JSON.stringify(report);
-  const outcome = await env.run({ ...commandIn(REPAIR_COMMANDS, command, REPAIR_TIMEOUT_MS), input });
+  const outcome = await env.run({ ...commandIn(REPAIR_COMMANDS_DIR, command, REPAIR_TIMEOUT_MS), input });
   const ended = describeEnd(command, outcome);
   env.files.write(file, asciiJson(ended));
   return ended;
@@ -244,6 +284,7 @@ async function startRepair(
 function describeEnd(command: string, outcome: Outcome): EndedCommand {
   const output = 'stdout' in outcome ? (outcome.stdout + outcome.stderr).slice(-MAX_OUTPUT_LENGTH) : '';
   if (outcome.kind === 'exited') return { state: 'ended', code: outcome.code, output };
+
   const problem = `${command} failed: ${describeOutcome(outcome)}. It does not run again for this incident. Check that node.`;
   return { state: 'ended', output, problem };
 }

@@ -3,15 +3,18 @@
 import type { RepairNode } from '../../repair/facts.ts';
 import { type FaultReport, readIncidentTags } from '../../state/incident-tags.ts';
 
-/** The last answers of the nodes. Key: name of the node. A node that has not answered yet is missing. */
+/** The last answer of each node about its faults, by node name. Nodes that have not answered are missing. */
 export interface NodeAnswers {
   readonly reports: ReadonlyMap<string, readonly FaultReport[]>;
-  /** What is wrong with the diagnose scripts of a node. Then a fault that it does not report may still exist. */
+  /**
+   * The errors of each node's diagnose scripts. A node with errors may have faults that it does not report.
+   */
   readonly problems: ReadonlyMap<string, readonly string[]>;
-  /** The scripts that have looked, and found no fault. */
+  /** The scripts of each node that have run their check, and found no fault. */
   readonly healthy?: ReadonlyMap<string, readonly string[]>;
 }
 
+/** A fault from a single answer of a node, before it is confirmed. */
 export type Fault = Omit<FaultReport, 'isConfirmed'>;
 
 /** One answer of a node about its faults. */
@@ -22,7 +25,10 @@ export interface ReportedFaults {
   readonly healthy: readonly string[];
 }
 
-/** Returns the faults of a node after one more answer. A fault is confirmed when it is reported again, and has lasted. */
+/**
+ * Returns the faults of a node after one more answer. A fault is confirmed when it is reported again, and has
+ * lasted.
+ */
 export function mergeReports(
   before: readonly FaultReport[],
   read: ReportedFaults,
@@ -34,45 +40,61 @@ export function mergeReports(
     const isKnown = before.some(({ uuid }) => uuid === report.uuid);
     return { ...report, isConfirmed: isKnown && hasLasted(report) && !tagged.includes(report.uuid) };
   });
+
   // A script that failed says nothing about a fault that it reported before.
   const old = read.problems.length === 0 ? [] : before;
   const missing = old.filter(({ uuid }) => current.every((report) => report.uuid !== uuid));
   return [...current, ...missing];
 }
 
-/** Its cause is outside the nodes, so no instance would be better off on another node. */
+/** A fault that most nodes share. Its cause lies outside the nodes, so moving instances would not help. */
 export interface CommonFault {
   readonly script: string;
   readonly reporting: readonly string[];
   /** Nodes on which this script has given no answer. A dead mount may be the reason. */
   readonly doubtful: readonly string[];
-  /** The nodes that must not be emptied because of it. */
+  /** The nodes that must not be evacuated while this fault lasts. */
   readonly held: readonly string[];
 }
 
 /**
- * Returns the faults that more than half of the nodes have or may have. Each node group counts, too. The same
- * script reports the same fault, whatever it asks for. `nodes`: those that are asked.
+ * Returns the faults that more than half of the polled nodes have or may have, in the cluster or in one node
+ * group. Reports from the same script count as the same fault, whichever action they ask for.
  * Scenario: `nothing-moves-if-most-nodes-report-the-same`.
  */
 export function findCommonFaults(nodes: readonly RepairNode[], answers: NodeAnswers): readonly CommonFault[] {
-  const scriptsOf = (node: string): readonly string[] =>
-    (answers.reports.get(node) ?? []).flatMap(({ script, action }) =>
-      action === 'live-repair' ? [] : [script],
-    );
-  const isDoubtful = (node: string, script: string): boolean =>
-    (answers.problems.get(node) ?? []).length > 0 && answers.healthy?.get(node)?.includes(script) !== true;
-  return [nodes, ...Map.groupBy(nodes, ({ group }) => group).values()].flatMap((scope) => {
-    const names = scope.map(({ name }) => name);
-    const isMost = (count: number): boolean => count > 1 && 2 * count > names.length;
-    return [...new Set(names.flatMap(scriptsOf))].flatMap((script) => {
-      const reporting = names.filter((node) => scriptsOf(node).includes(script));
-      // Other faults wait as well: their instances would move to nodes that have this one.
-      if (isMost(reporting.length)) return [{ script, reporting, doubtful: [], held: names }];
-      const doubtful = names.filter((node) => !reporting.includes(node) && isDoubtful(node, script));
-      return isMost(reporting.length + doubtful.length)
-        ? [{ script, reporting, doubtful, held: reporting }]
-        : [];
-    });
-  });
+  const groups = Map.groupBy(nodes, ({ group }) => group).values();
+  return [nodes, ...groups].flatMap((scope) => findMajorityFaults(scope, answers));
+}
+
+function findMajorityFaults(nodes: readonly RepairNode[], answers: NodeAnswers): readonly CommonFault[] {
+  const names = nodes.map(({ name }) => name);
+  const isMajority = (count: number): boolean => count > 1 && 2 * count > names.length;
+  const scripts = new Set(names.flatMap((node) => listEvacuatingScripts(node, answers)));
+
+  const faults: CommonFault[] = [];
+  for (const script of scripts) {
+    const reporting = names.filter((node) => listEvacuatingScripts(node, answers).includes(script));
+    const doubtful = names.filter((node) => !reporting.includes(node) && mayHideFault(node, script, answers));
+
+    if (isMajority(reporting.length)) {
+      // Nodes with other faults wait as well, because their instances would move to nodes with this one.
+      faults.push({ script, reporting, doubtful: [], held: names });
+    } else if (isMajority(reporting.length + doubtful.length)) {
+      faults.push({ script, reporting, doubtful, held: reporting });
+    }
+  }
+  return faults;
+}
+
+/** Returns the node's scripts that report a fault for which instances have to move. */
+function listEvacuatingScripts(node: string, answers: NodeAnswers): readonly string[] {
+  const reports = answers.reports.get(node) ?? [];
+  return reports.filter(({ action }) => action !== 'live-repair').map(({ script }) => script);
+}
+
+/** Whether the node's diagnosis has errors, and the script has not reported the node as healthy. */
+function mayHideFault(node: string, script: string, answers: NodeAnswers): boolean {
+  const problems = answers.problems.get(node) ?? [];
+  return problems.length > 0 && answers.healthy?.get(node)?.includes(script) !== true;
 }

@@ -11,29 +11,34 @@ import {
 import { isInMaintenance, wasDrainedTag } from '../../state/maintenance-tags.ts';
 import type { ReportedFaults } from './common.ts';
 
+/** The changes that close the incidents of a node. */
 export interface IncidentEnding {
   readonly kind: 'end';
-  /** Tags of the node. */
+  /** The tags to remove from the node. */
   readonly remove: readonly string[];
   /** How the node gets back into service. */
   readonly next: 'readmit' | 'undrain' | 'nothing';
-  /** Instances may have left it. */
+  /** Whether an incident may have moved instances off the node. */
   readonly wasEvacuated: boolean;
 }
 
 type Node = Pick<GanetiNode, 'name' | 'tags' | 'offline' | 'drained'>;
 
-/** `gnt-ha readmit --retry`: without its tag, a fault that the node still reports is handled again. */
+/**
+ * Plans `gnt-ha readmit --retry`, which removes the incident tags, so that a lasting fault is handled again.
+ */
 export function planRetry({ name, tags, offline }: Node): IncidentEnding | Failure {
   const incidents = readIncidentTags(tags);
   if (incidents.length === 0) return failure(`${name} has no incident to end. See: gnt-ha incidents`);
-  // Nobody asks an offline node, so a repair command that died with it would be pending for ever.
+
+  // An offline node is not polled, so a repair command that died with it would be pending forever.
   const open = offline ? undefined : incidents.find(({ status }) => status === 'pending');
   if (open !== undefined) {
     return failure(
       `The reaction to the fault of ${name} still runs. To stop it: gnt-ha incidents cancel ${open.uuid.slice(0, 8)}`,
     );
   }
+
   return {
     kind: 'end',
     remove: [...incidents, ...findObsoleteTags(tags)].map(({ tag }) => tag),
@@ -43,16 +48,20 @@ export function planRetry({ name, tags, offline }: Node): IncidentEnding | Failu
 }
 
 /**
- * `gnt-ha readmit`. `answer`: what the scripts of the node say now. Only they can call it repaired: with its fault
- * it would get instances, and be emptied again. A fault that an administrator has cancelled stays ignored.
+ * Plans how `gnt-ha readmit` closes the incidents of a repaired node. The node's own scripts must confirm the
+ * repair, or it would get instances and be evacuated again. A cancelled fault remains ignored.
  * Scenario: `an-incident-ends-only-when-its-node-no-longer-reports-the-fault`.
+ *
+ * @param answer What the node's diagnose scripts report now.
  */
 export function planDone(node: Node, answer: ReportedFaults | Failure): IncidentEnding | Failure {
   const { name, tags, offline, drained } = node;
-  const all = planRetry(node);
-  if (all.kind === 'failed') return all;
+  const ending = planRetry(node);
+  if (ending.kind === 'failed') return ending;
+
   const unknown = (why: string): Failure => failure(`It is not known whether ${name} is healthy: ${why}`);
   if (answer.kind === 'failed') return unknown(`${answer.message}. If it is off, switch it on.`);
+
   const ignored = readIncidentTags(tags).filter(
     ({ status, uuid }) => status === 'canceled' && answer.reports.some((report) => report.uuid === uuid),
   );
@@ -64,12 +73,13 @@ export function planDone(node: Node, answer: ReportedFaults | Failure): Incident
     );
   }
   if (answer.problems.length > 0) return unknown(answer.problems.join(' '));
-  const isUndrained = drained && all.wasEvacuated && !isInMaintenance(tags);
+
   // The evacuation drained the node before its maintenance began, so that drain ends with the maintenance.
-  const marks = all.wasEvacuated && tags?.includes(wasDrainedTag) ? [wasDrainedTag] : [];
-  return {
-    ...all,
-    remove: [...all.remove, ...marks].filter((tag) => !ignored.some((incident) => incident.tag === tag)),
-    next: offline ? 'readmit' : isUndrained ? 'undrain' : 'nothing',
-  };
+  const drainTags = ending.wasEvacuated && tags?.includes(wasDrainedTag) ? [wasDrainedTag] : [];
+  const ignoredTags = ignored.map(({ tag }) => tag);
+  const remove = [...ending.remove, ...drainTags].filter((tag) => !ignoredTags.includes(tag));
+  if (offline) return { ...ending, remove, next: 'readmit' };
+
+  const needsUndrain = drained && ending.wasEvacuated && !isInMaintenance(tags);
+  return { ...ending, remove, next: needsUndrain ? 'undrain' : 'nothing' };
 }

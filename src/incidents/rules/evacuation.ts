@@ -12,27 +12,35 @@ import type { FaultReport } from '../../state/incident-tags.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import { findCommonFaults, type NodeAnswers } from './common.ts';
 
-/** `blocked`: an administrator has to do something first. */
+/**
+ * Why the reaction to a fault cannot proceed. A `wait` ends by itself, but `blocked` needs an administrator.
+ */
 export type Block =
   | { readonly kind: 'wait'; readonly text: string }
   | ({ readonly kind: 'blocked' } & Problem);
 
-/** A node that reports a fault, and all that the rules read. */
+/** A node that reports a fault, with the cluster state that the incident rules need. */
 export interface FaultyNode {
   readonly node: RepairNode;
   readonly snapshot: RepairSnapshot;
   readonly answers: NodeAnswers;
-  /** The node that is emptied now. */
+  /** The node that is currently being evacuated, if any. */
   readonly emptied: string | undefined;
   /** A node whose live repair has just begun. Its tag is not written yet. */
   readonly repaired: string | undefined;
 }
 
-/** Blocks a node while most nodes report the same. The text is the same for all of them, so it is reported once. */
-export function findCommonBlock({ node: { name }, snapshot, answers }: FaultyNode): Block | undefined {
-  const asked = snapshot.living.flatMap((node) => snapshot.facts.nodes.get(node) ?? []);
-  const common = findCommonFaults(asked, answers).find(({ held }) => held.includes(name));
+/**
+ * Blocks an evacuation while most nodes report the same fault. The text is the same for each node, so the
+ * problem is reported only once.
+ */
+export function findCommonBlock({ node, snapshot, answers }: FaultyNode): Block | undefined {
+  const asked = snapshot.living
+    .map((name) => snapshot.facts.nodes.get(name))
+    .filter((entry) => entry !== undefined);
+  const common = findCommonFaults(asked, answers).find(({ held }) => held.includes(node.name));
   if (common === undefined) return undefined;
+
   const { script, reporting, doubtful } = common;
   const doubt = doubtful.length === 0 ? '' : `, and gives no answer on ${listSome(doubtful)}`;
   const text = `The script ${script} reports a fault on ${listSome(reporting)}${doubt}. These are most nodes, so nothing was moved`;
@@ -40,31 +48,42 @@ export function findCommonBlock({ node: { name }, snapshot, answers }: FaultyNod
 }
 
 /**
- * Returns why the node must not be emptied now. One node after the other is emptied. Their number stays within the
- * default offline limit: fewer than half of all nodes, but at least one.
+ * Returns why the node must not be emptied now. One node after the other is emptied. Their number stays
+ * within the default offline limit: fewer than half of all nodes, but at least one.
  */
 export function findEvacuationBlock(faulty: FaultyNode, report: FaultReport): Block | undefined {
   const { node, emptied, snapshot } = faulty;
   const { name, state } = node;
   const { nodes } = snapshot.facts;
-  if ((emptied ?? name) !== name) return { kind: 'wait', text: `it waits until ${emptied} is empty` };
-  const isFenced = report.action === 'fence';
-  const away = [...nodes.values()].filter(
+
+  const isOtherEvacuating = emptied !== undefined && emptied !== name;
+  if (isOtherEvacuating) return { kind: 'wait', text: `it waits until ${emptied} is empty` };
+
+  const wantsFencing = report.action === 'fence';
+  const outOfService = [...nodes.values()].filter(
     (other) => other.name !== name && other.state !== 'online' && other.state !== 'not-vm-capable',
   );
-  if ((state !== 'drained' || isFenced) && away.length >= offlineSlots(undefined, nodes.size)) {
-    const others = listSome(away.map((other) => other.name));
-    const remedy = isFenced ? advise('Set one online') : advise(`Set one online, or drain ${name} yourself`);
+  const needsSlot = state !== 'drained' || wantsFencing;
+  if (needsSlot && outOfService.length >= offlineSlots(undefined, nodes.size)) {
+    const others = listSome(outOfService.map((other) => other.name));
+    const remedy = wantsFencing
+      ? advise('Set one online')
+      : advise(`Set one online, or drain ${name} yourself`);
     const text = `${name} reports a fault (${report.action}), but too many nodes are not online: ${others}`;
     return { kind: 'blocked', code: Reason.nodeFault, text, remedy };
   }
-  const obstacle = isFenced ? findFenceObstacle(faulty, report) : undefined;
+
+  const obstacle = wantsFencing ? findFenceObstacle(faulty, report) : undefined;
   if (obstacle === undefined) return undefined;
+
   const text = `${name} has lost its storage, but was not fenced: ${obstacle}`;
   return { kind: 'blocked', code: Reason.storageLost, text };
 }
 
-/** Fencing stops all guests of the node. It must help some, and cost none of them its data. */
+/**
+ * Returns why a node that has lost its storage must not be fenced. Fencing stops all guests of the node, so
+ * it must help some of them, and cost none of them its data.
+ */
 function findFenceObstacle(
   { node, snapshot, answers }: FaultyNode,
   { script }: FaultReport,
@@ -72,6 +91,7 @@ function findFenceObstacle(
   const { name, group, tags } = node;
   const { facts, isComplete } = snapshot;
   if (isInMaintenance(tags)) return 'it is in maintenance';
+
   const worksOnAnother = [...facts.nodes.values()].some(
     (other) =>
       other.name !== name &&
@@ -82,16 +102,20 @@ function findFenceObstacle(
   if (!worksOnAnother) {
     return `on no other node of its group does the script ${script} find the storage working`;
   }
+
   if (!isComplete) return 'luxid described an instance incompletely, which may be there';
-  const bound = facts.instances
-    .filter((instance) => needsNode(instance, name))
+
+  const dependent = facts.instances
+    .filter((instance) => mayHaveOnlyCopyOn(instance, name))
     .map((instance) => instance.name);
-  return bound.length === 0 ? undefined : `it may have the only good copy of ${listSome(bound)}`;
+  return dependent.length === 0 ? undefined : `it may have the only good copy of ${listSome(dependent)}`;
 }
 
-function needsNode(instance: RepairInstance, node: string): boolean {
+function mayHaveOnlyCopyOn(instance: RepairInstance, node: string): boolean {
   const { primary, secondary, observed } = instance;
   if (primary !== node && secondary !== node) return false;
-  if ((storageOf(instance) ?? 'local') === 'local' || instance.undeclared !== undefined) return true;
-  return observed.mirror !== 'none' && observed.mirror !== 'in-sync';
+
+  const mayBeLocal = (storageOf(instance) ?? 'local') === 'local' || instance.undeclared !== undefined;
+  const isMirrorDegraded = observed.mirror !== 'none' && observed.mirror !== 'in-sync';
+  return mayBeLocal || isMirrorDegraded;
 }

@@ -1,4 +1,5 @@
-// When the repair command of a node may start: on one node at a time, and only after the last one is healthy again.
+// When the repair command of a node may start: on one node at a time, and only after the last one is healthy
+// again.
 
 import { Reason } from '../../problems/codes.ts';
 import { advise } from '../../problems/remedy.ts';
@@ -12,26 +13,43 @@ import {
 import { findPlannedWork } from '../../state/maintenance-tags.ts';
 import type { Block, FaultyNode } from './evacuation.ts';
 
-/** A command may reboot its node, or restart its network. All nodes may report the same fault at once. */
+/**
+ * Returns why the node's repair command must not start now. Commands run on one node at a time, because a
+ * command may reboot its node or restart its network, and all nodes may report the same fault at once.
+ */
 export function findLiveRepairBlock({ node, repaired, snapshot, answers }: FaultyNode): Block | undefined {
   const { facts, living, tagging } = snapshot;
   const planned = findPlannedWork(facts.nodes.values(), facts.nowMs);
   if (planned !== undefined) return { kind: 'wait', text: `it waits, because ${planned}` };
-  const blocks = [...facts.nodes.values()].flatMap((other): Block | [] => {
-    if (other.name === node.name) return [];
-    if (other.name === repaired || hasLiveRepair(other.tags) || tagging.has(`node ${other.name}`)) {
+
+  for (const other of facts.nodes.values()) {
+    if (other.name === node.name) continue;
+
+    const mayBeUnderRepair =
+      other.name === repaired || hasLiveRepair(other.tags) || tagging.has(`node ${other.name}`);
+    if (mayBeUnderRepair) {
       return { kind: 'wait', text: `it waits until the repair of ${other.name} has ended` };
     }
     if (other.state === 'unknown') {
       return { kind: 'wait', text: `it waits until ${other.name} is in service again` };
     }
-    return findUnhealed(node.name, other, living.includes(other.name), answers.reports.get(other.name)) ?? [];
-  });
-  return blocks[0];
+
+    const block = checkEarlierRepair(
+      node.name,
+      other,
+      living.includes(other.name),
+      answers.reports.get(other.name),
+    );
+    if (block !== undefined) return block;
+  }
+  return undefined;
 }
 
-/** The final tag of an incident stays until an administrator has looked at the node. */
-function findUnhealed(
+/**
+ * Returns a block if the `other` node has run a repair command, and is not known to be healthy since. The
+ * final tag of that incident stays until an administrator has looked at the node.
+ */
+function checkEarlierRepair(
   name: string,
   other: RepairNode,
   isUp: boolean,
@@ -41,6 +59,7 @@ function findUnhealed(
     ({ status, uuid }) => isLiveRepairId(uuid) && (status === 'completed' || status === 'failed'),
   );
   if (ended.length === 0) return undefined;
+
   const blocked = (why: string): Block => ({
     kind: 'blocked',
     text: `${name} reports a fault, but its repair command waits: ${why}`,
@@ -49,6 +68,7 @@ function findUnhealed(
   });
   if (!isUp) return blocked(`${other.name} is not in service since its own repair`);
   if (reports === undefined) return { kind: 'wait', text: `${other.name} has not answered yet` };
+
   const lasting = ended.find(({ uuid }) => reports.some((report) => report.uuid === uuid));
   if (lasting === undefined) return undefined;
   return lasting.status === 'failed'

@@ -1,4 +1,5 @@
-// Decides to which node a master that reports a fault hands its role. Ganeti drains no master.
+// Chooses the successor of a master that reports a fault. The role has to move, as Ganeti cannot drain a
+// master.
 
 import { Reason } from '../../problems/codes.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
@@ -10,39 +11,53 @@ import type { Block, FaultyNode } from './evacuation.ts';
 export interface SwitchoverFacts {
   /** The nodes on which Pacemaker could start the role with the newest configuration. */
   readonly able: readonly string[];
-  /** Why the other nodes cannot take it. */
+  /** Why the other nodes cannot take the master role. */
   readonly obstacles: string;
-  /** The nodes to which this master has already tried to hand it. */
+  /** The nodes to which this master has already tried to hand its role. */
   readonly tried: readonly string[];
-  /** Pacemaker still has time for the last of them. */
+  /** Whether the last attempt to move the role is still under way. */
   readonly isOpen: boolean;
 }
 
+/** The decision to move the master role to another node. */
 export interface SwitchoverStep {
   readonly kind: 'switchover';
   readonly to: string;
   readonly text: string;
 }
 
-/** Each attempt leaves the cluster without a master for a while. Scenario: `a-master-role-that-comes-back-stays`. */
+/**
+ * The maximum number of switchover attempts, each of which leaves the cluster without a master for a while.
+ * Scenario: `a-master-role-that-comes-back-stays`.
+ */
 const MAX_ATTEMPTS = 2;
 
-/** `pacemaker`: undefined if it does not manage the role. `isUrgent`: running jobs may never end on this node. */
+/**
+ * Decides whether the faulty master hands over its role now, and to which node.
+ *
+ * @param pacemaker The possible successors, or undefined if Pacemaker does not manage the role.
+ * @param isUrgent Whether to move without waiting for running jobs, which may never end on this node.
+ */
 export function decideSwitchover(
-  { node: { name: master }, snapshot, answers }: FaultyNode,
+  faulty: FaultyNode,
   pacemaker: SwitchoverFacts | undefined,
   isUrgent: boolean,
 ): SwitchoverStep | Block {
+  const { snapshot, answers } = faulty;
+  const master = faulty.node.name;
   const blocked = (why: string): Block => ({
     kind: 'blocked',
     code: Reason.masterFault,
     text: `${master} reports a fault, but stays the master: ${why}. Nothing was moved`,
   });
   if (pacemaker === undefined) return blocked('Pacemaker does not manage the role');
+
   const { able, obstacles, tried, isOpen } = pacemaker;
   if (isOpen) return { kind: 'wait', text: `the master role moves to ${tried.at(-1)}` };
+
   const to = able.find((node) => !tried.includes(node) && isHealthy(node, snapshot, answers));
-  if (tried.length >= (to === undefined ? 1 : MAX_ATTEMPTS)) {
+  const hasRunOutOfSuccessors = to === undefined && tried.length > 0;
+  if (hasRunOutOfSuccessors || tried.length >= MAX_ATTEMPTS) {
     return blocked(`the role did not move to ${tried.join(' or ')}, or came back`);
   }
   if (to === undefined) {
@@ -52,25 +67,30 @@ export function decideSwitchover(
         : `no successor is known to be healthy (${able.join(', ')})`,
     );
   }
-  const job = snapshot.facts.jobs.find(({ status }) => status === 'unfinished');
+
   // With `ganeti-master` a running job fails when the role moves.
+  const job = snapshot.facts.jobs.find(({ status }) => status === 'unfinished');
   if (job !== undefined && !isUrgent) {
     return { kind: 'wait', text: `the master role moves when job ${job.id} has ended` };
   }
+
   return { kind: 'switchover', to, text: `${master} reports a fault, so the master role moves to ${to}` };
 }
 
-/** Otherwise it would hand the role on, or back. A fault that an administrator has cancelled does not count. */
+/**
+ * Whether the node is known to have no fault, so that it would keep the role. Cancelled faults do not count.
+ */
 function isHealthy(name: string, { facts }: RepairSnapshot, { reports, problems }: NodeAnswers): boolean {
   const node = facts.nodes.get(name);
-  // Nobody asks a node that runs no instances.
+  // A node that cannot run instances is never polled for faults, and counts as healthy.
   if (node?.state !== 'online') return node?.state === 'not-vm-capable';
+
   const tags = readIncidentTags(node.tags);
   const isCanceled = (id: string): boolean =>
     tags.some(({ uuid, status }) => uuid === id && status === 'canceled');
-  return (
-    problems.get(name)?.length === 0 &&
-    tags.every(({ status }) => status !== 'pending') &&
-    reports.get(name)?.every(({ uuid }) => isCanceled(uuid)) === true
-  );
+
+  const hasWorkingScripts = problems.get(name)?.length === 0;
+  const hasPendingIncident = tags.some(({ status }) => status === 'pending');
+  const isFaultFree = reports.get(name)?.every(({ uuid }) => isCanceled(uuid)) === true;
+  return hasWorkingScripts && !hasPendingIncident && isFaultFree;
 }

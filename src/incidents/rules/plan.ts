@@ -31,25 +31,30 @@ import { type Block, type FaultyNode, findCommonBlock, findEvacuationBlock } fro
 import { findLiveRepairBlock } from './live-repair.ts';
 import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './next-master.ts';
 
-/** The answer of a node about the repair command of an incident, or that of Pacemaker about its fencing. */
+/**
+ * The progress of an incident's repair command according to its node, or of its fencing according to
+ * Pacemaker.
+ */
 export type CommandState =
   | { readonly kind: 'running' }
   | { readonly kind: 'ended'; readonly success: boolean; readonly text: string }
-  /** The node never started it. */
+  /** The node has never started the command. */
   | { readonly kind: 'unknown' };
 
-/** What the nodes themselves reported. Everything else comes from the last repair pass. */
+/** The input of `decideIncidents` that the repair pass does not provide, mainly the nodes' own reports. */
 export interface IncidentFacts extends NodeAnswers {
   readonly master: string;
-  /** Only if the master reports a fault, and Pacemaker manages its role. */
+  /**
+   * The master's possible successors. Set only if the master reports a fault, and Pacemaker manages its role.
+   */
   readonly switchover?: SwitchoverFacts | undefined;
   /** Earlier reports, which the master candidates have kept. */
   readonly kept?: readonly KeptReport[];
-  /** Key: `commandKey`. */
+  /** The state of each repair command or fencing operation, by `commandKey`. */
   readonly commands: ReadonlyMap<string, CommandState>;
   /** A node that a job has just begun to empty. Ganeti may not show its tag yet. */
   readonly starting: string | undefined;
-  /** The same for a live repair. */
+  /** A node whose live repair a job has just started. Ganeti may not show its tag yet. */
   readonly startingRepair?: string | undefined;
 }
 
@@ -62,10 +67,10 @@ export type IncidentStep =
       readonly outcome: 'started' | 'completed' | 'failed' | 'canceled' | 'forgotten';
       readonly set: readonly string[];
       readonly remove: readonly string[];
-      /** The same job changes this flag of the node. */
+      /** The node flag that the same job sets. */
       readonly flag?: 'drained' | 'offline';
     }
-  /** Starts the repair command on the node, or asks how far it is. */
+  /** Starts the repair command on the node, or queries its progress. */
   | {
       readonly kind: 'command';
       readonly text: string;
@@ -76,15 +81,19 @@ export type IncidentStep =
   | SwitchoverStep
   | Block;
 
+/** A step that starts or ends incidents with a job that changes the node's tags. */
 export type TagStep = Extract<IncidentStep, { kind: 'tag' }>;
 
-/** The last job for each node. Only in memory: every step may be done twice. */
+/** The last incident job of each node. It is kept only in memory, because every step is safe to repeat. */
 export type IncidentJobs = Map<
   string,
   { readonly step: TagStep; readonly job: number; readonly atMs: number }
 >;
 
-/** A job that did not help is submitted again after this time. It also covers the delay until luxid shows a change. */
+/**
+ * The time after which a job without effect is submitted again. It also covers luxid's delay in showing
+ * changes.
+ */
 export const AGAIN_MS = 60_000;
 
 /** What is known about the faults of one node, and what is done next. */
@@ -94,45 +103,84 @@ export interface IncidentDecision {
   readonly step: IncidentStep | undefined;
 }
 
-/** The same fault may come back after its tag was removed. Its command must then run again. */
+/**
+ * Returns the ID of an incident's repair command. The ID includes the start time, so that the command runs
+ * again if the same fault returns after its tag was removed.
+ */
 export function commandKey({ uuid, since }: Pick<OpenIncident, 'uuid' | 'since'>): string {
   return `${uuid}.${since}`;
 }
 
 /**
- * Decides how to react to the faults that nodes report. Pure. It only drains such a node, and decides when it is
- * done: the repair pass moves the instances, because the node's tag allows that.
+ * Decides how to react to the faults that nodes report. For an evacuation, the steps only drain and tag the
+ * node, and mark it offline once it is empty. The repair pass moves the instances, because the tag allows it.
  */
 export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts): readonly IncidentDecision[] {
   const nodes = [...snapshot.facts.nodes.values()];
-  let emptied =
-    nodes.find(({ name, tags }) => findEvacuation(tags) !== undefined || snapshot.tagging.has(`node ${name}`))
-      ?.name ?? facts.starting;
+  const mayBeEvacuating = ({ name, tags }: RepairNode): boolean =>
+    findEvacuation(tags) !== undefined || snapshot.tagging.has(`node ${name}`);
+  let emptied = nodes.find(mayBeEvacuating)?.name ?? facts.starting;
   let repaired = facts.startingRepair;
-  return nodes.flatMap((node): readonly IncidentDecision[] => {
+
+  const decisions: IncidentDecision[] = [];
+  for (const node of nodes) {
     const tags = readIncidentTags(node.tags);
-    // Nobody asks an offline node any more.
-    const isOffline = node.state === 'dead' || node.state === 'offline-running';
-    const reports = isOffline ? [] : (facts.reports.get(node.name) ?? []);
-    const noted = reports.filter(({ uuid }) => !tags.some((tag) => tag.uuid === uuid));
-    if (tags.length + noted.length === 0) return [];
+    const noted = listCurrentReports(node, facts).filter(
+      ({ uuid }) => !tags.some((tag) => tag.uuid === uuid),
+    );
+    if (tags.length === 0 && noted.length === 0) continue;
+
     const nodeCase = { node, tags, noted, emptied, repaired, snapshot, answers: facts };
     const next = findWait(nodeCase) ?? decideStep(nodeCase);
-    if (next.kind === 'tag' && findEvacuation(next.set) !== undefined) emptied = node.name;
-    if (next.kind === 'tag' && hasLiveRepair(next.set)) repaired = node.name;
-    const known = [...reports, ...(facts.kept ?? [])];
-    const incidents = [...tags, ...noted].map((found) => {
-      const { uuid } = found;
-      const ofTag = 'action' in found ? found.action : undefined;
-      const { script, action = ofTag, original } = known.find((report) => report.uuid === uuid) ?? {};
-      const status: IncidentStatus = 'status' in found ? found.status : 'noted';
-      const outlook =
-        'status' in found && found.status !== 'pending'
-          ? { tag: found.tag, text: describeEnd(found, node.name) }
-          : { tag: formatFinalTag('repairready', uuid), text: next.text };
-      return { uuid, node: node.name, action, status, ...outlook, script, original };
-    });
-    return [{ node: node.name, incidents, step: next.kind === 'wait' ? undefined : next }];
+    const incidents = listIncidents(nodeCase, next);
+    decisions.push({ node: node.name, incidents, step: next.kind === 'wait' ? undefined : next });
+
+    // An evacuation or a live repair that starts in this pass makes the remaining nodes wait.
+    const newTags = next.kind === 'tag' ? next.set : [];
+    if (findEvacuation(newTags) !== undefined) emptied = node.name;
+    if (hasLiveRepair(newTags)) repaired = node.name;
+  }
+  return decisions;
+}
+
+function isOffline({ state }: RepairNode): boolean {
+  return state === 'dead' || state === 'offline-running';
+}
+
+/** Returns the faults that the node reports now. An offline node has none, because it is no longer polled. */
+function listCurrentReports(node: RepairNode, { reports }: IncidentFacts): readonly FaultReport[] {
+  if (isOffline(node)) return [];
+  return reports.get(node.name) ?? [];
+}
+
+/** Returns one incident for each tag of the node, and for each of its faults that has no tag yet. */
+function listIncidents(
+  { node, tags, noted, answers }: NodeCase,
+  next: IncidentStep,
+): IncidentDecision['incidents'] {
+  const reports = [...listCurrentReports(node, answers), ...(answers.kept ?? [])];
+
+  return [...tags, ...noted].map((tagOrReport) => {
+    const { uuid } = tagOrReport;
+    const report = reports.find((candidate) => candidate.uuid === uuid);
+    const action = report?.action ?? ('action' in tagOrReport ? tagOrReport.action : undefined);
+    const status: IncidentStatus = 'status' in tagOrReport ? tagOrReport.status : 'noted';
+
+    // An incident that has not ended shows the tag that it will get on success.
+    const hasEnded = 'status' in tagOrReport && tagOrReport.status !== 'pending';
+    const tag = hasEnded ? tagOrReport.tag : formatFinalTag('repairready', uuid);
+    const text = hasEnded ? describeEnd(tagOrReport, node.name) : next.text;
+
+    return {
+      uuid,
+      node: node.name,
+      action,
+      status,
+      tag,
+      text,
+      script: report?.script,
+      original: report?.original,
+    };
   });
 }
 
@@ -141,9 +189,11 @@ function wait(text: string): Block {
 }
 
 /** Returns why nothing can be done now for the node. */
-function findWait({ node: { name, state }, snapshot }: NodeCase): Block | undefined {
+function findWait({ node, snapshot }: NodeCase): Block | undefined {
+  const { name, state } = node;
   const refusal = findRefusal(snapshot.facts.situation, 'react-to-fault');
   if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
+
   if (snapshot.tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);
   return state === 'unknown' ? wait(`the state of ${name} is not known`) : undefined;
 }
@@ -152,6 +202,7 @@ function describeEnd(tag: Exclude<IncidentTag, OpenIncident>, node: string): str
   if (tag.status === 'canceled') {
     return `the fault is ignored as long as ${node} reports it. To react to it again: gnt-ha readmit --retry ${node}`;
   }
+
   const why = tag.status === 'failed' ? ` To see why: gnt-ha report --log ${node} #` : '';
   return `${describeReaction(tag)}.${why} When ${node} is healthy, run: gnt-ha readmit ${node}`;
 }
@@ -159,39 +210,58 @@ function describeEnd(tag: Exclude<IncidentTag, OpenIncident>, node: string): str
 interface NodeCase extends FaultyNode {
   readonly answers: IncidentFacts;
   readonly tags: readonly IncidentTag[];
-  /** Reports without a tag. Nothing was done about them yet. */
+  /** The reported faults that have no incident tag yet. */
   readonly noted: readonly FaultReport[];
 }
 
-/** Returns the next step, or what is waited for. */
+/** Returns the next step for the node, or what it waits for. */
 function decideStep(nodeCase: NodeCase): IncidentStep {
-  const { node, tags, noted, snapshot, answers } = nodeCase;
+  const { node, tags, noted } = nodeCase;
   const obsolete = findObsoleteTags(node.tags);
   if (obsolete.length > 0) return endIncidents(obsolete, 'forgotten', 'it was cancelled');
+
+  // A more severe fault must not wait for the end of the reaction to a lesser one.
   const open = tags.filter((tag) => tag.status === 'pending');
   const [worst] = noted.toSorted((a, b) => severityOf(b.action) - severityOf(a.action));
-  // A more severe fault must not wait for the end of the first reaction.
-  if (worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action))) {
-    const common = worst.action === 'live-repair' ? undefined : findCommonBlock(nodeCase);
-    if (common !== undefined) return common;
-    if (!worst.isConfirmed) return wait(`${node.name} is asked again before anything is done`);
-    const block =
-      worst.action === 'live-repair' ? findLiveRepairBlock(nodeCase) : findObstacle(nodeCase, worst);
-    return block ?? startIncident(node, worst, snapshot);
-  }
+  const hasWorseFault =
+    worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action));
+  if (hasWorseFault) return decideOnNewFault(nodeCase, worst);
+
   const fencing = findFencing(node.tags);
-  if (fencing !== undefined && node.state !== 'dead' && node.state !== 'offline-running') {
-    return continueFencing(nodeCase, fencing);
-  }
+  if (fencing !== undefined && !isOffline(node)) return continueFencing(nodeCase, fencing);
   if (findEvacuation(node.tags) !== undefined) return continueEvacuation(nodeCase, open);
-  const [incident] = open;
-  if (incident !== undefined) return continueLiveRepair(nodeCase, incident);
+
+  const [liveRepair] = open;
+  if (liveRepair !== undefined) return continueLiveRepair(nodeCase, liveRepair);
+
+  return forgetCanceledFault(nodeCase) ?? wait('');
+}
+
+/** Starts an incident for the fault, once the fault is confirmed and nothing blocks the reaction. */
+function decideOnNewFault(nodeCase: NodeCase, report: FaultReport): IncidentStep {
+  const { node, snapshot } = nodeCase;
+  const isLiveRepair = report.action === 'live-repair';
+
+  const commonBlock = isLiveRepair ? undefined : findCommonBlock(nodeCase);
+  if (commonBlock !== undefined) return commonBlock;
+  if (!report.isConfirmed) return wait(`${node.name} is asked again before anything is done`);
+
+  const block = isLiveRepair ? findLiveRepairBlock(nodeCase) : findObstacle(nodeCase, report);
+  return block ?? startIncident(node, report, snapshot);
+}
+
+/** Removes the tag of a cancelled incident once a complete diagnosis no longer contains its fault. */
+function forgetCanceledFault({ node, tags, answers }: NodeCase): IncidentStep | undefined {
   const reports = answers.reports.get(node.name);
-  const old = tags.find(
-    ({ status, uuid }) => status === 'canceled' && reports?.every((report) => report.uuid !== uuid) === true,
+  const isDiagnosisComplete = reports !== undefined && answers.problems.get(node.name)?.length === 0;
+  if (!isDiagnosisComplete) return undefined;
+
+  const gone = tags.find(
+    ({ status, uuid }) => status === 'canceled' && reports.every((report) => report.uuid !== uuid),
   );
-  if (old === undefined || answers.problems.get(node.name)?.length !== 0) return wait('');
-  return endIncidents([old], 'forgotten', `${node.name} does not report this fault any more`);
+  if (gone === undefined) return undefined;
+
+  return endIncidents([gone], 'forgotten', `${node.name} does not report this fault any more`);
 }
 
 function severityOf(action: IncidentAction): number {
@@ -203,30 +273,44 @@ function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentStep | u
   const { master, switchover } = nodeCase.answers;
   const block = findEvacuationBlock(nodeCase, report);
   if (block !== undefined || nodeCase.node.name !== master) return block;
+
   return decideSwitchover(nodeCase, switchover, report.action === 'fence');
 }
 
-/** A node that is still in service this long after its fencing has come back, or was never off. */
+/**
+ * The time after which a fencing incident fails. A node that is still in service then is back, or was never
+ * off.
+ */
 const FENCING_MS = 600_000;
 
-/** Anybody who may write tags can forge this one. So the node's own report and all rules count again. */
+/**
+ * Returns the next step of an incident that asks for fencing. Anybody who may write tags can forge its tag,
+ * so the node's own report and all rules are checked again before the node is fenced.
+ */
 function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentStep {
   const { snapshot, answers } = nodeCase;
   const { name } = nodeCase.node;
+
   const fencing = answers.commands.get(commandKey(incident));
   if (fencing?.kind === 'ended' && !fencing.success) return endIncidents([incident], 'failed', fencing.text);
   if (fencing?.kind === 'running') return wait(`Pacemaker fences ${name}`);
+
   const reports = answers.reports.get(name);
-  const report = reports?.find(({ uuid, action }) => uuid === incident.uuid && action === 'fence');
   if (reports === undefined || !snapshot.living.includes(name)) return wait(`${name} has not answered yet`);
+
+  const report = reports.find(({ uuid, action }) => uuid === incident.uuid && action === 'fence');
   if (report === undefined) {
     return endIncidents([incident], 'forgotten', `${name} does not report this fault any more`);
   }
-  if (fencing !== undefined) {
-    return snapshot.facts.nowMs - incident.since * 1_000 < FENCING_MS
+
+  const wasFenced = fencing !== undefined;
+  if (wasFenced) {
+    const ageMs = snapshot.facts.nowMs - incident.since * 1_000;
+    return ageMs < FENCING_MS
       ? wait(`${name} was fenced, and is marked offline next`)
       : endIncidents([incident], 'failed', `${name} was fenced, but is still in service`);
   }
+
   const block = findCommonBlock(nodeCase) ?? findObstacle(nodeCase, report);
   return block ?? { kind: 'fence', incident, text: `Pacemaker fences ${name}` };
 }
@@ -234,28 +318,31 @@ function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentSt
 function startIncident(
   { name, state }: RepairNode,
   { uuid, action, command }: FaultReport,
-  { facts: { nowMs } }: RepairSnapshot,
+  { facts }: RepairSnapshot,
 ): IncidentStep {
   const isEvacuation = action !== 'live-repair';
   if (!isEvacuation && command === undefined) {
     const text = `the report of ${name} names no repair command, so nothing was run. Correct its diagnose script`;
     return endIncidents([{ uuid }], 'failed', text);
   }
-  return {
+
+  const step: TagStep = {
     kind: 'tag',
     outcome: 'started',
     uuids: [uuid],
     remove: [],
-    set: [formatOpenTag({ uuid, action, since: Math.floor(nowMs / 1_000) })],
+    set: [formatOpenTag({ uuid, action, since: Math.floor(facts.nowMs / 1_000) })],
     text: isEvacuation
       ? `${name} reports a fault (${action}): its instances leave it`
       : `${name} reports a fault: the command ${command} repairs it`,
-    // A drain would start failovers before the fencing.
-    ...(isEvacuation && action !== 'fence' && state !== 'drained' ? { flag: 'drained' } : {}),
   };
+
+  // A node that is to be fenced is not drained, because a drain would start failovers before the fencing.
+  const needsDrain = isEvacuation && action !== 'fence' && state !== 'drained';
+  return needsDrain ? { ...step, flag: 'drained' } : step;
 }
 
-/** Replaces the tags of incidents by their final tags. `forgotten`: without a new tag. */
+/** Returns the step that replaces the incidents' tags with final tags. `forgotten` only removes the tags. */
 function endIncidents(
   tags: readonly { readonly uuid: string; readonly tag?: string }[],
   outcome: 'completed' | 'failed' | 'canceled' | 'forgotten',
@@ -264,45 +351,63 @@ function endIncidents(
   const words = { completed: 'repairready', failed: 'repairfailed', canceled: 'repaircanceled' } as const;
   const uuids = tags.map(({ uuid }) => uuid);
   const set = outcome === 'forgotten' ? [] : uuids.map((uuid) => formatFinalTag(words[outcome], uuid));
-  return { kind: 'tag', outcome, uuids, set, remove: tags.flatMap(({ tag }) => tag ?? []), text };
+  const remove = tags.map(({ tag }) => tag).filter((tag) => tag !== undefined);
+  return { kind: 'tag', outcome, uuids, set, remove, text };
 }
 
-function continueEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncident[]): IncidentStep {
-  const { name, state } = node;
-  const { facts, plan, isComplete } = snapshot;
+/** Waits while instances can still leave the node, and otherwise ends its open incidents. */
+function continueEvacuation(nodeCase: NodeCase, open: readonly OpenIncident[]): IncidentStep {
+  const { name, state } = nodeCase.node;
+  const { facts, plan } = nodeCase.snapshot;
   if (state === 'online' || state === 'not-vm-capable') {
     return endIncidents(open, 'canceled', `somebody undrained ${name}, so its instances stay`);
   }
-  const left = new Set(
-    facts.instances.flatMap(({ name: instance, primary, secondary }) =>
-      primary === name || secondary === name ? [instance] : [],
-    ),
+
+  const remaining = new Set(
+    facts.instances
+      .filter(({ primary, secondary }) => primary === name || secondary === name)
+      .map((instance) => instance.name),
   );
-  if (left.size === 0 && !isComplete) {
-    return wait('luxid described an instance incompletely, which may be there');
-  }
-  if (left.size === 0) {
-    // That job keeps a lock of the node until its resync ends. An offline job behind it would lock all nodes as long.
-    const copy = facts.jobs.find(
-      ({ status, step }) => status === 'unfinished' && step === 'replace-secondary',
+  if (remaining.size === 0) return finishEvacuation(nodeCase, open);
+
+  const blocked = plan.instances.filter(({ instance }) => remaining.has(instance)).filter(isBlocked);
+  if (blocked.length < remaining.size) {
+    return wait(
+      `instances that still have to leave ${name}: ${remaining.size} (${listSome([...remaining])})`,
     );
-    if (copy !== undefined && state === 'drained') return wait(`job ${copy.id} still copies a new mirror`);
-    const step = endIncidents(open, 'completed', `${name} is empty`);
-    return state === 'drained' ? (findRemainingGuest(name, snapshot) ?? { ...step, flag: 'offline' }) : step;
   }
-  const lines = plan.instances.filter(({ instance }) => left.has(instance));
-  const blockedLines = lines.filter(isBlocked);
-  if (blockedLines.length < left.size) {
-    return wait(`instances that still have to leave ${name}: ${left.size} (${listSome([...left])})`);
-  }
-  const why = blockedLines.map((line) => `${line.instance} (${describeCause(line)})`);
-  return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${listSome(why, '; ')}`);
+
+  const causes = blocked.map((instancePlan) => `${instancePlan.instance} (${describeCause(instancePlan)})`);
+  return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${listSome(causes, '; ')}`);
 }
 
-/** Ganeti's configuration does not prove that a node is empty. Once it is offline, no job reaches a guest there. */
+/**
+ * Completes the incidents of a node that has no instances left in Ganeti, and marks a drained node offline.
+ */
+function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncident[]): IncidentStep {
+  if (!snapshot.isComplete) return wait('luxid described an instance incompletely, which may be there');
+
+  const completion = endIncidents(open, 'completed', `${node.name} is empty`);
+  if (node.state !== 'drained') return completion;
+
+  // A job that creates a mirror holds a lock on the node until its resync ends. An offline job that waits
+  // behind it would lock all nodes for just as long.
+  const mirrorJob = snapshot.facts.jobs.find(
+    ({ status, step }) => status === 'unfinished' && step === 'replace-secondary',
+  );
+  if (mirrorJob !== undefined) return wait(`job ${mirrorJob.id} still copies a new mirror`);
+
+  return findRemainingGuest(node.name, snapshot) ?? { ...completion, flag: 'offline' };
+}
+
+/**
+ * Returns a block if a guest may still be running on the node. Ganeti's configuration does not prove that a
+ * node is empty, and once the node is offline, no job can reach a guest there.
+ */
 function findRemainingGuest(name: string, { observation }: RepairSnapshot): IncidentStep | undefined {
   const answer = observation.answers.get(name);
   if (answer?.kind === 'no-reply') return wait(`${name} does not list its instances: ${answer.message}`);
+
   const guests = answer?.kind === 'answered' ? [...answer.guests.keys()] : [];
   const foreign = guests.find((guest) => !observation.instances.has(guest));
   if (foreign !== undefined) {
@@ -313,11 +418,12 @@ function findRemainingGuest(name: string, { observation }: RepairSnapshot): Inci
       remedy: advise(`Move or stop ${foreign} by hand.`),
     };
   }
+
   return guests.length === 0 ? undefined : wait(`${name} still has a process of ${guests.join(', ')}`);
 }
 
-/** These end without an administrator. */
-const PASSING_BLOCKS: readonly BlockReason[] = [
+/** The reasons for a blocked repair that clear without an administrator. */
+const TEMPORARY_BLOCKS: readonly BlockReason[] = [
   'node-unknown',
   'not-observed',
   'node-off',
@@ -327,23 +433,25 @@ const PASSING_BLOCKS: readonly BlockReason[] = [
   'resync',
 ];
 
-/** Nothing moves this instance until an administrator does something. */
+/** Whether the instance cannot move until an administrator intervenes. */
 function isBlocked({ state, diagnosis, policy }: InstancePlan): boolean {
   if (policy.kind === 'suspended') return policy.untilMs === undefined;
-  if (diagnosis.kind === 'blocked') return !PASSING_BLOCKS.includes(diagnosis.rule);
+  if (diagnosis.kind === 'blocked') return !TEMPORARY_BLOCKS.includes(diagnosis.rule);
   return state === 'failed' || state === 'unclear' || state === 'not-allowed';
 }
 
-function continueLiveRepair({ node: { name }, answers }: NodeCase, incident: OpenIncident): IncidentStep {
-  const { reports, commands } = answers;
-  const report = reports.get(name)?.find(({ uuid }) => uuid === incident.uuid);
-  const command = commands.get(commandKey(incident));
+function continueLiveRepair({ node, answers }: NodeCase, incident: OpenIncident): IncidentStep {
+  const { name } = node;
+  const command = answers.commands.get(commandKey(incident));
   if (command?.kind === 'ended') {
-    const { success, text } = command;
-    return endIncidents([incident], success ? 'completed' : 'failed', text);
+    return endIncidents([incident], command.success ? 'completed' : 'failed', command.text);
   }
-  // Without its report, nobody knows the command. The node may not have answered this master yet.
-  if (!reports.has(name)) return wait(`${name} has not answered yet`);
+
+  // Only the node's report names the command, and a new master may not have that report yet.
+  const reports = answers.reports.get(name);
+  if (reports === undefined) return wait(`${name} has not answered yet`);
+
+  const report = reports.find(({ uuid }) => uuid === incident.uuid);
   if (command?.kind === 'unknown' && report === undefined) {
     return endIncidents([incident], 'forgotten', `${name} does not report this fault any more`);
   }
@@ -352,18 +460,24 @@ function continueLiveRepair({ node: { name }, answers }: NodeCase, incident: Ope
 
 /** Finds a node that a recent job empties or repairs, but whose tag luxid does not show yet. */
 export function findStarting(
-  { facts: { nodes, nowMs } }: RepairSnapshot,
+  { facts }: RepairSnapshot,
   submitted: IncidentJobs,
   isOfKind: (tags: readonly string[]) => boolean,
 ): string | undefined {
-  return [...submitted].find(([node, { step, atMs }]) => {
-    const isNew = isOfKind(step.set) && Math.abs(nowMs - atMs) < AGAIN_MS;
-    const shown = readIncidentTags(nodes.get(node)?.tags);
-    return isNew && !shown.some(({ uuid }) => step.uuids.includes(uuid));
-  })?.[0];
+  for (const [node, { step, atMs }] of submitted) {
+    const isRecent = Math.abs(facts.nowMs - atMs) < AGAIN_MS;
+    const isShown = readIncidentTags(facts.nodes.get(node)?.tags).some(({ uuid }) =>
+      step.uuids.includes(uuid),
+    );
+    if (isOfKind(step.set) && isRecent && !isShown) return node;
+  }
+  return undefined;
 }
 
-/** What an administrator has to do. Everything else goes on by itself. */
+/**
+ * Returns the problems that need an administrator, which are blocked and failed reactions, without
+ * duplicates.
+ */
 export function findProblems(decisions: readonly IncidentDecision[]): readonly Problem[] {
   const all: Problem[] = [];
   for (const { node, incidents, step } of decisions) {
@@ -372,5 +486,6 @@ export function findProblems(decisions: readonly IncidentDecision[]): readonly P
       all.push({ code: Reason.nodeFault, node, text: `${node} reported a fault, and the reaction failed` });
     }
   }
+
   return [...new Map(all.map((reason) => [reason.text, reason])).values()];
 }
