@@ -1,4 +1,4 @@
-// Waits for a node that still boots.
+// Waits for a node that is still booting.
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { isFullMember } from '../cluster/rules/members.ts';
@@ -9,41 +9,48 @@ import { askClock } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode, SSH_FAILED, type SshTargets } from '../ganeti/ssh.ts';
 
-/** Ganeti's init script alone may take five minutes on an old master. */
+/** The longest wait for a booting node. Ganeti's init script alone may take five minutes on an old master. */
 const MAX_BOOT_MS = 10 * 60_000;
 
-/** Before sshd has started, and until Pacemaker has joined, systemd cannot say that the node boots. */
+/**
+ * How long to wait while systemd cannot report a boot: before sshd has started, and until Pacemaker has
+ * joined.
+ */
 const MARGIN_MS = 30_000;
 
 const POLL_MS = 2_000;
 
 const SSH_TIMEOUT_MS = 15_000;
 
-/** `joining`: Corosync runs there, and Pacemaker has not finished joining. */
+/** How far a node has booted. On a `joining` node Corosync runs, but Pacemaker has not finished joining. */
 export type BootState = 'ready' | 'joining' | 'not-ready';
 
 async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise<BootState> {
   const address = ssconf.primaryIps.get(node);
   if (address === undefined) return 'not-ready';
+
   const [cluster, clock, confd] = await Promise.all([
     observeForCommand(env, ssconf.nodeList),
     askClock({ env, address }),
     pingConfd(env, address),
   ]);
+
   const state = findNode(cluster, node);
   if (state.state !== 'member') return 'not-ready';
   if (!isFullMember(state)) return 'joining';
   return clock.kind !== 'failed' && confd.kind === 'answered' ? 'ready' : 'not-ready';
 }
 
-/** Who waits, and prints that. */
+/** The command that waits for a boot, and prints the progress. */
 interface BootWatcher {
   readonly env: Env;
   readonly io: Pick<CommandIo, 'print'>;
 }
 
 /**
- * The checks would take a node that still boots for a broken one, and give wrong advice. Returns whether it has waited.
+ * Waits while the node is booting, so that later checks do not mistake it for a broken one.
+ *
+ * @returns Whether there was any wait.
  */
 export async function awaitNode(watcher: BootWatcher, ssconf: Ssconf, node: string): Promise<boolean> {
   const observe = (): Promise<BootState> => observeBootState(watcher.env, ssconf, node);
@@ -53,13 +60,15 @@ export async function awaitNode(watcher: BootWatcher, ssconf: Ssconf, node: stri
 interface BootingNode {
   readonly ssconf: SshTargets;
   readonly node: string;
-  /** What the caller has just seen. */
+  /** The boot state that the caller has just observed. */
   readonly first: BootState;
 }
 
 /**
- * Returns when `check` finds the node ready, or when nothing says any more that it boots. So a node that has been up
- * for long is not waited for, and one that is off only for half a minute. Prints that it waits, and returns whether it did.
+ * Waits until `check` finds the node ready, or until nothing indicates a boot any more. There is no wait for
+ * a node that has been up for long, and only half a minute for one that is off.
+ *
+ * @returns Whether there was any wait.
  */
 export async function awaitBoot(
   { env, io }: BootWatcher,
@@ -69,34 +78,40 @@ export async function awaitBoot(
   const { clock } = env;
   const endMs = clock.monotonic() + MAX_BOOT_MS;
   let untilMs: number | undefined;
-  let told = '';
-  for (let readiness = first; readiness !== 'ready'; readiness = await check()) {
-    const system = await askSystem(env, ssconf, node);
+  let printed = '';
+
+  let state = first;
+  while (state !== 'ready') {
+    // Each confirmation of the boot extends the wait. A silent or joining node gets the margin only once.
+    const system = await askSystemd(env, ssconf, node);
     if (system === 'starting') {
       untilMs = clock.monotonic() + MARGIN_MS;
-    } else if (system === 'silent' || readiness === 'joining') {
+    } else if (system === 'silent' || state === 'joining') {
       untilMs ??= clock.monotonic() + MARGIN_MS;
     }
     if (untilMs === undefined || clock.monotonic() >= Math.min(untilMs, endMs)) break;
+
     const text = system === 'silent' ? 'does not answer; it may still be booting' : 'is still booting';
-    if (text !== told) io.print(`waiting: ${node} ${text}\n`);
-    told = text;
+    if (text !== printed) io.print(`waiting: ${node} ${text}\n`);
+    printed = text;
+
     await clock.sleep(POLL_MS);
+    state = await check();
   }
-  return told !== '';
+  return printed !== '';
 }
 
-async function askSystem(
+/** Asks systemd on the node over SSH whether the system is still starting. */
+async function askSystemd(
   env: Env,
   ssconf: SshTargets,
   node: string,
 ): Promise<'starting' | 'silent' | 'other'> {
   const words = ['systemctl', 'is-system-running'];
   const outcome = await runOnNode(env, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
-  if (outcome.kind === 'timed-out' || (outcome.kind === 'exited' && outcome.code === SSH_FAILED)) {
-    return 'silent';
-  }
-  return outcome.kind === 'exited' && /^(initializing|starting)$/m.test(outcome.stdout)
-    ? 'starting'
-    : 'other';
+
+  if (outcome.kind === 'timed-out') return 'silent';
+  if (outcome.kind !== 'exited') return 'other';
+  if (outcome.code === SSH_FAILED) return 'silent';
+  return /^(initializing|starting)$/m.test(outcome.stdout) ? 'starting' : 'other';
 }

@@ -1,12 +1,16 @@
-// The loop of `gnt-ha readmit --bring-back` and `--remove-old-volumes`: observes, takes the next step, and prints it.
+// The loop of `gnt-ha readmit --bring-back` and `--remove-old-volumes`: observes, takes the next step, and
+// prints it.
 
 import { observeForCommand } from '../cluster/observe.ts';
+import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { listSome } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
+import type { InstancesSnapshot } from '../instances/observe.ts';
 import { removeVolume } from '../permissions/nodes.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
+import type { PlacementFacts } from '../placement/facts.ts';
 import { loadJobs } from '../repair/load-jobs.ts';
 import { logEvents } from '../repair/log.ts';
 import { findDeparturesSince } from '../state/departure-tags.ts';
@@ -30,148 +34,223 @@ import {
 } from './session.ts';
 import { findNodeProblem, observeGuests, observePlaces, toMaintainedInstance } from './steps.ts';
 
-/** What this call has done. No step is taken twice, and none after a failure of the same instance. */
-interface TakenSteps {
-  /** Key: name of the instance, and the step. Value: when it began, by the monotonic clock. */
+/**
+ * The history of this command. No step is taken twice, and an instance gets no more steps after a failure.
+ */
+interface StepHistory {
+  /** When each step began (monotonic clock), keyed by the instance's name and the step. */
   readonly taken: Map<string, number>;
-  /** Key: name of the instance. */
+  /** The error message of each instance whose step has failed. */
   readonly failures: Map<string, string>;
 }
 
-/** Takes one step after the other. All lasting state is in Ganeti, so the same command continues after an interruption. */
+/** The state of a readmitted node, and of the instances that may return to it. */
+interface ReturnSnapshot {
+  readonly node: string;
+  readonly instances: readonly ReturningInstance[];
+  readonly places: PlacementFacts;
+  readonly isOffline: boolean;
+  /** Why no instance may be moved now, if anything forbids that. */
+  readonly refusal: string | undefined;
+}
+
+/** One step for one instance. */
+interface InstanceStep {
+  readonly instance: string;
+  readonly step: ReturnStep;
+}
+
+/**
+ * How long DRBD may take to connect after the job that activates the disks. The job itself does not wait,
+ * because waiting for the resync would lock both nodes for hours.
+ */
+const CONNECT_MS = 120_000;
+
+/**
+ * Moves instances back to a readmitted node, or removes their old volumes there, as the options say. All
+ * persistent state is in Ganeti, so the same command continues after an interruption.
+ */
 export function bringBack(session: NodeSession): Promise<Attempt> {
-  const attempts: TakenSteps = { taken: new Map(), failures: new Map() };
+  const history: StepHistory = { taken: new Map(), failures: new Map() };
   return repeat(session, () =>
-    stepOnMaster(session, (call, ssconf) => takeNextStep(call, { ...session, ssconf }, attempts)),
+    stepOnMaster(session, (call, ssconf) => takeNextStep(call, { ...session, ssconf }, history)),
   );
 }
 
-/** DRBD connects some seconds after the job. A job that waited for the resync would lock both nodes for hours. */
-const CONNECT_MS = 120_000;
+async function takeNextStep(call: LuxiCall, session: NodeSession, history: StepHistory): Promise<Progress> {
+  const { io, node, options } = session;
+  const snapshot = await observeReturn(call, session);
+  if (snapshot.refusal !== undefined) return failure(`No further instance was moved: ${snapshot.refusal}`);
 
-async function takeNextStep(
+  const instances = snapshot.instances.filter(({ name }) => !history.failures.has(name));
+  const plans = planReturns({
+    ...snapshot,
+    instances,
+    bringsBack: options.bringBack === true,
+    removesVolumes: options.removeOldVolumes === true,
+  });
+  if (options.dryRun) return showSteps(session, plans);
+
+  // luxid may not show yet that the node is online.
+  if (snapshot.isOffline) return waitingFor(`${node} is offline in Ganeti`);
+
+  for (const { instance, steps } of plans) {
+    const [step] = steps;
+    if (step !== undefined) return await takeStepOnce(call, session, snapshot, { instance, step }, history);
+  }
+
+  const waiting = plans.find(({ wait }) => wait !== undefined);
+  if (waiting) return waitingFor(`${waiting.instance}: ${waiting.wait}`);
+
+  const running = instances
+    .filter(({ primary, state }) => primary === node && state.kind === 'running')
+    .map(({ name }) => name);
+  if (running.length > 0) io.print(`Running on ${node}: ${listSome(running)}\n`);
+  return reportEnd(session, plans, history.failures);
+}
+
+/** Takes the step, and records it in the history. A step that is planned a second time counts as failed. */
+async function takeStepOnce(
   call: LuxiCall,
   session: NodeSession,
-  { taken, failures }: TakenSteps,
+  snapshot: ReturnSnapshot,
+  { instance, step }: InstanceStep,
+  { taken, failures }: StepHistory,
 ): Promise<Progress> {
-  const { env, io, node, options } = session;
-  const { bringBack: bringsBack = false, removeOldVolumes: removesVolumes = false, dryRun } = options;
-  const facts = await observeReturn(call, session);
-  if (facts.refusal !== undefined) return failure(`No further instance was moved: ${facts.refusal}`);
-  const instances = facts.instances.filter(({ name }) => !failures.has(name));
-  const plans = planReturns({ ...facts, instances, bringsBack, removesVolumes });
-  if (dryRun) return showSteps(session, plans);
-  // luxid may not show yet that the node is online.
-  if (facts.isOffline) return waitingFor(`${node} is offline in Ganeti`);
-  const { instance = '', steps: [step] = [] } = plans.find(({ steps }) => steps.length > 0) ?? {};
-  if (step === undefined) {
-    const waiting = plans.find(({ wait }) => wait !== undefined);
-    if (waiting) return waitingFor(`${waiting.instance}: ${waiting.wait}`);
-    const running = instances.filter(({ primary, state }) => primary === node && state.kind === 'running');
-    if (running.length > 0) io.print(`Running on ${node}: ${listSome(running.map(({ name }) => name))}\n`);
-    return reportEnd(session, plans, failures);
-  }
+  const { env, io, node } = session;
   const key = JSON.stringify([instance, step]);
-  const text = describeReturnStep(step, node);
-  const agoMs = env.clock.monotonic() - (taken.get(key) ?? Number.NEGATIVE_INFINITY);
-  if (step.kind === 'connect' && agoMs < CONNECT_MS) {
-    return waitingFor(`${instance}: its mirror is connecting`);
-  }
-  if (taken.has(key)) {
+
+  const takenMs = taken.get(key);
+  if (takenMs !== undefined) {
+    const isConnecting = step.kind === 'connect' && env.clock.monotonic() - takenMs < CONNECT_MS;
+    if (isConnecting) return waitingFor(`${instance}: its mirror is connecting`);
+
     failures.set(instance, `the step "${step.kind}" has had no effect`);
-  } else {
-    if (step.kind === 'remove-volumes') io.print(`${instance} ${text}\n`);
-    taken.set(key, env.clock.monotonic());
-    const attempt = await takeReturnStep(call, session, facts, instance, step);
-    if (attempt.kind === 'failed') failures.set(instance, attempt.message);
+    return GO_ON;
   }
+
+  if (step.kind === 'remove-volumes') io.print(`${instance} ${describeReturnStep(step, node)}\n`);
+  taken.set(key, env.clock.monotonic());
+  const attempt = await takeReturnStep(call, session, snapshot, instance, step);
+  if (attempt.kind === 'failed') failures.set(instance, attempt.message);
   return GO_ON;
 }
 
-function listLeft(plans: readonly ReturnPlan[]): readonly string[] {
+function describeUndone(plans: readonly ReturnPlan[]): readonly string[] {
   return plans.flatMap(({ instance, left }) => left.map((text) => `${instance} ${text}`));
 }
 
 function reportEnd(
   { io, node, options }: NodeSession,
   plans: readonly ReturnPlan[],
-  failures: TakenSteps['failures'],
+  failures: StepHistory['failures'],
 ): Attempt {
-  const left = [...listLeft(plans), ...[...failures].map(([instance, message]) => `${instance}: ${message}`)];
-  if (left.length > 0) {
-    return failure(`${left.join('\n')}\n${node} is online. Fix the above, then run the command again.`);
+  const errors = [...failures].map(([instance, message]) => `${instance}: ${message}`);
+  const undone = [...describeUndone(plans), ...errors];
+  if (undone.length > 0) {
+    return failure(`${undone.join('\n')}\n${node} is online. Fix the above, then run the command again.`);
   }
+
   if (options.removeOldVolumes) io.print(`${node} has no old volumes of Ganeti's instances.\n`);
   if (options.bringBack) io.print(`No instance is left to move back to ${node}.\n`);
   return DONE;
 }
 
+/** Prints the steps of a dry run. Fails if anything would be left undone. */
 function showSteps({ io, node }: NodeSession, plans: readonly ReturnPlan[]): Attempt {
-  const lines = plans.flatMap(({ instance, steps, wait }) =>
-    [
-      ...(wait === undefined ? [] : [`waits: ${wait}`]),
-      ...steps.map((step) => describeReturnStep(step, node)),
-    ]
-      .filter((text) => text !== '')
-      .map((text) => `${instance} ${text}`),
-  );
-  const left = listLeft(plans);
+  const lines: string[] = [];
+  for (const { instance, steps, wait } of plans) {
+    if (wait !== undefined) lines.push(`${instance} waits: ${wait}`);
+    for (const step of steps) {
+      const text = describeReturnStep(step, node);
+      if (text !== '') lines.push(`${instance} ${text}`);
+    }
+  }
+
   io.print(
     lines.length === 0
       ? 'No instance would be changed.\n'
       : `Dry run: nothing was changed. The steps would be:\n${lines.join('\n')}\n`,
   );
-  return left.length === 0 ? DONE : failure(left.join('\n'));
+
+  const undone = describeUndone(plans);
+  return undone.length === 0 ? DONE : failure(undone.join('\n'));
 }
 
-/** Observes what a failure has taken from the node. `refusal`: why nothing may be done now. Throws LuxiError. */
-async function observeReturn(call: LuxiCall, session: NodeSession) {
+/** Observes the node, and the instances that have left it because of a failure. Throws LuxiError. */
+async function observeReturn(call: LuxiCall, session: NodeSession): Promise<ReturnSnapshot> {
   const { env, ssconf, node } = session;
   const cluster = await observeForCommand(env, ssconf.nodeList);
-  const observation = await observeGuests(call, env, ssconf, cluster);
-  const { nodes, instances: configured } = observation.cluster;
-  const { group = '', offline = false, drained, tags } = nodes.find(({ name }) => name === node) ?? {};
-  const search = await findLeftoverVolumes(env, node, ssconf.primaryIps.get(node) ?? '');
-  const volumes = new Map(
-    search.kind === 'known' ? search.leftover.map((left) => [left.instance, left.volumes]) : [],
+  const snapshot = await observeGuests(call, env, ssconf, cluster);
+  const entry = snapshot.cluster.nodes.find(({ name }) => name === node);
+  const group = entry?.group ?? '';
+  const instances = await observeReturningInstances(session, snapshot, group);
+
+  const { dueTags } = await loadJobs(call, env, snapshot);
+  const hasUnrecordedFailovers = [...dueTags.values()].some(
+    (tags) => findDeparturesSince(tags, node).length > 0,
   );
-  const inGroup = new Set(nodes.flatMap((other) => (other.group === group ? [other.name] : [])));
-  const instances = configured.map((entry): ReturningInstance => {
-    const instance = toMaintainedInstance(entry, observation);
-    const isKnown = search.kind === 'known' || instance.storage === 'shared';
+  const isKeptEmpty = entry?.drained === true || isInMaintenance(entry?.tags);
+
+  const departed = snapshot.cluster.instances
+    .filter(({ tags }) => findDeparturesSince(tags, node).length > 0)
+    .map(({ name }) => name);
+  const places = await observePlaces(call, env, { snapshot, cluster }, { name: node, group }, departed);
+
+  const refusal = await findReturnRefusal(session, cluster, { hasUnrecordedFailovers, isKeptEmpty });
+  return { node, instances, places, isOffline: entry?.offline === true, refusal };
+}
+
+/** Returns all instances, each with the state of its mirror and its leftover volumes on the node. */
+async function observeReturningInstances(
+  { env, ssconf, node }: NodeSession,
+  snapshot: InstancesSnapshot,
+  group: string,
+): Promise<readonly ReturningInstance[]> {
+  const search = await findLeftoverVolumes(env, node, ssconf.primaryIps.get(node) ?? '');
+  const leftovers = search.kind === 'known' ? search.leftover : [];
+  const volumesByInstance = new Map(leftovers.map(({ instance, volumes }) => [instance, volumes]));
+
+  const { nodes, instances } = snapshot.cluster;
+  const groupMembers = new Set(nodes.filter((other) => other.group === group).map(({ name }) => name));
+
+  return instances.map((entry) => {
+    const instance = toMaintainedInstance(entry, snapshot);
+    const observed = snapshot.instances.get(entry.name);
+    const areVolumesKnown = search.kind === 'known' || instance.storage === 'shared';
     return {
       ...instance,
-      mirror: observation.instances.get(entry.name)?.mirror ?? 'unknown',
-      givenUp: observation.instances.get(entry.name)?.givenUp,
-      isInGroup: inGroup.has(entry.primary),
-      oldVolumes: isKnown ? (volumes.get(entry.name) ?? []) : undefined,
+      mirror: observed?.mirror ?? 'unknown',
+      givenUp: observed?.givenUp,
+      isInGroup: groupMembers.has(entry.primary),
+      oldVolumes: areVolumesKnown ? (volumesByInstance.get(entry.name) ?? []) : undefined,
     };
   });
-  const away = configured.flatMap(({ name, tags }) =>
-    findDeparturesSince(tags, node).length > 0 ? [name] : [],
-  );
-  const { dueTags } = await loadJobs(call, env, observation);
-  const isUnrecorded = [...dueTags.values()].some((due) => findDeparturesSince(due, node).length > 0);
-  const isKeptEmpty = drained === true || isInMaintenance(tags);
-  return {
-    node,
-    instances,
-    places: await observePlaces(call, env, { observation, cluster }, { name: node, group }, away),
-    isOffline: offline,
-    refusal:
-      findRefusal(await observeSituationOf(session), 'move-instance')?.text ??
-      (isUnrecorded
-        ? `the failovers from ${node} have not finished. Run this command again in a minute`
-        : undefined) ??
-      (isKeptEmpty ? `${node} is drained, or in maintenance` : await findNodeProblem(session, cluster)),
-  };
+}
+
+/** Returns why no instance may move to the node now, or undefined if nothing forbids that. */
+async function findReturnRefusal(
+  session: NodeSession,
+  cluster: ClusterSnapshot,
+  state: { readonly hasUnrecordedFailovers: boolean; readonly isKeptEmpty: boolean },
+): Promise<string | undefined> {
+  const { node } = session;
+  const refusal = findRefusal(await observeSituationOf(session), 'move-instance');
+  if (refusal !== undefined) return refusal.text;
+
+  if (state.hasUnrecordedFailovers) {
+    return `the failovers from ${node} have not finished. Run this command again in a minute`;
+  }
+  if (state.isKeptEmpty) return `${node} is drained, or in maintenance`;
+
+  return await findNodeProblem(session, cluster);
 }
 
 /** Takes one step, and waits for its end. Throws LuxiError. */
 async function takeReturnStep(
   call: LuxiCall,
   session: NodeSession,
-  { instances, places }: Awaited<ReturnType<typeof observeReturn>>,
+  { instances, places }: ReturnSnapshot,
   instance: string,
   step: ReturnStep,
 ): Promise<Attempt> {
@@ -181,11 +260,13 @@ async function takeReturnStep(
     for (const volume of step.volumes) {
       const removed = await removeVolume(noded, await observeSituationOf(session), volume);
       if (removed.kind === 'failed') return removed;
+
       const text = `${operator} has removed its old volume ${volume} on ${node}`;
       logEvents(env, 'readmit', [{ event: 'instance', instance, did: 'volume-removed', text }]);
     }
     return DONE;
   }
+
   const isShared = instances.some(({ name, storage }) => name === instance && storage === 'shared');
   const move = {
     instance,
@@ -197,5 +278,7 @@ async function takeReturnStep(
     set: [],
     remove: step.kind === 'untag' ? step.tags : [],
   } as const;
-  return (await moveInstances(call, session, [move])).get(instance) ?? failure('its job is unknown');
+
+  const attempts = await moveInstances(call, session, [move]);
+  return attempts.get(instance) ?? failure('its job is unknown');
 }

@@ -1,4 +1,5 @@
-// The part of `gnt-ha readmit` that runs on the returning node, because that node rejects all calls from the master.
+// The part of `gnt-ha readmit` that runs on the returning node, because that node rejects all calls from the
+// master.
 
 import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
 import { readSelf } from '../cluster/self.ts';
@@ -21,7 +22,7 @@ export async function leaveFork({ env, io, node, options }: NodeSession): Promis
     return undefined;
   }
 
-  // The node agent normally does this, but it does not run on a node in standby.
+  // The node agent normally follows the working master, but it does not run on a node in standby.
   if (!options.dryRun) {
     await followWorkingMaster(env, self, 'join');
   }

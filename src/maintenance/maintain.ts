@@ -7,14 +7,10 @@ import { formatProblem } from '../problems/problem.ts';
 import { logEvents } from '../repair/log.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { isUnsynced, moveInstances } from './moves.ts';
+import type { MaintenanceFacts, Move } from './rules/facts.ts';
+import { listRequests } from './rules/moves.ts';
 import { predictEmptying, predictSteps } from './rules/predict.ts';
-import {
-  decideOff,
-  decideOn,
-  listRequests,
-  type MaintenanceFacts,
-  type MaintenanceStep,
-} from './rules/steps.ts';
+import { decideOff, decideOn, type MaintenanceStep } from './rules/steps.ts';
 import {
   GO_ON,
   type NodeSession,
@@ -32,122 +28,174 @@ type Direction = 'on' | 'off';
 const DECIDE = { on: decideOn, off: decideOff };
 
 /**
- * Does one step after the other. All lasting state is in Ganeti and Pacemaker, so the same command continues after an
- * interruption.
+ * Empties the node (`on`), or returns it to service (`off`). All persistent state is in Ganeti and Pacemaker,
+ * so the same command continues after an interruption.
  */
 export function maintain(session: NodeSession, wanted: Direction): Promise<Attempt> {
   const settled = new Map<string, Attempt>();
   return repeat(session, () => maintainOnce({ ...session, wanted, settled }));
 }
 
-/** `settled`: see `MaintenanceFacts`. Each step adds to it. */
-interface Order extends NodeSession {
+/** A session that begins or ends the maintenance of its node. */
+interface MaintenanceRequest extends NodeSession {
   readonly wanted: Direction;
+  /** The results of the instances that have been handled so far. Each move adds to it. */
   readonly settled: Map<string, Attempt>;
 }
 
 /** Observes the node, and takes the next step of its maintenance. */
-export function maintainOnce(given: Omit<Order, 'ssconf'>): Promise<Progress> {
-  const { env, io, options, wanted, settled, isShutdown } = given;
-  return stepOnMaster(given, async (call, ssconf) => {
-    const order = { ...given, ssconf };
-    if (!ssconf.nodeList.includes(order.node)) return failure(`${order.node} was removed from Ganeti.`);
-    const observed = { ...(await observeNode(call, order)), settled };
-    const isMoving =
-      wanted === 'on' && (options.dryRun || (observed.node.drained && observed.busy === undefined));
-    const hail = await askHail(env, observed.places, isMoving ? listRequests(observed) : []);
-    if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
-    const facts = { ...observed, places: { ...observed.places, advice: hail.advice } };
+export function maintainOnce(session: Omit<MaintenanceRequest, 'ssconf'>): Promise<Progress> {
+  const { node, options, wanted, isShutdown } = session;
+
+  return stepOnMaster(session, async (call, ssconf) => {
+    if (!ssconf.nodeList.includes(node)) return failure(`${node} was removed from Ganeti.`);
+
+    const request = { ...session, ssconf };
+    const facts = await collectFacts(call, request);
     const step = DECIDE[wanted](facts);
-    // A node that goes down anyway gets rid of as many instances as it can.
-    const predicted = isFirstStep(step, facts) && !isShutdown ? predictEmptying(facts) : DONE;
-    if (predicted.kind === 'failed') return failure(`Nothing was done. ${predicted.message}`);
-    return options.dryRun ? showSteps(order, facts) : await takeStep(call, order, facts, step);
+
+    // A maintenance begins only if it can empty the node. A node that shuts down anyway is emptied as far as
+    // possible.
+    if (isFirstStep(step, facts) && !isShutdown) {
+      const predicted = predictEmptying(facts);
+      if (predicted.kind === 'failed') return failure(`Nothing was done. ${predicted.message}`);
+    }
+
+    return options.dryRun ? showSteps(request, facts) : await takeStep(call, request, facts, step);
   });
+}
+
+/** Observes the node, and asks hail for target nodes if instances are about to leave. Throws LuxiError. */
+async function collectFacts(call: LuxiCall, request: MaintenanceRequest): Promise<MaintenanceFacts> {
+  const { env, io, options, wanted, settled } = request;
+  const observed = await observeNode(call, request);
+  const facts = { ...observed, settled };
+
+  const isReadyToMove = facts.node.drained && facts.busy === undefined;
+  const needsTargets = wanted === 'on' && (options.dryRun || isReadyToMove);
+  const hail = await askHail(env, facts.places, needsTargets ? listRequests(facts) : []);
+  if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
+
+  return { ...facts, places: { ...facts.places, advice: hail.advice } };
 }
 
 function isFirstStep({ kind }: MaintenanceStep, { node }: MaintenanceFacts): boolean {
   return kind === 'mark' && !isInMaintenance(node.tags);
 }
 
-/** For a command that will empty this node later: see `predictEmptying`. Also fails if luxid does not answer. */
+/**
+ * Checks whether the node could be emptied, without changing anything. Also fails if luxid does not answer.
+ */
 export async function checkEmptyingAhead(session: NodeSession): Promise<ReturnType<typeof predictEmptying>> {
   const observed = await withMaster(session, (call) => observeNode(call, session));
   return observed.kind === 'failed' ? observed : predictEmptying(observed.value);
 }
 
-/** How long a mirror gets before its instance is tried again. */
+/** The delay before a migration is retried that failed because the mirror was not in sync. */
 const SYNC_MS = 15_000;
 
 async function takeStep(
   call: LuxiCall,
-  order: Order,
+  request: MaintenanceRequest,
   facts: MaintenanceFacts,
   step: MaintenanceStep,
 ): Promise<Progress> {
-  const { env, io, node, settled } = order;
+  const { io, node } = request;
+
   switch (step.kind) {
     case 'wait':
       return waitingFor(step.text);
     case 'refuse':
       return failure(`Not done: ${step.text}`);
     case 'done':
-      if (step.left.length > 0) return failure(describeLeft(order, step.left.join('; ')));
-      io.print(`${describeSuccess(order, facts)}\n`);
+      if (step.left.length > 0) return failure(describeLeft(request, step.left.join('; ')));
+      io.print(`${describeSuccess(request, facts)}\n`);
       return DONE;
-    case 'move': {
-      const attempts = await moveInstances(call, order, step.moves);
-      for (const [instance, attempt] of attempts) if (!isUnsynced(attempt)) settled.set(instance, attempt);
-      const unsynced = [...attempts].flatMap(([name, attempt]) => (isUnsynced(attempt) ? [name] : []));
-      if (unsynced.length === 0) return GO_ON;
-      await env.clock.sleep(SYNC_MS);
-      return waitingFor(`the mirrors of ${unsynced.join(', ')} are updated first`);
-    }
+    case 'move':
+      return await runMoves(call, request, step.moves);
     default: {
       io.print(`${node}: ${step.text}\n`);
-      const changed = await changeNode(call, order, step);
+      const changed = await changeNode(call, request, step);
       if (changed.kind === 'failed') {
         return failure(`${node}: ${changed.message}. To try again, run the same command.`);
       }
-      // The event log says who began a maintenance, and who ended it.
-      const did = step.kind === 'unmark' ? 'readmit' : order.isRehearsal ? 'rehearse' : 'maintenance';
-      if (isFirstStep(step, facts) || step.kind === 'unmark') {
-        logEvents(env, 'maintenance', [{ event: 'request', node, did, by: order.operator }]);
-      }
+
+      if (isFirstStep(step, facts)) logRequest(request, request.isRehearsal ? 'rehearse' : 'maintenance');
+      if (step.kind === 'unmark') logRequest(request, 'readmit');
       return GO_ON;
     }
   }
 }
 
-function describeLeft({ node, wanted, isShutdown }: Order, names: string): string {
+/**
+ * Moves the instances and records the results. An instance whose mirror is not in sync is tried again later.
+ */
+async function runMoves(
+  call: LuxiCall,
+  request: MaintenanceRequest,
+  moves: readonly Move[],
+): Promise<Progress> {
+  const attempts = await moveInstances(call, request, moves);
+
+  const unsynced: string[] = [];
+  for (const [instance, attempt] of attempts) {
+    if (isUnsynced(attempt)) {
+      unsynced.push(instance);
+    } else {
+      request.settled.set(instance, attempt);
+    }
+  }
+  if (unsynced.length === 0) return GO_ON;
+
+  await request.env.clock.sleep(SYNC_MS);
+  return waitingFor(`the mirrors of ${unsynced.join(', ')} are updated first`);
+}
+
+/** Records in the event log who began or ended the maintenance. */
+function logRequest(
+  { env, node, operator }: MaintenanceRequest,
+  did: 'maintenance' | 'rehearse' | 'readmit',
+): void {
+  logEvents(env, 'maintenance', [{ event: 'request', node, did, by: operator }]);
+}
+
+function describeLeft({ node, wanted, isShutdown }: MaintenanceRequest, names: string): string {
   if (wanted === 'off') {
     return `These instances did not return to ${node}: ${names}. To try again, run the same command.`;
   }
+
   return isShutdown
     ? `${node} is not empty. These instances stop with it: ${names}.`
     : `${node} is not empty. These instances stop if you switch it off: ${names}. To retry a failed migration, run the same command. To move or stop them with downtime: gnt-ha maintenance --failover ${node}`;
 }
 
 function describeSuccess(
-  { wanted, run, isRehearsal, isShutdown }: Order,
+  { wanted, run, isRehearsal, isShutdown }: MaintenanceRequest,
   { node }: MaintenanceFacts,
 ): string {
   const { name, drained, standby } = node;
-  const next = ` You may switch it off: run "poweroff" or "reboot" there. Afterwards: gnt-ha readmit ${name}`;
-  if (wanted === 'on') return `${name} is empty.${isRehearsal || isShutdown || run ? '' : next}`;
-  const kept = [...(drained ? ['drained'] : []), ...(standby ? ['in standby'] : [])].join(' and ');
-  return kept === ''
-    ? `${name} is in service again.`
-    : `The maintenance of ${name} has ended. It stays ${kept} for another reason. See: gnt-ha why ${name}`;
+  if (wanted === 'on') {
+    const continuesByItself = isRehearsal || isShutdown || run !== undefined;
+    if (continuesByItself) return `${name} is empty.`;
+    return `${name} is empty. You may switch it off: run "poweroff" or "reboot" there. Afterwards: gnt-ha readmit ${name}`;
+  }
+
+  const restrictions: string[] = [];
+  if (drained) restrictions.push('drained');
+  if (standby) restrictions.push('in standby');
+  if (restrictions.length === 0) return `${name} is in service again.`;
+
+  return `The maintenance of ${name} has ended. It stays ${restrictions.join(' and ')} for another reason. See: gnt-ha why ${name}`;
 }
 
 /** Prints all steps, as if each of them succeeded. */
-function showSteps({ io, wanted }: Order, facts: MaintenanceFacts): Attempt {
+function showSteps({ io, wanted }: MaintenanceRequest, facts: MaintenanceFacts): Attempt {
   const { lines, last } = predictSteps(facts, DECIDE[wanted]);
-  if (last.kind === 'wait') lines.push(`waiting: ${last.text}`);
-  io.print(['Dry run: nothing was changed. The steps would be:', ...lines, ''].join('\n'));
+  const output = ['Dry run: nothing was changed. The steps would be:', ...lines];
+  if (last.kind === 'wait') output.push(`waiting: ${last.text}`);
+  io.print(`${output.join('\n')}\n`);
+
   if (last.kind === 'refuse') return failure(`impossible: ${last.text}`);
-  return last.kind === 'done' && last.left.length > 0
-    ? failure(`left behind: ${last.left.join('; ')}`)
-    : DONE;
+  if (last.kind === 'done' && last.left.length > 0) return failure(`left behind: ${last.left.join('; ')}`);
+  return DONE;
 }

@@ -1,4 +1,5 @@
-// Moves the master role because an administrator wants that, in the same way as after a fault of the master.
+// `gnt-ha switchover`: moves the master role on request, with the mechanism that also handles a faulty
+// master.
 
 import { readSetup } from '../check/read-cib.ts';
 import { pollPeers } from '../cluster/peers.ts';
@@ -24,107 +25,131 @@ import { type Progress, repeat, type Session, waitingFor } from './session.ts';
 
 const TIMEOUT_MS = 10_000;
 
-/** Run it on the master. `wanted`: Ganeti's name, or undefined for any node. Changes nothing until all checks have passed. */
+/**
+ * Moves the master role from this host to another node. Changes nothing until all checks have passed.
+ *
+ * @param wanted Ganeti's name of the next master, or undefined for any suitable node.
+ */
 export async function moveMasterRole(session: Session, wanted: string | undefined): Promise<Attempt> {
   return await repeat(session, () => tryMove(session, wanted));
 }
 
+function refuse(why: string): Attempt {
+  return failure(`The role was not moved. ${why}`);
+}
+
 async function tryMove(session: Session, wanted: string | undefined): Promise<Progress> {
   const { env, io, operator, options } = session;
-  const refuse = (why: string) => failure(`The role was not moved. ${why}`);
-  const view = await observeStatus(env);
-  if (view.kind !== 'seen' || !view.snapshot.onMaster) return refuse('This node is no longer the master');
-  const { ssconf } = view.snapshot;
-  const situation = { ...view.plan.situation, purpose: 'person' } as const;
+  const status = await observeStatus(env);
+  if (status.kind !== 'seen' || !status.snapshot.onMaster) return refuse('This node is no longer the master');
+
+  const situation = { ...status.plan.situation, purpose: 'person' } as const;
   const refusal = findRefusal(situation, 'move-master-role');
   if (refusal?.kind === 'observe-only') return refuse(ROLE_STAYS);
   if (refusal !== undefined) {
     return refuse(formatWithRemedy(`It is not allowed now: ${refusal.text}`, adviseOn(refusal)));
   }
-  const switchover = await observeSwitchover(env, ssconf);
-  const { successors } = view;
+
+  const switchover = await observeSwitchover(env, status.snapshot.ssconf);
+  const { successors } = status;
   if (switchover === undefined || successors === null) {
     return refuse(
       'Pacemaker does not manage it, or does not answer. Without Pacemaker, run on the next master: gnt-cluster master-failover',
     );
   }
-  const facts = await observeMove(env, view, successors);
+
+  const facts = await observeMove(env, status, successors);
   const decision = decideMove({ ...facts, wanted, preferable: switchover.able });
   if (decision.kind !== 'move') {
     const isWaiting = decision.kind === 'wait' && options.dryRun !== true;
     return isWaiting ? waitingFor(decision.text) : refuse(decision.text);
   }
+
   const { to } = decision;
   if (options.dryRun === true) {
     io.print(`The master role would move to ${to}. Nothing was done.\n`);
     return DONE;
   }
-  const text = `${operator} moves the master role to ${to}`;
-  const requested = await requestSwitchover(
-    env,
-    situation,
-    { kind: 'switchover', to, text },
-    switchover,
-    'switchover',
-  );
+
+  const step = { kind: 'switchover', to, text: `${operator} moves the master role to ${to}` } as const;
+  const requested = await requestSwitchover(env, situation, step, switchover, 'switchover');
   if (requested.kind === 'failed') return refuse(requested.message);
+
   io.print(`waiting: the master role moves to ${to}\n`);
-  return await awaitMove(session, view, to);
+  return await awaitMove(session, status, to);
 }
 
-/** Asks Pacemaker, luxid and the candidates for all that `decideMove` needs. */
+/** Queries Pacemaker, luxid and the master candidates for the facts that `decideMove` needs. */
 export async function observeMove(
   env: Env,
-  { snapshot: { ssconf, cluster }, mastersAgree }: ClusterStatus,
+  { snapshot, mastersAgree }: ClusterStatus,
   successors: MoveFacts['successors'],
 ): Promise<Omit<MoveFacts, 'wanted' | 'preferable'>> {
+  const { ssconf, cluster } = snapshot;
   const setup = await readSetup(env, TIMEOUT_MS);
   const isPromotable = setup?.agents.some(({ type }) => type === 'ganeti-master-promotable') === true;
+
   const members = nodesWithState(cluster, 'member');
   const candidates = otherOnlineCandidates(ssconf).filter((node) => members.has(node));
   const poll = await pollPeers(env, ssconf, [
     { ask: 'confd', nodes: candidates, explainsSilence: true },
     { ask: 'noded', nodes: successors.able },
   ]);
+
   const jobs = await withLuxi(env, TIMEOUT_MS, (call) => queryUnfinishedJobs(call, []));
+  const isAtRest = mastersAgree === true && (await isPacemakerIdle(env));
+
   return {
     master: ssconf.masterNode,
-    isAtRest: mastersAgree === true && (await isPacemakerIdle(env)),
+    isAtRest,
     successors,
     hasRule: setup?.constraints.manualFailover === true || isPromotable,
     poll,
-    // A luxid that does not answer is a reason to move the role, and no job ends without it.
+    // If luxid does not answer, no job can end, so the switchover waits for none.
     jobs: jobs.kind === 'ok' ? jobs.value : [],
   };
 }
 
-/** `begin`: until `withdrawOverduePreference` takes the request back. `end`: with the timeout of the role's start. */
-const MOVE_MS = { begin: 125_000, end: 330_000 } as const;
+/**
+ * How long the role may take to leave this node. After that, `withdrawOverduePreference` cancels the request.
+ */
+const LEAVE_TIMEOUT_MS = 125_000;
+
+/** How long the whole switchover may take, including the start timeout of the role. */
+const SWITCHOVER_TIMEOUT_MS = 330_000;
 
 const POLL_MS = 1_000;
 
-/** Judges by where the role is in the end. */
+/**
+ * Waits until both Pacemaker and Ganeti have the master role on the new node, or the switchover has failed.
+ */
 async function awaitMove({ env, io }: Session, { snapshot }: ClusterStatus, to: string): Promise<Attempt> {
-  const [here, there] = [snapshot.ssconf.masterNode, to].map(
-    (node) => findNode(snapshot.cluster, node).pacemaker?.name,
-  );
+  const source = findNode(snapshot.cluster, snapshot.ssconf.masterNode).pacemaker?.name;
+  const target = findNode(snapshot.cluster, to).pacemaker?.name;
   const beganMs = env.clock.monotonic();
+
   for (;;) {
     await env.clock.sleep(POLL_MS);
     const placement = await queryPlacement(env, TIMEOUT_MS);
     const holders = placement === undefined ? '' : findPacemakerMasters(placement).join();
-    if (holders === there && readMasterNode(env.files).name === to) {
+
+    const hasMoved = holders === target && readMasterNode(env.files).name === to;
+    if (hasMoved) {
       env.files.remove(SWITCHOVERS);
       io.print(`${to} is the master now. Run Ganeti commands there.\n`);
       return DONE;
     }
+
     const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
-    const ban = placement?.bans.find(({ node, resource }) => node === there && resource === role?.id);
+    const ban = placement?.bans.find(({ node, resource }) => node === target && resource === role?.id);
     if (ban !== undefined) return failure(`The role has not moved to ${to} (${ban.why}). See: gnt-ha status`);
-    if (env.clock.monotonic() - beganMs < MOVE_MS[holders === here ? 'begin' : 'end']) continue;
-    await withdrawOverduePreference(env);
-    return failure(
-      `The role has not moved to ${to} in time. A constraint may tie it to its node. See: gnt-ha resume --dry-run`,
-    );
+
+    const timeoutMs = holders === source ? LEAVE_TIMEOUT_MS : SWITCHOVER_TIMEOUT_MS;
+    if (env.clock.monotonic() - beganMs >= timeoutMs) {
+      await withdrawOverduePreference(env);
+      return failure(
+        `The role has not moved to ${to} in time. A constraint may tie it to its node. See: gnt-ha resume --dry-run`,
+      );
+    }
   }
 }

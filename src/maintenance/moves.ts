@@ -23,105 +23,144 @@ import type { InstancesSnapshot } from '../instances/observe.ts';
 import { describeState } from '../instances/rules/health.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import { logEvents } from '../repair/log.ts';
-import type { Move } from './rules/steps.ts';
+import type { Move } from './rules/facts.ts';
 import { movedTag, stoppedTag } from './rules/tags.ts';
 import { awaitEndedJobs, type NodeSession, observeSituationOf, reasonOf } from './session.ts';
 import { findState, observeGuests } from './steps.ts';
 
-/** Submits one job for each instance, and waits for all. Returns the result of each instance. Throws LuxiError. */
+/**
+ * Submits one job for each instance, and waits for all. Returns the result of each instance. Throws
+ * LuxiError.
+ */
 export async function moveInstances(
   call: LuxiCall,
   session: NodeSession,
   moves: readonly Move[],
 ): Promise<ReadonlyMap<string, Attempt>> {
-  const { env, io, node, options } = session;
+  const { env, io, node } = session;
   const why = reasonOf(session, node);
-  const open = new Map<number, Move>();
-  const attempts = new Map<string, Attempt>();
   const situation = await observeSituationOf(session);
+  const running = new Map<number, Move>();
+  const attempts = new Map<string, Attempt>();
+
   for (const move of moves) {
-    const tags = [movedTag(move.instance), ...(move.kind === 'stop' ? [stoppedTag(move.instance)] : [])];
-    const record = move.set.length === 0 ? [] : [setTags({ kind: 'node', name: node }, tags, why)];
-    const ops = [...record, ...buildMove(move, options.failover === true, why)];
-    const answer = await submitJob(
-      call,
-      env,
-      situation,
-      move.ignoresPolicy === true ? ignoringInstancePolicy(ops) : ops,
-    );
+    const answer = await submitJob(call, env, situation, buildJob(move, session, why));
     if (answer.kind === 'submitted') {
-      open.set(answer.job, move);
+      running.set(answer.job, move);
       if (move.text !== '') io.print(`${move.instance} ${move.text} (job ${answer.job})\n`);
     } else {
       attempts.set(move.instance, failure(answer.text));
       io.print(`${move.instance}: ${answer.text}\n`);
     }
   }
-  while (open.size > 0) {
-    const ended = await awaitEndedJobs(call, env, [...open.keys()]);
-    const observation = await observeAfterMove(call, session);
-    for (const [job, move] of open) {
+
+  while (running.size > 0) {
+    const ended = await awaitEndedJobs(call, env, [...running.keys()]);
+    const snapshot = await observeAfterMove(call, session);
+
+    for (const [job, move] of running) {
       const result = ended.get(job);
       if (result === undefined) continue;
-      open.delete(job);
-      const attempt = checkMove(move, result, findState(observation, move.instance));
+
+      running.delete(job);
+      const attempt = checkMove(move, result, findState(snapshot, move.instance));
       attempts.set(move.instance, attempt);
-      if (attempt.kind === 'failed') {
-        io.print(
-          `${move.instance}: ${isUnsynced(attempt) ? 'its mirror is not in sync yet' : attempt.message}\n`,
-        );
-      } else if (move.text !== '') {
-        io.print(`${move.instance}: done\n`);
-      }
+      printResult(session, move, attempt);
     }
   }
   return attempts;
 }
 
+function printResult({ io }: NodeSession, move: Move, attempt: Attempt): void {
+  if (attempt.kind === 'failed') {
+    const message = isUnsynced(attempt) ? 'its mirror is not in sync yet' : attempt.message;
+    io.print(`${move.instance}: ${message}\n`);
+  } else if (move.text !== '') {
+    io.print(`${move.instance}: done\n`);
+  }
+}
+
 /**
- * Observes the guests after a job that may have migrated one, and wakes a guest which that job has left paused. The
- * daemon would do that only some seconds later. Throws LuxiError.
+ * Observes the guests after a job that may have migrated one, and resumes a guest that the job has left
+ * paused. The daemon would do that only some seconds later. Throws LuxiError.
  */
 async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<InstancesSnapshot> {
   const { env, ssconf } = session;
   const cluster = await observeForCommand(env, ssconf.nodeList);
-  let observation = await observeGuests(call, env, ssconf, cluster);
-  if ([...observation.instances.values()].some(({ state }) => state.kind === 'paused')) {
-    const woken = await wakeFrozenGuests(observation, await observeSituationOf(session));
+  let snapshot = await observeGuests(call, env, ssconf, cluster);
+
+  const hasPausedGuest = [...snapshot.instances.values()].some(({ state }) => state.kind === 'paused');
+  if (hasPausedGuest) {
+    const woken = await wakeFrozenGuests(snapshot, await observeSituationOf(session));
     logEvents(env, 'maintenance', woken);
-    observation = await observeGuests(call, env, ssconf, cluster);
+    snapshot = await observeGuests(call, env, ssconf, cluster);
   }
-  // From now on a pause is a person's, and the daemon must know that.
-  if (observation.lastSeen !== undefined) writeLastSeen(env, observation.lastSeen);
-  return observation;
+
+  // Record what was seen, so that the daemon does not resume a guest which an administrator pauses later.
+  if (snapshot.lastSeen !== undefined) writeLastSeen(env, snapshot.lastSeen);
+  return snapshot;
 }
 
-/** Ganeti's job also succeeds if it finds a leftover process, and starts no guest. */
+/**
+ * Returns the result of a move: that of its job, or a failure if the guest does not run after a migration or
+ * a start. Ganeti's job also succeeds if it finds a leftover process, and starts no guest.
+ */
 export function checkMove({ kind }: Pick<Move, 'kind'>, job: Attempt, after: InstanceState): Attempt {
   const mustRun = kind === 'migrate' || kind === 'start';
   if (job.kind === 'failed' || !mustRun || after.kind === 'running') return job;
   return failure(`after its job ${describeState(after)}`);
 }
 
-/** Ganeti migrates only an instance with two good copies (instance_migration.py, _ExecMigration). */
+/**
+ * Whether Ganeti refused a migration because the mirror was not in sync (instance_migration.py,
+ * _ExecMigration).
+ */
 export function isUnsynced(attempt: Attempt): boolean {
   return attempt.kind === 'failed' && attempt.message.includes('not fully synchronized');
 }
 
-function buildMove(move: Move, allowFailover: boolean, why: JobReason): readonly Opcode[] {
-  const { instance, kind, target, connects, set, remove } = move;
+/** Returns all opcodes of one move, including the changes of tags on the instance and the node. */
+function buildJob(move: Move, { node, options }: NodeSession, why: JobReason): readonly Opcode[] {
+  const { instance, kind, set, remove } = move;
   const subject = { kind: 'instance', name: instance } as const;
+  const untag = remove.length === 0 ? [] : [removeTags(subject, remove, why)];
+  const ops: Opcode[] = [];
+
+  // A departure is recorded before the move, and a return removes the record only after it. A job that fails
+  // halfway therefore never leaves an instance away from its node without a record.
+  const isDeparture = set.length > 0;
+  if (isDeparture) {
+    const nodeTags = [movedTag(instance)];
+    if (kind === 'stop') nodeTags.push(stoppedTag(instance));
+    ops.push(setTags({ kind: 'node', name: node }, nodeTags, why), setTags(subject, set, why), ...untag);
+  }
+
+  if (move.connects) ops.push(activateDisks(instance, why));
+  const operation = buildOperation(move, options.failover === true, why);
+  if (operation !== undefined) ops.push(operation);
+
+  if (!isDeparture) ops.push(...untag);
+  return move.ignoresPolicy === true ? ignoringInstancePolicy(ops) : ops;
+}
+
+/** Returns the opcode that moves, stops or starts the instance, or undefined if the move needs none. */
+function buildOperation(move: Move, allowFailover: boolean, why: JobReason): Opcode | undefined {
+  const { instance, target } = move;
   const to =
     target === undefined ? ({ kind: 'secondary' } as const) : ({ kind: 'node', name: target } as const);
-  const untag = remove.length === 0 ? [] : [removeTags(subject, remove, why)];
-  return [
-    ...(set.length === 0 ? [] : [setTags(subject, set, why), ...untag]),
-    ...(connects ? [activateDisks(instance, why)] : []),
-    ...(kind === 'migrate' ? [migrate(instance, to, { allowFailover }, why)] : []),
-    ...(kind === 'move' ? [failover(instance, to, why)] : []),
-    ...(kind === 'mirror' && to.kind === 'node' ? [replaceSecondary(instance, to, why)] : []),
-    ...(kind === 'stop' ? [shutdown(instance, why)] : []),
-    ...(kind === 'start' ? [startup(instance, why)] : []),
-    ...(set.length === 0 ? untag : []),
-  ];
+
+  switch (move.kind) {
+    case 'migrate':
+      return migrate(instance, to, { allowFailover }, why);
+    case 'move':
+      return failover(instance, to, why);
+    case 'mirror':
+      return to.kind === 'node' ? replaceSecondary(instance, to, why) : undefined;
+    case 'stop':
+      return shutdown(instance, why);
+    case 'start':
+      return startup(instance, why);
+    default:
+      return undefined;
+  }
 }

@@ -3,8 +3,9 @@
 import { forgetUnchanged } from '../cluster/changes.ts';
 import { checkNode } from '../cluster/luxid.ts';
 import { askMasterOf } from '../cluster/peers.ts';
+import type { NodeCheck } from '../cluster/rules/snapshot.ts';
 import { observeSituation } from '../cluster/situation.ts';
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import { listSome } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
@@ -21,34 +22,55 @@ import { attemptOnMaster, awaitEndedJobs, type NodeSession, withMaster } from '.
 /** What the earlier steps of a command will have done to the node. */
 type EarlierChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
 
-/** Fails with all objections against setting the node online, each with its remedy. Changes and prints nothing. */
-export async function checkReadmitAhead(session: NodeSession, change: EarlierChange = {}) {
+/** A node that has passed the readmission checks. */
+interface CheckedNode {
+  readonly kind: 'done';
+  readonly entry: GanetiNode;
+  readonly check: NodeCheck;
+}
+
+/**
+ * Checks whether the node could be set online, without changing or printing anything. A failure lists all
+ * objections, each with its remedy.
+ */
+export async function checkReadmitAhead(
+  session: NodeSession,
+  change: EarlierChange = {},
+): Promise<CheckedNode | Failure> {
   const { env, node } = session;
-  const refuse = (why: string) => failure(`${node} cannot be set online: ${why}`);
+  const refuse = (why: string): Failure => failure(`${node} cannot be set online: ${why}`);
+
   const inspected = await inspect(env);
   if (inspected.kind === 'no-cluster') return refuse(inspected.text);
+
   const { snapshot, gaps } = inspected;
   const { ssconf, ganeti } = snapshot;
   const entry = ganeti?.nodes.find(({ name }) => name === node);
   if (ganeti === undefined || entry === undefined) {
     return refuse(gaps[0] ?? 'luxid does not know it. Run: gnt-cluster redist-conf');
   }
+
   const check = await withMaster(session, (call) => checkNode(call, env, ssconf, node));
   if (check.kind === 'failed') return refuse(check.message);
+
   const nodes = ganeti.nodes.map((other) => (other === entry ? { ...entry, ...change } : other));
   const changed = { ...snapshot, ganeti: { ...ganeti, nodes }, checks: [check.value] };
   const objections = findReadmitObjections(node, changed).map(({ text, remedy }) =>
     formatWithRemedy(text, remedy),
   );
-  return objections.length > 0 ? refuse(objections.join('\n')) : { ...DONE, entry, check: check.value };
+  if (objections.length > 0) return refuse(objections.join('\n'));
+
+  return { kind: 'done', entry, check: check.value };
 }
 
 /** Sets the node online if there is no objection, and waits for the job. */
 export async function setOnline(session: NodeSession): Promise<Attempt> {
   const { io, node, options } = session;
+
   // A dry run has left the tags of the incidents in place.
   const checked = await checkReadmitAhead(session, options.dryRun ? { tags: [] } : {});
   if (checked.kind === 'failed') return checked;
+
   const { daemons, primaries } = checked.check;
   const unknown = daemons.kind === 'answered' ? daemons.running.filter((name) => !primaries.has(name)) : [];
   if (unknown.length > 0) io.warn(`${node} also runs ${unknown.join(', ')}, which Ganeti does not know.\n`);
@@ -56,19 +78,30 @@ export async function setOnline(session: NodeSession): Promise<Attempt> {
     `${node} is a member, its daemons answer, its clock is right, and it runs no instance of another node.\n`,
   );
   if (!options.removeOldVolumes) await reportLeftoverVolumes(session);
-  const own = listSome([...primaries].flatMap(([name, primary]) => (primary === node ? name : [])));
-  const next = isObserveOnly(session.ssconf.clusterTags)
-    ? 'In observe mode, start each one afterwards with: gnt-ha repair INSTANCE'
-    : 'Once it is online, those that should run can start.';
-  if (own !== '') io.print(`Instances that stayed on it: ${own}. ${next}\n`);
-  if (!options.dryRun) {
-    return await attemptOnMaster(session, (call) => submitAndWait(call, session, checked.entry));
+  reportStayedInstances(session, checked.check);
+
+  if (options.dryRun) {
+    io.print('It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n');
+    return DONE;
   }
-  io.print(`It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n`);
-  return DONE;
+  return await attemptOnMaster(session, (call) => submitAndWait(call, session, checked.entry));
 }
 
-/** Only reports old volumes, and the node is set online anyway. A person must decide whether to delete them. */
+/** Lists the instances whose primary node is still this node, and says how they start. */
+function reportStayedInstances({ io, ssconf, node }: NodeSession, { primaries }: NodeCheck): void {
+  const stayed = [...primaries.keys()].filter((instance) => primaries.get(instance) === node);
+  if (stayed.length === 0) return;
+
+  const next = isObserveOnly(ssconf.clusterTags)
+    ? 'In observe mode, start each one afterwards with: gnt-ha repair INSTANCE'
+    : 'Once it is online, those that should run can start.';
+  io.print(`Instances that stayed on it: ${listSome(stayed)}. ${next}\n`);
+}
+
+/**
+ * Warns about old volumes on the node. They do not block the readmission, and only an administrator deletes
+ * them.
+ */
 async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeSession): Promise<void> {
   const search = await findLeftoverVolumes(env, node, ssconf.primaryIps.get(node) ?? '');
   if (search.kind === 'failed') {
@@ -76,6 +109,7 @@ async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeSession): Pr
     return;
   }
   if (search.leftover.length === 0) return;
+
   const instances = search.leftover.map(({ instance }) => instance).join(', ');
   const volumes = search.leftover.flatMap((entry) => entry.volumes).join(' ');
   const text = `${node} still has volumes of instances that moved away: ${instances}. Until they are removed, ${node} cannot get new mirrors of these instances.`;
@@ -91,24 +125,28 @@ async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeSession): Pr
 
 const LOCK_WAIT_MS = 15_000;
 
-/** The job takes some seconds, or longer if it waits for the lock of another job. */
+/** How long to wait for the readmission job. It takes some seconds, or longer if it waits for a lock. */
 const JOB_TIMEOUT_MS = 180_000;
 
 async function submitAndWait(call: LuxiCall, session: NodeSession, entry: GanetiNode): Promise<Attempt> {
   const { env, io, operator, ssconf, node } = session;
   const eventLog = openEventLog(env, 'readmit');
+
   const answer = await withPassLock(env, LOCK_WAIT_MS, async () => {
     const situation = await observeSituation(env, 'person');
-    const from = { env, ssconf, call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
-    return await submitReadmit(from, entry, `requested by ${operator}`);
+    const submitter = { env, ssconf, call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
+    return await submitReadmit(submitter, entry, `requested by ${operator}`);
   });
   if (answer?.kind !== 'submitted') {
     return failure(`${node} was not set online: ${answer?.text ?? 'the agents are busy'}. Try again.`);
   }
+
   const { job } = answer;
   io.print(`Job ${job} sets it online...\n`);
-  const ended = (await awaitEndedJobs(call, env, [job], JOB_TIMEOUT_MS)).get(job);
+  const results = await awaitEndedJobs(call, env, [job], JOB_TIMEOUT_MS);
   forgetUnchanged(env);
+
+  const ended = results.get(job);
   const see = advise('See', `gnt-job info ${job}`);
   if (ended === undefined) {
     return failure(
@@ -119,10 +157,12 @@ async function submitAndWait(call: LuxiCall, session: NodeSession, entry: Ganeti
     const readd = advise('If only the certificates do not match', `gnt-node add --readd ${node}`);
     return failure(formatWithRemedy(`The job failed: ${ended.message}`, [...see, ...readd]));
   }
+
   const named = (await askMasterOf(env, ssconf, { node })) ?? 'no node';
   if (named !== ssconf.masterNode) {
     return failure(`${node} is online, but still names ${named} as master. Run: gnt-cluster redist-conf`);
   }
+
   io.print(`${node} is online again.\n`);
   return DONE;
 }

@@ -1,7 +1,7 @@
 // `gnt-ha maintenance --rolling`: empties one node after the other, and runs a command on each.
 
 import { observeSituation } from '../cluster/situation.ts';
-import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { changeTags, removeTags, setTags } from '../ganeti/opcodes.ts';
 import { queryNodes } from '../ganeti/queries.ts';
@@ -27,134 +27,181 @@ import {
 } from './session.ts';
 import { findNodeProblem, observeResyncs } from './steps.ts';
 
-/** The turn of one node. `words`: the administrator's command. */
+/** The part of a rolling maintenance that concerns one node. */
 interface RollingTurn extends NodeSession {
+  /** The administrator's command and its arguments. */
   readonly words: readonly string[];
 }
 
+/** The nodes of the cluster, as the master lists them. */
+interface NodeListing {
+  readonly kind: 'done';
+  readonly ssconf: Ssconf;
+  readonly nodes: readonly RollingNode[];
+}
+
 /**
- * Runs the command on each node, while the node is empty. Continues where an earlier call of the same command was
- * interrupted. Stops at the first problem.
+ * Runs the command on each node, while the node is empty. Continues where an earlier call of the same command
+ * was interrupted. Stops at the first problem.
  */
 export async function maintainAll(session: Session, words: readonly string[]): Promise<Attempt> {
   const { env, io } = session;
-  // Ganeti's tags have no blanks, and at most 128 characters.
+  // A hash identifies the command, because Ganeti's tags allow no spaces and at most 128 characters.
   const run = env.host.hmacSha1('', JSON.stringify(words)).slice(0, 12);
-  let isFirst = true;
-  for (;;) {
-    const listed = await repeat(session, () => stepOnMaster(session, listNodes));
-    if (listed.kind === 'failed') return listed;
-    const { ssconf, nodes } = listed;
-    if (isAbandoned(nodes, run, env.clock.now())) {
-      io.print('This command was last run more than a week ago. It begins with the first node again.\n');
-      const forgotten = await forget(session, nodes, run);
-      if (forgotten.kind === 'failed') return forgotten;
-      continue;
-    }
-    const open = isFirst ? nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0) : [];
-    isFirst = false;
+
+  for (let isFirstTurn = true; ; isFirstTurn = false) {
+    const listing = await loadProgress(session, run);
+    if (listing.kind === 'failed') return listing;
+    const { ssconf, nodes } = listing;
+
     const choice = chooseNext(nodes, run);
     if (choice.kind === 'refused') return failure(`Nothing was done: ${choice.text}`);
     if (choice.kind === 'all-done') {
       io.print('All nodes are done.\n');
-      return await forget(session, nodes, run);
+      return await removeProgressTags(session, nodes, run);
     }
+
     const { name: node, tags } = choice.node;
     const turn = { ...session, ssconf, node, run, words };
-    const allowed = tags.includes(rollingTag('rolling', run)) ? DONE : await checkBeginning(turn, open);
-    const ending = allowed.kind === 'failed' ? allowed : await maintainNext(turn, tags);
-    if (ending.kind === 'failed') return ending;
+    const isResumed = tags.includes(rollingTag('rolling', run));
+    const toCheck = isFirstTurn ? nodes.filter((other) => findDoneTags(other.tags, run).length === 0) : [];
+    const allowed = isResumed ? DONE : await checkBeforeTurn(turn, toCheck);
+    if (allowed.kind === 'failed') return allowed;
+
+    const maintained = await maintainNext(turn, tags);
+    if (maintained.kind === 'failed') return maintained;
+  }
+}
+
+/** Lists the nodes with their progress tags, after removing the tags of an abandoned run of this command. */
+async function loadProgress(session: Session, run: string): Promise<NodeListing | Failure> {
+  const { env, io } = session;
+  for (;;) {
+    const listing = await repeat(session, () => stepOnMaster(session, listNodes));
+    if (listing.kind === 'failed' || !isAbandoned(listing.nodes, run, env.clock.now())) return listing;
+
+    io.print('This command was last run more than a week ago. It begins with the first node again.\n');
+    const removed = await removeProgressTags(session, listing.nodes, run);
+    if (removed.kind === 'failed') return removed;
   }
 }
 
 /**
- * `open`: the nodes to check in advance, so that the last node does not stop a run that has rebooted all others.
+ * Waits for a healthy cluster, and checks that these nodes can be emptied and have the command. Checking in
+ * advance keeps the last node from stopping a run that has rebooted all others.
  * Scenario: `a-rolling-maintenance-checks-all-nodes-before-the-first`.
  */
-async function checkBeginning(turn: RollingTurn, open: readonly RollingNode[]): Promise<Attempt> {
+async function checkBeforeTurn(turn: RollingTurn, nodes: readonly RollingNode[]): Promise<Attempt> {
   const healthy = await awaitHealthyCluster(turn);
   if (healthy.kind === 'failed') return healthy;
+
   const obstacles: string[] = [];
-  for (const { name } of open) {
-    const later = { ...turn, node: name };
-    const emptied = await checkEmptyingAhead(later);
-    const obstacle = emptied.kind === 'failed' ? emptied.message : await findCommandObstacle(later);
+  for (const { name } of nodes) {
+    const laterTurn = { ...turn, node: name };
+    const emptied = await checkEmptyingAhead(laterTurn);
+    const obstacle = emptied.kind === 'failed' ? emptied.message : await findCommandObstacle(laterTurn);
     if (obstacle !== undefined) obstacles.push(obstacle);
   }
+
   return obstacles.length === 0 ? DONE : failure(`Nothing was done.\n${obstacles.join('\n')}`);
 }
 
 /** Returns why the command could not be started on the node. */
 async function findCommandObstacle({ env, ssconf, node, words }: RollingTurn): Promise<string | undefined> {
-  // The shell of the node reads the first words as variables, if they have this form.
+  // Skip leading words of the form NAME=value, which the node's shell treats as variable assignments.
   const program = words.find((word) => !/^\w+=/.test(word)) ?? 'true';
   const search = { node, words: ['command', '-v', program], timeoutMs: SSH_TIMEOUT_MS };
   const outcome = await runOnNode(env, ssconf, search);
+
   const isMissing = outcome.kind === 'exited' && outcome.code !== 0 && outcome.code !== SSH_FAILED;
   return isMissing ? `${node} has no command "${program}".` : describeFailureOn(node, outcome);
 }
 
 /** Returns the nodes that a rolling maintenance visits, in Ganeti's order. */
-async function listNodes(call: LuxiCall, ssconf: Ssconf) {
+async function listNodes(call: LuxiCall, ssconf: Ssconf): Promise<NodeListing> {
   const entries = await queryNodes(call);
   const nodes = entries.map(({ name, tags = [] }) => ({ name, tags, isMaster: name === ssconf.masterNode }));
-  return { ...DONE, ssconf, nodes };
+  return { kind: 'done', ssconf, nodes };
 }
 
 /** Removes the tags of the finished nodes. The next rolling maintenance begins with the first node again. */
-async function forget(session: Session, nodes: readonly RollingNode[], run: string): Promise<Attempt> {
+async function removeProgressTags(
+  session: Session,
+  nodes: readonly RollingNode[],
+  run: string,
+): Promise<Attempt> {
   const why = reasonOf(session, 'all nodes');
   const ops = nodes.flatMap(({ name, tags }) =>
     changeTags({ kind: 'node', name }, { set: [], remove: findDoneTags(tags, run) }, why),
   );
+
   const removed = await runJobOnMaster(session, ops);
   if (removed.kind === 'done') return DONE;
   return failure(`The progress tags were not removed: ${removed.message}. Run the same command again.`);
 }
 
-/** After a node has come back, Pacemaker and the agents need some time until nothing is reported any more. */
+/**
+ * How long the cluster may take to become healthy. Its problems clear only some time after a node's return.
+ */
 const HEALTHY_WITHIN_MS = 180_000;
 
 async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
   const { env } = session;
   let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
+
   return await repeat(session, async () => {
-    const view = await observeStatus(env, {});
-    const { state, problems } = view.kind === 'seen' ? view.health : { state: 'unknown', problems: [] };
-    if (view.kind === 'seen' && state === 'ok' && !view.health.isActing) return DONE;
+    const status = await observeStatus(env, {});
+    const health = status.kind === 'seen' ? status.health : undefined;
+    if (health?.state === 'ok' && !health.isActing) return DONE;
+
+    const problems = health?.problems ?? [];
     const why = problems.map(formatProblem)[0] ?? 'the cluster is busy, or its state is unknown.';
+
     // The mirrors of the node that has just come back may need much longer to catch up.
     const isSyncing = problems.length > 0 && problems.every(({ code }) => code === Reason.mirrorBehind);
     if (isSyncing) untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
-    if (env.clock.monotonic() < untilMs) {
-      return waitingFor((isSyncing && (await observeResyncs(session))) || why);
+
+    if (env.clock.monotonic() >= untilMs) {
+      return failure(`Stopped before ${session.node}, because the cluster is not healthy: ${why}`);
     }
-    return failure(`Stopped before ${session.node}, because the cluster is not healthy: ${why}`);
+
+    const resyncProgress = isSyncing ? await observeResyncs(session) : undefined;
+    return waitingFor(resyncProgress ?? why);
   });
 }
 
+/** Empties the node, runs the command on it, and returns it to service. */
 async function maintainNext(turn: RollingTurn, tags: readonly string[]): Promise<Attempt> {
-  // The command was begun before an interruption. If the node has booted since, it need not run again.
+  // A boot tag shows that an interrupted call has started the command. After a reboot it need not run again.
   const bootTag = tags.find((tag) => tag.startsWith(rollingTag('boot', '')));
-  const back = bootTag === undefined ? undefined : await waitUntilBack(turn);
-  if (back?.kind === 'failed') return back;
-  if (back === undefined || rollingTag('boot', back.boot) === bootTag) {
-    const emptied = await maintain(turn, 'on');
-    const ran = emptied.kind === 'failed' ? emptied : await runCommand(turn);
-    if (ran.kind === 'failed') return ran;
+  if (bootTag !== undefined) {
+    const back = await waitUntilBack(turn);
+    if (back.kind === 'failed') return back;
+
+    const hasRebooted = rollingTag('boot', back.boot) !== bootTag;
+    if (hasRebooted) return await maintain(turn, 'off');
   }
+
+  const emptied = await maintain(turn, 'on');
+  if (emptied.kind === 'failed') return emptied;
+
+  const ran = await runCommand(turn);
+  if (ran.kind === 'failed') return ran;
+
   return await maintain(turn, 'off');
 }
 
 /** Runs the command on the empty node, and waits until the node works again. Fails if there is any doubt. */
 async function runCommand(turn: RollingTurn): Promise<Attempt> {
   const { env, io, ssconf, node, words, options } = turn;
-  const stop = (why: string) =>
+  const stop = (why: string): Failure =>
     failure(`${node}: ${why}. It stays in maintenance. When it is healthy, run the same command again.`);
+
   const bootBefore = await readBoot(turn);
   if (bootBefore === undefined) return stop('the master cannot reach it by ssh');
   const remembered = await rememberBoot(turn, bootBefore);
   if (remembered.kind === 'failed') return stop(remembered.message);
+
   io.print(`${node}: runs ${words.join(' ')}\n`);
   const outcome = await runRollingCommand(env, await observeSituation(env, 'person'), ssconf, {
     node,
@@ -167,55 +214,75 @@ async function runCommand(turn: RollingTurn): Promise<Attempt> {
   if (outcome.code !== 0 && outcome.code !== SSH_FAILED) {
     return stop(`the command failed with exit code ${outcome.code}`);
   }
-  const back = await waitUntilBack(turn, options.reboot || isReboot(words) ? bootBefore : undefined);
+
+  const mustReboot = options.reboot || isReboot(words);
+  const back = await waitUntilBack(turn, mustReboot ? bootBefore : undefined);
   if (back.kind === 'failed') return stop('it did not come back in time');
+
   // If the connection broke and the node has not rebooted, the command may still run there.
   const hasEnded = outcome.code === 0 || back.boot !== bootBefore;
   return hasEnded ? DONE : stop('the connection broke, but it did not reboot');
 }
 
-/** Remembers that the command begins on the node. */
+/** Stores the node's boot ID in a tag, which also records that the command is about to start there. */
 async function rememberBoot(session: NodeSession, boot: string): Promise<Attempt> {
   const why = reasonOf(session, session.node);
   const subject = { kind: 'node', name: session.node } as const;
   const found = await queryNode(session);
   if (found.kind === 'failed') return found;
+
   const { tags = [] } = found.value;
-  const old = tags.filter((tag) => tag.startsWith(rollingTag('boot', '')));
-  return await runJobOnMaster(session, [
-    ...(old.length === 0 ? [] : [removeTags(subject, old, why)]),
-    setTags(subject, [rollingTag('boot', boot)], why),
-  ]);
+  const oldTags = tags.filter((tag) => tag.startsWith(rollingTag('boot', '')));
+  const removal = oldTags.length === 0 ? [] : [removeTags(subject, oldTags, why)];
+  return await runJobOnMaster(session, [...removal, setTags(subject, [rollingTag('boot', boot)], why)]);
 }
 
-/** A node that shuts down answers for some seconds more. */
+/**
+ * How long a node must stay healthy to count as back. A node that shuts down still answers for some seconds.
+ */
 const HEALTHY_MS = 30_000;
 
 /**
- * Waits until the node has worked for half a minute, and announces no shutdown. Returns its boot, or fails if this
- * takes too long. `oldBoot`: the node must have booted since.
+ * Waits until the node has been healthy for `HEALTHY_MS` without a scheduled shutdown.
+ *
+ * @param oldBoot A boot ID that the node must no longer have.
+ * @returns The node's boot ID, or a failure if the wait takes too long.
  */
-async function waitUntilBack(session: NodeSession, oldBoot?: string) {
+async function waitUntilBack(
+  session: NodeSession,
+  oldBoot?: string,
+): Promise<{ readonly kind: 'done'; readonly boot: string } | Failure> {
   const { node } = session;
   const { clock } = session.env;
   let healthy: { readonly boot: string; readonly sinceMs: number } | undefined;
+
   return await repeat(session, async () => {
     const problem = await findNodeProblem(session);
     const boot = problem === undefined ? await readBoot(session) : undefined;
-    if (boot === undefined || boot === oldBoot || (await mayShutDown(session))) {
+    if (boot === undefined) {
       healthy = undefined;
-      return waitingFor(`${node} ${boot === undefined ? 'is not back yet' : 'has to reboot'}`);
+      return waitingFor(`${node} is not back yet`);
     }
+
+    const isRebootPending = boot === oldBoot || (await mayShutDown(session));
+    if (isRebootPending) {
+      healthy = undefined;
+      return waitingFor(`${node} has to reboot`);
+    }
+
     if (healthy?.boot !== boot) healthy = { boot, sinceMs: clock.monotonic() };
-    return clock.monotonic() - healthy.sinceMs < HEALTHY_MS
-      ? waitingFor(`${node} must stay healthy for ${HEALTHY_MS / 1_000} s`)
-      : { ...DONE, boot };
+    if (clock.monotonic() - healthy.sinceMs < HEALTHY_MS) {
+      return waitingFor(`${node} must stay healthy for ${HEALTHY_MS / 1_000} s`);
+    }
+    return { ...DONE, boot };
   });
 }
 
 const SSH_TIMEOUT_MS = 20_000;
 
-/** Where systemd and sysvinit announce a shutdown. Without an answer one may have begun. */
+/**
+ * Whether the node may be shutting down: systemd or sysvinit has scheduled that, or the node does not answer.
+ */
 async function mayShutDown({ env, ssconf, node }: NodeSession): Promise<boolean> {
   const words = ['test', '!', '-e', '/run/systemd/shutdown/scheduled', '-a', '!', '-e', '/run/shutdown.pid'];
   const outcome = await runOnNode(env, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
@@ -223,12 +290,14 @@ async function mayShutDown({ env, ssconf, node }: NodeSession): Promise<boolean>
 }
 
 /**
- * Returns a text that changes with every boot. Containers share the kernel's ID, so the start of process 1 counts, too.
+ * Returns an ID that changes with every boot of the node, or undefined if SSH fails. Containers share the
+ * kernel's boot ID, so the start time of process 1 is included.
  */
 async function readBoot({ env, ssconf, node }: NodeSession): Promise<string | undefined> {
   const words = ['cat', '/proc/sys/kernel/random/boot_id', '/proc/1/stat'];
   const outcome = await runOnNode(env, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
   if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
+
   const [id = '', stat = ''] = outcome.stdout.split('\n');
   // The name of the process is in parentheses. Its start time is the twentieth field after it (proc(5)).
   const start = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19] ?? '';

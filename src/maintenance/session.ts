@@ -15,36 +15,40 @@ import { submitJob } from '../permissions/jobs.ts';
 import { type Purpose, type Situation, withException } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
 
-/** Ganeti on this host, and the administrator who asked for the maintenance. */
+/** The environment and the origin of planned work, which are enough to submit its jobs. */
 export interface MaintenanceCall {
   readonly env: Env;
-  /** Who asked for it. It is in the reason of each job. */
+  /** Who asked for the work. The name appears in the reason trail of each job. */
   readonly operator: string;
-  /** The node goes down by itself. */
+  /** Whether the daemon does the work for a plain `reboot` or `poweroff` of the node. */
   readonly isShutdown?: boolean;
-  /** A rehearsal goes on when the node is empty, so the administrator must not switch it off. */
+  /**
+   * Whether the work is part of a rehearsal, in which the administrator must not switch off the empty node.
+   */
   readonly isRehearsal?: boolean;
 }
 
 type Flag = 'dryRun' | 'failover' | 'rolling' | 'reboot' | 'retry' | 'bringBack' | 'removeOldVolumes';
 
-/** Who takes the steps: a command with its options, or the maintenance daemon. */
+/** One run of planned work by a command or by the maintenance daemon, with its options and its output. */
 export interface Session extends MaintenanceCall {
   readonly io: Pick<CommandIo, 'print' | 'warn'>;
   readonly options: Readonly<Partial<Record<Flag, boolean>>>;
-  /** The ID of the rolling maintenance that this belongs to. */
+  /** The ID of the rolling maintenance to which the session belongs. */
   readonly run?: string;
 }
 
-/** Work on one node, on the master. `node`: Ganeti's full name. */
+/** A session on the master that works on one node. */
 export interface NodeSession extends Session {
   readonly ssconf: Ssconf;
+  /** Ganeti's full name of the node. */
   readonly node: string;
 }
 
-/** The maintenance daemon empties a node that reboots. All other planned work is started by a person. */
+/** Returns the purpose of the work for the permissions table. Only the work for a shutdown is automatic. */
 function purposeOf({ isShutdown, isRehearsal }: MaintenanceCall): Purpose {
-  return isShutdown ? 'automatic' : isRehearsal ? 'rehearsal' : 'person';
+  if (isShutdown) return 'automatic';
+  return isRehearsal ? 'rehearsal' : 'person';
 }
 
 /** Observes the situation for the next step of planned work. */
@@ -55,12 +59,15 @@ export async function observeSituationOf(maintenance: MaintenanceCall): Promise<
 
 const LUXI_TIMEOUT_MS = 30_000;
 
-/** Uses luxid on this host. Fails if it does not answer. */
-export function withMaster<T>({ env }: MaintenanceCall, use: (call: LuxiCall) => Promise<T>) {
+/** Calls `use` with a connection to luxid on this host. Fails if luxid does not answer. */
+export function withMaster<T>(
+  { env }: MaintenanceCall,
+  use: (call: LuxiCall) => Promise<T>,
+): Promise<Result<T>> {
   return withLuxi(env, { requestMs: LUXI_TIMEOUT_MS, connectMs: 2_000 }, use);
 }
 
-/** Like `withMaster`, for a change that can fail by itself. */
+/** Makes a change through luxid on this host. Fails if either the connection or the change fails. */
 export async function attemptOnMaster(
   maintenance: MaintenanceCall,
   change: (call: LuxiCall) => Promise<Attempt>,
@@ -75,6 +82,7 @@ export async function queryNode(
 ): Promise<Result<GanetiNode>> {
   const nodes = await withMaster(session, queryNodes);
   if (nodes.kind === 'failed') return nodes;
+
   const entry = nodes.value.find(({ name }) => name === session.node);
   return entry
     ? { kind: 'ok', value: entry }
@@ -93,53 +101,66 @@ export const ROLE_MOVED = failure(
   'This node is no longer the Ganeti master. Run the same command on the master.',
 );
 
-/** A server can need this long to boot, and the master role to move while jobs run. */
+/** The timeout of one wait. A server can take this long to boot, and so can a switchover while jobs run. */
 const MAX_WAIT_MS = 30 * 60_000;
 
 const WAIT_POLL_MS = 2_000;
 
-/** An upgrade of a whole system, or the migration of many large instances. */
+/** The timeout of a command on another node, which may upgrade a system or migrate many large instances. */
 export const MAX_COMMAND_MS = 12 * 60 * 60_000;
 
-/** `text` says what has to happen first. If it is empty, the next step follows at once. */
+/** The result of a step after which the work continues. `text` names what to wait for, or is empty. */
 interface Waiting {
   readonly kind: 'wait';
   readonly text: string;
 }
 
+/** The result of one step of planned work: the work continues, has failed, or is done. */
 export type Progress<Done = typeof DONE> = Waiting | Failure | Done;
 
+/** Returns the step result that makes `repeat` print this text, sleep, and try again. */
 export function waitingFor(text: string): Waiting {
   return { kind: 'wait', text };
 }
 
+/** The step result that makes `repeat` take the next step at once. */
 export const GO_ON = waitingFor('');
 
-/** Repeats until there is a result, and prints what it waits for. Fails if the same wait lasts for half an hour. */
+/**
+ * Calls `next` until it succeeds or fails, and prints each wait. Fails if one wait lasts for half an hour.
+ */
 export async function repeat<Done extends typeof DONE = typeof DONE>(
   { env, io }: Session,
   next: () => Promise<Progress<Done>>,
 ): Promise<Done | Failure> {
   let printed = '';
   let sinceMs = env.clock.monotonic();
+
   for (;;) {
     const progress = await next();
     if (progress.kind !== 'wait') return progress;
+
     const { text } = progress;
-    if (text !== '' && text !== printed) io.print(`waiting: ${text}\n`);
-    // A step may take hours, so the time limit applies only while the same wait goes on.
-    if (text === '' || text !== printed) sinceMs = env.clock.monotonic();
+    const isWaiting = text !== '';
+    const hasChanged = text !== printed;
+    if (isWaiting && hasChanged) io.print(`waiting: ${text}\n`);
     printed = text;
+
+    // A step may take hours, so the time limit applies only while the same wait goes on.
+    if (!isWaiting || hasChanged) sinceMs = env.clock.monotonic();
     if (env.clock.monotonic() - sinceMs > MAX_WAIT_MS) {
       return failure(
         `Timed out after ${MAX_WAIT_MS / 60_000} minutes: ${text}\nTo continue, run the same command.`,
       );
     }
-    if (text !== '') await env.clock.sleep(WAIT_POLL_MS);
+
+    if (isWaiting) await env.clock.sleep(WAIT_POLL_MS);
   }
 }
 
-/** Takes a step if this host is still the master. An unknown master and a silent luxid are reasons to wait. */
+/**
+ * Takes a step if this host is still the master. An unknown master and a silent luxid are reasons to wait.
+ */
 export async function stepOnMaster<Done extends typeof DONE = typeof DONE>(
   session: Session,
   step: (call: LuxiCall, ssconf: Ssconf) => Promise<Progress<Done>>,
@@ -147,10 +168,12 @@ export async function stepOnMaster<Done extends typeof DONE = typeof DONE>(
   const place = await locateMaster(session.env);
   if (place.kind === 'unknown') return waitingFor(place.text);
   if (place.kind === 'other') return ROLE_MOVED;
+
   const result = await withMaster(session, (call) => step(call, place.ssconf));
   return result.kind === 'failed' ? waitingFor(result.message) : result.value;
 }
 
+/** Returns the entry for the reason trail of the session's jobs. */
 export function reasonOf({ env, operator, options }: Session, node: string): JobReason {
   const work = options.bringBack || options.removeOldVolumes ? 'return to' : 'maintenance of';
   return { source: 'gnt-ha', text: `${work} ${node} by ${operator}`, nowMs: env.clock.now() };
@@ -158,7 +181,7 @@ export function reasonOf({ env, operator, options }: Session, node: string): Job
 
 const POLL_MS = 500;
 
-/** luxid shows the result of a job up to half a second after its end. */
+/** The delay after the end of a job. luxid's queries show its effect up to half a second late. */
 const SETTLE_MS = 1_000;
 
 /** Submits a job, and waits for its end. Throws LuxiError. */
@@ -170,12 +193,14 @@ export async function runJob(
   const { env } = maintenance;
   const answer = await submitJob(call, env, await observeSituationOf(maintenance), ops);
   if (answer.kind === 'refused') return failure(answer.text);
+
   const { job } = answer;
-  const attempt = (await awaitEndedJobs(call, env, [job])).get(job);
+  const ended = await awaitEndedJobs(call, env, [job]);
+  const attempt = ended.get(job);
   return attempt?.kind === 'failed' ? failure(`job ${job} failed: ${attempt.message}`) : DONE;
 }
 
-/** Like `runJob`, on a connection of its own. Without opcodes there is nothing to do. */
+/** Connects to luxid, submits a job, and waits for its end. Succeeds at once if there are no opcodes. */
 export async function runJobOnMaster(session: MaintenanceCall, ops: readonly Opcode[]): Promise<Attempt> {
   return ops.length === 0 ? DONE : await attemptOnMaster(session, (call) => runJob(call, session, ops));
 }
@@ -194,6 +219,7 @@ export async function awaitEndedJobs(
     timeoutMs,
     onEnded: (job, outcome) => ended.set(job, toAttempt(outcome)),
   });
+
   await clock.sleep(SETTLE_MS);
   return ended;
 }

@@ -1,4 +1,5 @@
-// The maintenance daemon's part of a plain `reboot`: a maintenance of the node that begins and ends by itself.
+// The maintenance daemon's part of a plain `reboot`: a maintenance of the node that begins and ends by
+// itself.
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { isHealthy } from '../cluster/rules/members.ts';
@@ -20,17 +21,31 @@ import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { maintainOnce } from './maintain.ts';
 import { listDuties, type ShutdownDuty, type ShutdownNode } from './rules/shutdown.ts';
-import { observeSituationOf, ROLE_MOVED, type Session, waitingFor, withMaster } from './session.ts';
+import {
+  observeSituationOf,
+  type Progress,
+  ROLE_MOVED,
+  type Session,
+  waitingFor,
+  withMaster,
+} from './session.ts';
 
-/** No file changes when a node sets an attribute, so Pacemaker has to be asked. */
+/**
+ * How often Pacemaker is polled. No file changes when a node sets an attribute, so there is none to watch.
+ */
 const INTERVAL_MS = 5_000;
 
 const TIMEOUT_MS = 10_000;
 
-/** After a return that has failed. The node may still be mounting its storage, or a person may be fixing it. */
+/**
+ * The delay before a failed return is retried. The node may still be mounting its storage, or be under
+ * repair.
+ */
 const RETRY_MS = 5 * 60_000;
 
-/** A maintenance that is under way. It can be lost: all lasting state is in Ganeti and Pacemaker. */
+/**
+ * The in-memory state of a running maintenance. Losing it is harmless, as Ganeti and Pacemaker have the rest.
+ */
 interface OpenMaintenance {
   readonly kind: ShutdownDuty['kind'];
   readonly settled: Map<string, Attempt>;
@@ -38,19 +53,21 @@ interface OpenMaintenance {
 }
 
 interface ObservedShutdownNode extends ShutdownNode {
-  readonly seen: PacemakerNode | undefined;
+  readonly pacemaker: PacemakerNode | undefined;
 }
 
+/** The daemon task that empties a node which is shutting down, and returns it to service after its boot. */
 export class ShutdownTask implements Task<RepairSnapshot> {
   readonly name = 'shutdowns';
-  /** A run waits for the migrations of a whole node. */
+  /** The time after which a run counts as hung. One run waits for the migrations of a whole node. */
   readonly limitMs = 2 * 3_600_000;
   readonly #env: Env;
   readonly #session: Session;
-  /** Key of both: the name of the node. */
+  /** The running maintenance of each node, by name. */
   readonly #work = new Map<string, OpenMaintenance>();
+  /** The earliest time for the next attempt to return each node to service (monotonic clock). */
   readonly #retryMs = new Map<string, number>();
-  /** Whether a node may have the tag of a shutdown. Undefined before the first look. */
+  /** Whether any node may have the shutdown tag, or undefined before the first run. */
   #hasTagged: boolean | undefined;
   #isTaggedInPass = false;
 
@@ -61,7 +78,9 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     this.#session = { env, operator: 'its shutdown', isShutdown: true, options: {}, io: { print, warn } };
   }
 
-  /** A node with the tag of a shutdown also returns if the cluster tag was removed meanwhile. */
+  /**
+   * Notes whether a living node has the shutdown tag. Such a node returns even if the setting was turned off.
+   */
   follow(pass: PassOutcome<RepairSnapshot>): void {
     if (pass.kind === 'done') {
       this.#isTaggedInPass = pass.living.some((node) =>
@@ -71,7 +90,9 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   }
 
   isDue({ sinceEndMs, isRunning }: LastRun): boolean {
-    if (isRunning || (this.#work.size === 0 && sinceEndMs < INTERVAL_MS)) return false;
+    const isIdle = this.#work.size === 0;
+    if (isRunning || (isIdle && sinceEndMs < INTERVAL_MS)) return false;
+
     if (this.#isTaggedInPass) this.#hasTagged = true;
     return this.#hasTagged === true || isMigrationWanted(this.#env);
   }
@@ -82,7 +103,8 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const nodes = await this.#observe();
     if (nodes === undefined) return false;
 
-    // Two conditions hold for a moment while the master role moves. They are no reason to let a node go with its guests.
+    // `newer-master` and `queue-drained` hold for a moment while the master role moves. Neither is a reason
+    // to let a node go down with its guests.
     const refusal = findRefusal(await observeSituationOf(this.#session), 'move-instance');
     if (refusal?.kind === 'newer-master') return false;
     const isAllowedNow = refusal === undefined || refusal.kind === 'queue-drained';
@@ -93,61 +115,77 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     for (const [name, work] of this.#work) {
       if (!duties.some(({ node, kind }) => node === name && kind === work.kind)) this.#work.delete(name);
     }
-    const isReturning = duties.some(({ kind }) => kind === 'off');
-    for (const duty of duties) {
-      const ending = duty.kind === 'release' ? 'done' : await this.#takeStep(duty);
-      if (ending === undefined) continue;
-      this.#work.delete(duty.node);
-      if (duty.kind === 'off') {
-        this.#retryMs.set(duty.node, ending === 'done' ? 0 : env.clock.monotonic() + RETRY_MS);
-      }
-      // An instance may have found no place only because its other node is just coming back.
-      else if (ending === 'done' || !isReturning) {
-        await this.#release(nodes.find(({ name }) => name === duty.node));
-      }
-    }
+
+    await this.#carryOut(duties, nodes);
     return true;
   }
 
-  /** Undefined if Pacemaker or luxid does not answer, or there is no quorum. */
+  /** Takes one step for each node, and releases the nodes for which nothing more can be done. */
+  async #carryOut(duties: readonly ShutdownDuty[], nodes: readonly ObservedShutdownNode[]): Promise<void> {
+    const isAnyReturning = duties.some(({ kind }) => kind === 'off');
+
+    for (const duty of duties) {
+      const outcome = duty.kind === 'release' ? 'done' : await this.#takeStep(duty);
+      if (outcome === undefined) continue;
+      this.#work.delete(duty.node);
+
+      if (duty.kind === 'off') {
+        this.#retryMs.set(duty.node, outcome === 'done' ? 0 : this.#env.clock.monotonic() + RETRY_MS);
+        continue;
+      }
+
+      // An instance may have found no place only because its other node is just coming back.
+      const isWorthRetrying = outcome === 'failed' && isAnyReturning;
+      if (!isWorthRetrying) await this.#release(nodes.find(({ name }) => name === duty.node));
+    }
+  }
+
+  /** Observes all nodes. Returns undefined if Pacemaker or luxid does not answer, or there is no quorum. */
   async #observe(): Promise<readonly ObservedShutdownNode[] | undefined> {
     const env = this.#env;
+
+    // While no node is tagged, one query of Pacemaker is enough to see that there is nothing to do.
     if (this.#hasTagged === false) {
       const answer = await queryClusterState(env, TIMEOUT_MS);
       if (answer.kind !== 'ok') return undefined;
       if (!answer.state.nodes.some(isWaiting)) return [];
     }
+
     const cluster = await observeForCommand(env, readNodeList(env.files));
     const configured = await withMaster(this.#session, queryNodes);
     if (!hasQuorum(cluster) || configured.kind !== 'ok') return undefined;
+
     const nodes = configured.value.map(({ name, tags = [] }): ObservedShutdownNode => {
       const state = findNode(cluster, name);
-      const seen = state.pacemaker;
+      const { pacemaker } = state;
       return {
         name,
-        seen,
-        isWaiting: seen !== undefined && isWaiting(seen),
+        pacemaker,
+        isWaiting: pacemaker !== undefined && isWaiting(pacemaker),
         isHealthy: isHealthy(state),
-        maintainedBy: tags.includes(shutdownTag) ? 'shutdown' : isInMaintenance(tags) ? 'person' : undefined,
+        maintainedBy: findMaintenanceOrigin(tags),
       };
     });
     this.#hasTagged = nodes.some((node) => node.maintainedBy === 'shutdown' || node.isWaiting);
     return nodes;
   }
 
-  /** Undefined if the maintenance goes on. */
+  /** Takes one step of the node's maintenance. Returns how that has ended, or undefined if it continues. */
   async #takeStep({ node, kind }: ShutdownDuty): Promise<'done' | 'failed' | undefined> {
     const env = this.#env;
     const work = this.#work.get(node) ?? { kind, settled: new Map(), waitsFor: '' };
     this.#work.set(node, work);
+
     const wanted = kind === 'on' ? 'on' : 'off';
-    const step = () => maintainOnce({ ...this.#session, node, wanted, settled: work.settled });
-    const progress =
-      (await withLock(env, MAINTENANCE_LOCK, 0, step, true)) ??
-      waitingFor('another gnt-ha maintenance runs on this host');
+    const step = (): Promise<Progress> =>
+      maintainOnce({ ...this.#session, node, wanted, settled: work.settled });
+    const result = await withLock(env, MAINTENANCE_LOCK, 0, step, true);
+    const progress = result ?? waitingFor('another gnt-ha maintenance runs on this host');
+
     if (progress === ROLE_MOVED) return undefined;
     if (progress.kind === 'failed') env.log('warning', progress.message);
     if (progress.kind !== 'wait') return progress.kind;
+
     if (progress.text !== '' && progress.text !== work.waitsFor) {
       env.log('info', `${node} waits: ${progress.text}`);
     }
@@ -156,16 +194,23 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     return undefined;
   }
 
+  /** Sets the attribute that lets the node continue its shutdown. */
   async #release(node: ObservedShutdownNode | undefined): Promise<void> {
-    const id = node?.seen?.attributes[GOING_DOWN_ATTRIBUTE];
-    if (node?.seen === undefined || id === undefined) return;
-    const told = await setAttributeOfAny(this.#env, node.seen.name, MAY_GO_ATTRIBUTE, id);
-    if (told.kind === 'failed') {
-      this.#env.log('warning', `${node.name} keeps waiting: ${told.message}`);
+    const id = node?.pacemaker?.attributes[GOING_DOWN_ATTRIBUTE];
+    if (node?.pacemaker === undefined || id === undefined) return;
+
+    const released = await setAttributeOfAny(this.#env, node.pacemaker.name, MAY_GO_ATTRIBUTE, id);
+    if (released.kind === 'failed') {
+      this.#env.log('warning', `${node.name} keeps waiting: ${released.message}`);
     } else {
       this.#env.log('info', `${node.name} may go down now`);
     }
   }
+}
+
+function findMaintenanceOrigin(tags: readonly string[]): ShutdownNode['maintainedBy'] {
+  if (tags.includes(shutdownTag)) return 'shutdown';
+  return isInMaintenance(tags) ? 'person' : undefined;
 }
 
 function isMigrationWanted({ files }: Env): boolean {

@@ -1,8 +1,10 @@
-// What a node does between `reboot` or `poweroff` and the stop of Ganeti and Pacemaker: `ganeti-shutdown.service`.
+// What a node does between `reboot` or `poweroff` and the stop of Ganeti and Pacemaker:
+// `ganeti-shutdown.service`.
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { shutdownMigrationMs } from '../cluster/rules/pass-settings.ts';
+import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { successorsOf } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
 import { readDevices } from '../drbd/devices.ts';
@@ -13,7 +15,7 @@ import { GOING_DOWN_FILE } from '../env/paths.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { Self } from '../master/rules/role.ts';
 import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE } from '../pacemaker/attributes.ts';
-import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
+import { findPacemakerMasters, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { leaveMirror } from '../permissions/drbd.ts';
 import { assessMode } from '../permissions/guard.ts';
 import { standByForShutdown } from '../permissions/nodes.ts';
@@ -21,14 +23,18 @@ import { setAttributeOfAny } from '../permissions/records.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { type DepartureFacts, decideDeparture, listSpareMirrors } from './rules/shutdown.ts';
 
-/** The promotable form waits some minutes for running jobs. */
+/**
+ * How long a shutdown waits for the master role to move. The promotable agent waits minutes for running jobs.
+ */
 const MAX_ROLE_WAIT_MS = 5 * 60_000;
 
 const POLL_MS = 1_000;
 
 const TIMEOUT_MS = 10_000;
 
-/** One answer of Pacemaker may be missing, for example while it elects a coordinator. */
+/**
+ * How long a standstill of Pacemaker must last to be believed. An answer may be missing during a DC election.
+ */
 const STANDSTILL_MS = 10_000;
 
 const MAX_MIRRORS_MS = 30_000;
@@ -37,117 +43,158 @@ const MIRRORS_AT_ONCE = 8;
 
 interface Shutdown extends Self {
   readonly env: Env;
-  /** Tells this shutdown from an earlier one, whose answer may have come too late. */
+  /** The ID of this shutdown, which keeps a late answer to an earlier one from releasing the node. */
   readonly id: string;
   readonly migrationMs: number | undefined;
 }
 
 /**
- * Takes this node out of service, and returns when it may go down. Never fails, and never waits beyond its limits:
- * the administrator wants the node down.
+ * Takes this node out of service, and returns when it may go down. Never fails, and never waits beyond its
+ * limits: the administrator wants the node down.
  */
 export async function prepareShutdown(env: Env): Promise<void> {
   const { ssconf } = readSsconf(env.files);
   if (ssconf === undefined) return;
+
   const refusal = findRefusal(assessMode(env), 'go-down');
   if (refusal !== undefined) {
     return env.log('info', `this node goes down without migrating its instances: ${refusal.text}`);
   }
+
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
   if (me.kind !== 'known') return env.log('warning', me.text);
+
   env.files.write(GOING_DOWN_FILE, `${me.name}\n`);
   await handOver(env, ssconf, me.name);
   await leaveMirrors(env);
 }
 
+/** Announces the shutdown to the cluster, and waits until the master role and the instances have moved. */
 async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
-  if ((await queryPlacement(env, TIMEOUT_MS))?.instances[0] === undefined) {
+  const placement = await queryPlacement(env, TIMEOUT_MS);
+  if (placement === undefined || placement.instances.length === 0) {
     return env.log('info', 'this node goes down: Pacemaker reports no agent of ganeti-ha');
   }
+
   const id = String(env.clock.now());
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const announced = await announce(env, findNode(cluster, me).pacemaker?.name ?? '', id);
   if (announced.kind === 'failed') return env.log('warning', `this node goes down: ${announced.message}`);
+
   await awaitDeparture({ env, ssconf, me, id, migrationMs: shutdownMigrationMs(ssconf.clusterTags) });
 }
 
 /**
- * Nothing else stops Ganeti's DRBD devices at a shutdown. A guest whose secondary node just vanishes cannot write until
- * DRBD's timeout.
+ * Disconnects the DRBD devices that only mirror other nodes' guests. Nothing else stops Ganeti's devices at
+ * a shutdown, and a guest whose secondary node just vanishes cannot write until DRBD's timeout.
  */
 async function leaveMirrors(env: Env): Promise<void> {
   const minors = listSpareMirrors(readDevices(env) ?? []);
   const endMs = env.clock.monotonic() + MAX_MIRRORS_MS;
+
   await mapLimited(minors, MIRRORS_AT_ONCE, async (minor) => {
     const timeoutMs = Math.min(TIMEOUT_MS, endMs - env.clock.monotonic());
     const left = timeoutMs > 0 ? await leaveMirror(env, assessMode(env), minor, timeoutMs) : undefined;
     if (left?.kind === 'done') return;
+
     const why = left?.message ?? 'the timeout has expired';
     env.log('warning', `drbd${minor} was not disconnected, so its guest may stall for some seconds: ${why}`);
   });
 }
 
-/** Pacemaker forgets both attributes when the node leaves. Standby comes first, so that no maintenance sets a lasting one. */
+/**
+ * Puts the node in standby, and marks it as going down. Pacemaker drops both attributes when the node leaves.
+ */
 async function announce(env: Env, node: string, id: string): Promise<Attempt> {
+  // The transient standby comes first, so that the master's maintenance does not set a permanent one.
   const standby = await standByForShutdown(env, assessMode(env), node);
   return standby.kind === 'failed' ? standby : await setAttributeOfAny(env, node, GOING_DOWN_ATTRIBUTE, id);
 }
 
-async function awaitDeparture(departure: Shutdown): Promise<void> {
-  const { clock, log } = departure.env;
+/** Waits until this node may go down, or until the timeouts have expired. */
+async function awaitDeparture(shutdown: Shutdown): Promise<void> {
+  const { clock, log } = shutdown.env;
   const beganMs = clock.monotonic();
-  let movingMs = beganMs;
-  let told = '';
+  const { migrationMs = 0 } = shutdown;
+  const timeoutMs = Math.max(migrationMs, MAX_ROLE_WAIT_MS);
+  let lastWorkingMs = beganMs;
+  let lastText = '';
+
   for (;;) {
-    const facts = await observeDeparture(departure);
-    const isOverdue = clock.monotonic() - beganMs >= (departure.migrationMs ?? 0);
-    const isGivenUp = facts.migration === 'open' && isOverdue;
-    const { kind, text } = decideDeparture(isGivenUp ? { ...facts, migration: 'ended' } : facts);
-    if (facts.standstill === undefined) movingMs = clock.monotonic();
-    const isSure = facts.standstill === undefined || clock.monotonic() - movingMs >= STANDSTILL_MS;
-    if (kind === 'go' && isSure) {
-      return isGivenUp
-        ? log(
-            'warning',
-            'this node goes down with the instances that it still has: the timeout for migrations has expired',
-          )
-        : log('info', `this node goes down: ${text}`);
-    }
-    if (isOverdue && clock.monotonic() - beganMs >= MAX_ROLE_WAIT_MS) {
+    const facts = await observeDeparture(shutdown);
+    const nowMs = clock.monotonic();
+    const hasMigrationTimedOut = facts.migration === 'open' && nowMs - beganMs >= migrationMs;
+    const { kind, text } = decideDeparture(hasMigrationTimedOut ? { ...facts, migration: 'ended' } : facts);
+
+    if (facts.standstill === undefined) lastWorkingMs = nowMs;
+    const isBriefStandstill = facts.standstill !== undefined && nowMs - lastWorkingMs < STANDSTILL_MS;
+    if (kind === 'go' && !isBriefStandstill) return logDeparture(shutdown.env, text, hasMigrationTimedOut);
+
+    if (nowMs - beganMs >= timeoutMs) {
       return log('warning', `this node goes down, and no longer waits until ${text}`);
     }
-    if (kind === 'wait' && text !== told) log('info', `the shutdown waits until ${text}`);
-    told = text;
+
+    if (kind === 'wait' && text !== lastText) log('info', `the shutdown waits until ${text}`);
+    lastText = text;
     await clock.sleep(POLL_MS);
   }
 }
 
-async function observeDeparture({ env, ssconf, me, id, migrationMs }: Shutdown): Promise<DepartureFacts> {
+function logDeparture({ log }: Env, reason: string, hasMigrationTimedOut: boolean): void {
+  if (hasMigrationTimedOut) {
+    log(
+      'warning',
+      'this node goes down with the instances that it still has: the timeout for migrations has expired',
+    );
+  } else {
+    log('info', `this node goes down: ${reason}`);
+  }
+}
+
+async function observeDeparture(shutdown: Shutdown): Promise<DepartureFacts> {
+  const { env, ssconf, me, id, migrationMs } = shutdown;
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const placement = await queryPlacement(env, TIMEOUT_MS);
-  const { name = '', attributes } = findNode(cluster, me).pacemaker ?? {};
-  const state = cluster.answer.kind === 'ok' ? cluster.answer.state : undefined;
-  const migration =
-    migrationMs === undefined ? 'not-wanted' : attributes?.[MAY_GO_ATTRIBUTE] === id ? 'ended' : 'open';
-  if (state === undefined || placement === undefined) {
+  const { pacemaker } = findNode(cluster, me);
+  const pacemakerName = pacemaker?.name ?? '';
+
+  let migration: DepartureFacts['migration'] = 'not-wanted';
+  if (migrationMs !== undefined) {
+    migration = pacemaker?.attributes[MAY_GO_ATTRIBUTE] === id ? 'ended' : 'open';
+  }
+
+  if (cluster.answer.kind !== 'ok' || placement === undefined) {
     return { standstill: 'Pacemaker does not answer', hasAgents: false, master: 'none', migration };
   }
-  // Ganeti's master may be another node that goes down, or one whose failover has not ended.
-  const successors = successorsOf({ ...ssconf, masterNode: me }, cluster, placement);
-  const master = readMasterNode(env.files).name;
-  const isElsewhere =
-    master !== undefined && master !== me && findPacemakerMasters(placement).some((node) => node !== name);
-  // That node may go down too, but its failover must not lose the votes and leave half a move behind.
-  const isTaken = placement.instances.some(
-    ({ type, role }) => role === 'Promoting' || (type === 'ganeti-master' && role === 'Starting'),
-  );
-  const canMove = isTaken || successors?.able[0] !== undefined;
+
   return {
-    standstill: state.quorum ? undefined : 'this partition has no quorum',
+    standstill: cluster.answer.state.quorum ? undefined : 'this partition has no quorum',
     hasAgents: placement.instances.some(
-      ({ nodes, unmanaged, blocked }) => nodes.includes(name) && !unmanaged && !blocked,
+      ({ nodes, unmanaged, blocked }) => nodes.includes(pacemakerName) && !unmanaged && !blocked,
     ),
-    master: isElsewhere ? 'elsewhere' : canMove ? 'moving' : 'none',
+    master: locateMasterRole(shutdown, cluster, placement, pacemakerName),
     migration,
   };
+}
+
+/** Determines whether the master role runs on another node, is still moving, or has nowhere to go. */
+function locateMasterRole(
+  { env, ssconf, me }: Shutdown,
+  cluster: ClusterSnapshot,
+  placement: ResourcePlacement,
+  pacemakerName: string,
+): DepartureFacts['master'] {
+  // Pacemaker has to agree, because Ganeti's master may be shutting down too, or be in mid-failover.
+  const master = readMasterNode(env.files).name;
+  const isElsewhereInGaneti = master !== undefined && master !== me;
+  const isElsewhereInPacemaker = findPacemakerMasters(placement).some((node) => node !== pacemakerName);
+  if (isElsewhereInGaneti && isElsewhereInPacemaker) return 'elsewhere';
+
+  // A failover in progress needs this node's vote to finish, even if the new master is shutting down too.
+  const isStarting = placement.instances.some(
+    ({ type, role }) => role === 'Promoting' || (type === 'ganeti-master' && role === 'Starting'),
+  );
+  const successors = successorsOf({ ...ssconf, masterNode: me }, cluster, placement);
+  const hasSuccessor = successors !== undefined && successors.able.length > 0;
+  return isStarting || hasSuccessor ? 'moving' : 'none';
 }

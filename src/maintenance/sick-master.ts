@@ -1,5 +1,5 @@
-// Tells the cluster that this node is sick, and hands the role of a sick master to a healthy candidate.
-// The monitor of `ganeti-node` does this, because the maintenance daemon may be what does not work.
+// Marks this node as sick in Pacemaker, and hands the role of a sick master to a healthy candidate. The code
+// runs in the monitor of `ganeti-node`, because the maintenance daemon may be the part that is broken.
 
 import { readHandoverMark, readSickMark } from '../cluster/rules/marks.ts';
 import { findNode } from '../cluster/rules/node.ts';
@@ -19,6 +19,7 @@ import { decideHandover, describeStay, type HandoverDecision } from '../master/r
 import { warnIfFailed } from '../ocf/log.ts';
 import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
+import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { preferSuccessor } from '../permissions/master.ts';
 import { clearFailedCibWrite } from '../permissions/pacemaker.ts';
 import { deleteAttributeOf, setNodeMark } from '../permissions/records.ts';
@@ -39,88 +40,127 @@ interface OwnState {
   readonly sickness: Sickness | undefined;
 }
 
-/** Keeps the attributes of this node true, and acts on the master. Returns why a sick master keeps its role. */
+/**
+ * Updates this node's sickness attribute in Pacemaker. On a sick master, also tries to hand over the role.
+ *
+ * @returns The problem that explains why a sick master keeps its role, if it does.
+ */
 export async function followSickness(
   env: Env,
   cluster: ClusterSnapshot,
   { me, isMaster, sickness }: OwnState,
 ): Promise<Problem | undefined> {
-  const own = findNode(cluster, me).pacemaker;
-  const [name = '', before] = [own?.name, readSickMark(own)];
-  if (sickness?.part !== before?.word) {
-    if (before?.word === '/var/lib') await clearFailedCibWrite(env);
-    const changed = await (sickness === undefined
-      ? deleteAttributeOf(env, name, SICK_ATTRIBUTE)
-      : setNodeMark(env, name, SICK_ATTRIBUTE, { word: sickness.part }));
-    warnIfFailed(env, changed);
+  const { pacemaker } = findNode(cluster, me);
+  const previousMark = readSickMark(pacemaker);
+  if (sickness?.part !== previousMark?.word) {
+    if (previousMark?.word === '/var/lib') await clearFailedCibWrite(env);
+    await writeSickMark(env, pacemaker?.name ?? '', sickness);
   }
+
   if (!isMaster) return undefined;
   await closeOffers(env, cluster, me);
-  if (sickness === undefined || before === undefined) return undefined;
-  const view = await observeStatus(env);
-  if (view.kind !== 'seen' || !view.snapshot.onMaster) return undefined;
-  const decision = decideHandover(view.snapshot, view.successors);
-  if (decision.kind !== 'offer') return decision.kind === 'stay' ? decision.problem : undefined;
-  const obstacle = await handOver(env, view, decision, sickness);
+
+  // A handover is considered only if an earlier monitor has already found this node sick.
+  if (sickness === undefined || previousMark === undefined) return undefined;
+
+  const status = await observeStatus(env);
+  if (status.kind !== 'seen' || !status.snapshot.onMaster) return undefined;
+
+  const decision = decideHandover(status.snapshot, status.successors);
+  if (decision.kind === 'stay') return decision.problem;
+  if (decision.kind !== 'offer') return undefined;
+
+  const obstacle = await handOver(env, status, decision, sickness);
   return obstacle === undefined ? undefined : describeStay(me, obstacle);
 }
 
+async function writeSickMark(env: Env, pacemakerName: string, sickness: Sickness | undefined): Promise<void> {
+  const written =
+    sickness === undefined
+      ? await deleteAttributeOf(env, pacemakerName, SICK_ATTRIBUTE)
+      : await setNodeMark(env, pacemakerName, SICK_ATTRIBUTE, { word: sickness.part });
+  warnIfFailed(env, written);
+}
+
 /**
- * Ends each offer that has had its time, or that has brought the role here. A preference that stayed could move the
- * role days later. Scenario: `a-sick-master-that-pacemaker-does-not-move-takes-its-offers-back`.
+ * Closes each offer of the master role that has expired, or that has brought the role to this node. A
+ * leftover preference could move the role days later.
+ * Scenario: `a-sick-master-that-pacemaker-does-not-move-takes-its-offers-back`.
  */
 async function closeOffers(env: Env, cluster: ClusterSnapshot, me: string): Promise<void> {
   for (const { node, pacemaker } of cluster.states) {
     const mark = readHandoverMark(pacemaker);
     if (mark?.word !== 'open' || pacemaker === undefined) continue;
+
     if (node !== me) {
       if (isSwitchoverUnderWay(env, mark.atMs)) continue;
-      const placement = await queryPlacement(env, TIMEOUT_MS);
-      const preference = placement && preferenceFor(pacemaker.name, placement);
-      if (!preference || (await withdrawPreference(env, preference, pacemaker)).kind === 'failed') continue;
+
+      const isWithdrawn = await withdrawOffer(env, pacemaker);
+      if (!isWithdrawn) continue;
     }
+
     await setNodeMark(env, pacemaker.name, HANDOVER_ATTRIBUTE, { ...mark, word: 'over' });
   }
 }
 
-/** Asks Pacemaker to move the role to a node of the offer, after the checks of `gnt-ha switchover`. Returns why it did not. */
+/** Removes Pacemaker's preference for this successor, and returns whether that has succeeded. */
+async function withdrawOffer(env: Env, successor: PacemakerNode): Promise<boolean> {
+  const placement = await queryPlacement(env, TIMEOUT_MS);
+  if (placement === undefined) return false;
+
+  const withdrawn = await withdrawPreference(env, preferenceFor(successor.name, placement), successor);
+  return withdrawn.kind === 'done';
+}
+
+/**
+ * Asks Pacemaker to move the master role to one of the offered nodes, after the checks of
+ * `gnt-ha switchover`.
+ *
+ * @returns Why the move was not requested, or undefined on success.
+ */
 async function handOver(
   env: Env,
-  view: ClusterStatus,
+  status: ClusterStatus,
   { to: able, waitsForJobs }: Extract<HandoverDecision, { kind: 'offer' }>,
   { problem }: Sickness,
 ): Promise<string | undefined> {
-  const { snapshot, plan, successors } = view;
+  const { snapshot, plan, successors } = status;
   const { ssconf, cluster } = snapshot;
+
   // A sick master may have no luxid that could report the state of the queue.
   const situation = withConditions(plan.situation, examineDrainFlag(env));
   const refusal = findRefusal(situation, 'move-master-role');
   if (refusal !== undefined) return refusal.text;
+
   const switchover = await observeSwitchover(env, ssconf);
   if (switchover === undefined || successors === null) return 'Pacemaker does not answer';
-  const facts = await observeMove(env, view, { ...successors, able });
+
+  const facts = await observeMove(env, status, { ...successors, able });
   const jobs = waitsForJobs ? await listAwaitedJobs(env, snapshot, facts.jobs) : [];
   const move = decideMove({ ...facts, jobs, wanted: undefined, preferable: switchover.able });
   if (move.kind !== 'move') return move.text;
+
   const preference = switchover.preferences.get(move.to);
   if (preference === undefined) return `Pacemaker cannot start the role on ${move.to}`;
-  // The marks come first. Without them the attempts would have no bound.
-  for (const [node, word] of [
-    [findNode(cluster, ssconf.masterNode).pacemaker?.name ?? '', 'over'],
-    [preference.node, 'open'],
-  ] as const) {
-    const set = await setNodeMark(env, node, HANDOVER_ATTRIBUTE, { word });
-    if (set.kind === 'failed') return set.message;
-  }
+
+  // Write the marks before the preference, because they limit the number of attempts.
+  const masterName = findNode(cluster, ssconf.masterNode).pacemaker?.name ?? '';
+  const masterMarked = await setNodeMark(env, masterName, HANDOVER_ATTRIBUTE, { word: 'over' });
+  if (masterMarked.kind === 'failed') return masterMarked.message;
+  const successorMarked = await setNodeMark(env, preference.node, HANDOVER_ATTRIBUTE, { word: 'open' });
+  if (successorMarked.kind === 'failed') return successorMarked.message;
+
   const text = `${ssconf.masterNode} cannot do the work of the master (${problem.code}), so the role moves to ${move.to}`;
   env.log('warning', text);
   appendEvents(env, 'monitor', [{ event: 'master-handed-over', to: move.to, text }]);
+
   const preferred = await preferSuccessor(env, situation, preference);
   return preferred.kind === 'failed' ? preferred.message : undefined;
 }
 
 /**
- * Leaves out the backups while a guest is down, because only the next master can start that guest.
+ * Returns the jobs for which the handover waits. Backups are left out while a guest is down, because only the
+ * next master can start that guest.
  * Scenario: `a-sick-master-waits-for-a-backup-only-until-a-guest-is-down`.
  */
 async function listAwaitedJobs(
@@ -129,14 +169,15 @@ async function listAwaitedJobs(
   jobs: MoveFacts['jobs'],
 ): Promise<MoveFacts['jobs']> {
   if (jobs.length === 0) return jobs;
+
   const membership = toMembership(cluster, ssconf.clusterTags);
-  const seen = await withLuxi(env, TIMEOUT_MS, (call) => observeInstances(call, { env, membership }));
-  if (
-    seen.kind === 'failed' ||
-    ![...seen.value.instances.values()].some(({ state }) => state.kind === 'down')
-  ) {
-    return jobs;
-  }
-  const backups = seen.value.jobs.filter(({ opcodes }) => opcodes.join() === 'OP_BACKUP_EXPORT');
+  const observed = await withLuxi(env, TIMEOUT_MS, (call) => observeInstances(call, { env, membership }));
+  if (observed.kind === 'failed') return jobs;
+
+  const snapshot = observed.value;
+  const isAnyGuestDown = [...snapshot.instances.values()].some(({ state }) => state.kind === 'down');
+  if (!isAnyGuestDown) return jobs;
+
+  const backups = snapshot.jobs.filter(({ opcodes }) => opcodes.join() === 'OP_BACKUP_EXPORT');
   return jobs.filter((job) => !backups.some(({ id }) => id === job.id));
 }

@@ -1,4 +1,5 @@
-// Looks for signs of life of a node that a person calls dead: from each living node, in its mirrors, and in its guests.
+// Looks for signs of life of a node that an administrator has declared dead, by probing the node from each
+// member, and by checking its mirrors and its guests.
 
 import * as v from 'valibot';
 import { findSignOfLife } from '../cluster/peers.ts';
@@ -11,25 +12,37 @@ import { SSH_PORT, type Ssconf } from '../ganeti/ssconf.ts';
 import { askMirrors, nodedOf } from '../instances/ask-nodes.ts';
 import { PROBE_MS } from '../instances/node-hook.ts';
 
-/** Each text is a clause. */
+/** An indication that a node is still on, or a note that one of the checks was not possible. */
 export interface Sign {
-  /** `mirror`: DRBD needs up to 21 s to notice a death. `unasked`: somebody could not be asked, which proves nothing. */
+  /**
+   * The source of the sign. A `mirror` may stay connected for up to 21 s after its peer's death. `unasked`
+   * marks a check that was not possible, and proves nothing.
+   */
   readonly kind: 'host' | 'guest' | 'mirror' | 'unasked';
+  /** The description of the sign, as a clause. */
   readonly text: string;
 }
 
+/** The members from which a node is probed, and the instances to leave out of the search. */
 export interface WitnessNodes {
   readonly ssconf: Ssconf;
-  /** Ganeti's names of this node, and of the other members. */
+  /** Ganeti's name of this node. */
   readonly me: string;
+  /** Ganeti's names of the other members. */
   readonly others: readonly string[];
-  /** The instances whose names or addresses lead to other machines, as a person says. Their mirrors still count. */
+  /**
+   * The instances that are not probed, because other machines answer at their addresses. Their mirrors still
+   * count.
+   */
   readonly ignored: readonly string[];
 }
 
-const AT_ONCE = 32;
+const MAX_PARALLEL_PROBES = 32;
 
-/** Changes nothing. Silence does not prove that the node is off: the administrator must confirm that. */
+/**
+ * Returns all signs that the node is still on. Silence does not prove that it is off: the administrator must
+ * confirm that.
+ */
 export async function listSignsOfLife(
   env: Env,
   node: string,
@@ -37,28 +50,37 @@ export async function listSignsOfLife(
 ): Promise<readonly Sign[]> {
   const { ssconf, me, others } = witnesses;
   const config = readGuestConfig(env);
-  const [own, ofOthers, ofInstances] = await Promise.all([
+  const [localSign, witnessSigns, instanceSigns] = await Promise.all([
     findSignOfLife(env, node, ssconf, PROBE_MS),
-    mapLimited(others, AT_ONCE, (other) => askWitness(env, other, node, ssconf)),
+    mapLimited(others, MAX_PARALLEL_PROBES, (other) => askWitness(env, other, node, ssconf)),
     config.kind === 'known'
       ? askInstances(env, config, node, witnesses)
       : [{ kind: 'unasked', text: `its mirrors and instances were not checked: ${config.message}` } as const],
   ]);
-  const ownSigns = own === undefined ? [] : [{ kind: 'host', text: `seen from ${me}, ${own}` } as const];
-  return [...ownSigns, ...ofOthers.flat(), ...ofInstances];
+
+  const signs: Sign[] = [];
+  if (localSign !== undefined) signs.push({ kind: 'host', text: `seen from ${me}, ${localSign}` });
+  return [...signs, ...witnessSigns.flat(), ...instanceSigns];
 }
 
-/** Only one node may have lost its way to the other. noded answers only a master candidate. */
+/**
+ * Asks another member to probe the node, in case only this host has lost its connection to it. The witness
+ * answers only if this host is a master candidate.
+ */
 async function askWitness(env: Env, witness: string, node: string, { primaryIps }: Ssconf): Promise<Sign[]> {
   const noded = { env, address: primaryIps.get(witness) ?? '' };
-  const ran = await askGuestsHook(noded, { kind: 'probe-node', node });
-  if (ran.kind === 'failed') {
-    return [{ kind: 'unasked', text: `${witness} did not say whether it reaches ${node}: ${ran.message}` }];
+  const answer = await askGuestsHook(noded, { kind: 'probe-node', node });
+  if (answer.kind === 'failed') {
+    return [
+      { kind: 'unasked', text: `${witness} did not say whether it reaches ${node}: ${answer.message}` },
+    ];
   }
-  const { signOfLife } = ran.value;
+
+  const { signOfLife } = answer.value;
   return signOfLife === null ? [] : [{ kind: 'host', text: `seen from ${witness}, ${signOfLife}` }];
 }
 
+/** Returns the signs of life from the node's mirrors and guests. */
 async function askInstances(
   env: Env,
   config: GuestConfig,
@@ -67,37 +89,44 @@ async function askInstances(
 ): Promise<Sign[]> {
   const peers = listPeers(config, node, [me, ...others]);
   const guests = (config.nodes.get(node)?.primaries ?? []).filter((name) => !ignored.includes(name));
-  const askPeer = async (peer: GuestNode): Promise<Sign[]> => {
-    const ends = await askMirrors(nodedOf({ env, config }, peer), peer.drbdDisks);
-    if (ends.size === 0) {
-      return [
-        { kind: 'unasked', text: `${peer.name} did not say whether its mirrors are connected to ${node}` },
-      ];
-    }
-    const connected = peer.drbdDisks.filter(({ volume }) => {
-      const device = ends.get(volume)?.device;
-      return device !== undefined && isConnected(device);
-    });
-    return [...new Set(connected.map(({ instance }) => instance))].map((instance) => ({
-      kind: 'mirror',
-      text: `the mirror of ${instance} on ${peer.name} is connected to it`,
-    }));
-  };
-  const found = await Promise.all([
-    mapLimited(peers, AT_ONCE, askPeer),
-    mapLimited(guests, AT_ONCE, (name) => probeGuest(env, config, name)),
+
+  const signs = await Promise.all([
+    mapLimited(peers, MAX_PARALLEL_PROBES, (peer) => askMirrorPeer(env, config, peer, node)),
+    mapLimited(guests, MAX_PARALLEL_PROBES, (name) => probeGuest(env, config, name)),
   ]);
-  return found.flat(2);
+  return signs.flat(2);
 }
 
-/** The living nodes that share a mirror with `node`, each with only these disks. */
+/** Returns a sign for each instance whose mirror on the peer is still connected to the node. */
+async function askMirrorPeer(env: Env, config: GuestConfig, peer: GuestNode, node: string): Promise<Sign[]> {
+  const mirrors = await askMirrors(nodedOf({ env, config }, peer), peer.drbdDisks);
+  if (mirrors.size === 0) {
+    return [
+      { kind: 'unasked', text: `${peer.name} did not say whether its mirrors are connected to ${node}` },
+    ];
+  }
+
+  const connected = new Set<string>();
+  for (const { volume, instance } of peer.drbdDisks) {
+    const device = mirrors.get(volume)?.device;
+    if (device !== undefined && isConnected(device)) connected.add(instance);
+  }
+
+  return [...connected].map((instance) => ({
+    kind: 'mirror',
+    text: `the mirror of ${instance} on ${peer.name} is connected to it`,
+  }));
+}
+
+/** Returns the living nodes that share a mirror with `node`, each with only the shared disks. */
 export function listPeers(
   config: GuestConfig,
   node: string,
   living: readonly string[],
 ): readonly GuestNode[] {
   return living
-    .flatMap((name) => config.nodes.get(name) ?? [])
+    .map((name) => config.nodes.get(name))
+    .filter((peer) => peer !== undefined)
     .map((peer) => ({ ...peer, drbdDisks: peer.drbdDisks.filter((disk) => disk.peer === node) }))
     .filter(({ drbdDisks }) => drbdDisks.length > 0);
 }
@@ -105,14 +134,16 @@ export function listPeers(
 const NICS = v.array(v.object({ ip: v.nullish(v.string()) }));
 
 /**
- * The guests of a node may have a network of their own. As for `gnt-instance add`, the address of an instance is what
- * its name resolves to, and a refused connection counts.
+ * Probes a guest's SSH port, because guests may be reachable over a network of their own. As in
+ * `gnt-instance add`, the instance's name serves as an address, and a refused connection counts as an answer.
  */
 async function probeGuest(env: Env, config: GuestConfig, name: string): Promise<Sign[]> {
-  const nics = v.safeParse(NICS, config.instance(name)?.object.nics);
-  const addresses = [name, ...(nics.success ? nics.output.flatMap(({ ip }) => ip ?? []) : [])];
+  const parsed = v.safeParse(NICS, config.instance(name)?.object.nics);
+  const nics = parsed.success ? parsed.output : [];
+  const nicAddresses = nics.map(({ ip }) => ip).filter((ip) => typeof ip === 'string');
+
   const answers = await Promise.all(
-    addresses.map((address) => env.net.probeTcp(address, SSH_PORT, PROBE_MS)),
+    [name, ...nicAddresses].map((address) => env.net.probeTcp(address, SSH_PORT, PROBE_MS)),
   );
   const isUp = answers.some((answer) => answer.kind === 'ok' || answer.code === 'ECONNREFUSED');
   return isUp ? [{ kind: 'guest', text: `its instance ${name} answers on the network` }] : [];

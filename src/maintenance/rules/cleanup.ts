@@ -1,94 +1,137 @@
-// Finds what a person has set in Pacemaker, and what keeps ganeti-ha from its work until somebody ends it.
+// Finds the manual Pacemaker settings that keep ganeti-ha from working until they are removed.
 
 import { findNode } from '../../cluster/rules/node.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { CommandLine } from '../../env/tools.ts';
 import { isWaitDevice } from '../../fencing/devices.ts';
-import { configuredAgents, configuredResources, INFINITY, isTrue, scoreOf } from '../../pacemaker/cib.ts';
+import {
+  type ConfiguredResource,
+  configuredAgents,
+  configuredResources,
+  INFINITY,
+  isTrue,
+  scoreOf,
+} from '../../pacemaker/cib.ts';
 import { childOf, childrenOf, deleteElement, type XmlElement } from '../../pacemaker/tools.ts';
 
+/** The input of `listHindrances`. */
 export interface CleanupFacts {
   readonly configuration: XmlElement;
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'notInGaneti' | 'states'>;
-  /** Ganeti's name. */
+  /** Ganeti's name of the master. */
   readonly master: string;
-  /** Ganeti's names of the nodes that are known not to be in a `gnt-ha maintenance`, which ends its standby itself. */
+  /**
+   * Ganeti's names of the nodes that are known not to be in `gnt-ha maintenance`, which ends its own standby.
+   */
   readonly inService: readonly string[];
-  /** The ids in corosync.conf. Empty if they are not known. */
+  /** The node IDs in corosync.conf, or an empty list if they are not known. */
   readonly memberIds: readonly string[];
 }
 
-/** One setting. `text` says what it is, and `change` ends it. With an `obstacle` that would do harm now. */
+/** A Pacemaker setting that keeps ganeti-ha from working. */
 export interface Hindrance {
+  /** The description of the setting for the administrator. */
   readonly text: string;
+  /** The command that removes the setting. */
   readonly change: CommandLine;
+  /** Why removing the setting would be harmful now, if it would be. */
   readonly obstacle?: string | undefined;
 }
 
-/** Leaves out all settings of resources that are neither our agents nor fence devices. */
+/**
+ * Returns the blocking settings in the order in which to remove them. Ignores the settings of resources that
+ * are neither our agents nor fence devices.
+ */
 export function listHindrances(facts: CleanupFacts): readonly Hindrance[] {
   return [
     ...listOldEntries(facts),
     ...listBans(facts),
     ...listResourceSettings(facts),
     ...listNodeSettings(facts),
-    // The maintenance mode is the last, so that Pacemaker acts only on the result.
+    // Maintenance mode ends last, so that Pacemaker acts only on the final configuration.
     ...listProperties(facts),
   ];
 }
 
-function listDevices(configuration: XmlElement) {
+function listDevices(configuration: XmlElement): readonly ConfiguredResource[] {
   return configuredResources(configuration).filter(({ settings }) => settings.attributes.class === 'stonith');
 }
 
-/** Returns a text if this name and value are a hindrance. */
-type Describe = (name: string, value: string) => string | false;
+/** An `nvpair` element of the CIB. */
+interface Pair {
+  readonly id: string;
+  readonly name: string;
+  readonly value: string;
+}
 
-function listPairs(element: XmlElement | undefined, set: string, describe: Describe): readonly Hindrance[] {
-  return childrenOf(element, set)
-    .flatMap((pairs) => childrenOf(pairs, 'nvpair'))
-    .flatMap(({ attributes: { id = '', name = '', value = '' } }) => {
-      const text = describe(name, value);
-      return text === false ? [] : { text, change: deleteElement('nvpair', id) };
-    });
+/** Returns the pairs of all sets of one kind, such as `meta_attributes`, below the element. */
+function listPairs(element: XmlElement | undefined, setName: string): readonly Pair[] {
+  const pairs = childrenOf(element, setName).flatMap((set) => childrenOf(set, 'nvpair'));
+  return pairs.map(({ attributes }) => {
+    const { id = '', name = '', value = '' } = attributes;
+    return { id, name, value };
+  });
+}
+
+function filterEnabled(pairs: readonly Pair[], name: string): readonly Pair[] {
+  return pairs.filter((pair) => pair.name === name && isTrue(pair.value));
+}
+
+function planRemoval({ id }: Pair, text: string): Hindrance {
+  return { text, change: deleteElement('nvpair', id) };
 }
 
 function listProperties(facts: CleanupFacts): readonly Hindrance[] {
-  const list = (describe: Describe) =>
-    listPairs(childOf(facts.configuration, 'crm_config'), 'cluster_property_set', describe);
-  const unsafe = list(
-    (name, value) =>
-      ((name === 'startup-fencing' && !isTrue(value)) ||
-        (name === 'no-quorum-policy' && value === 'ignore')) &&
-      `the property ${name}=${value} is set`,
-  );
-  const modes = list(
-    (name, value) => name === 'maintenance-mode' && isTrue(value) && 'the cluster is in maintenance mode',
-  );
-  return [...unsafe, ...modes.map((mode) => ({ ...mode, obstacle: findUnwatchedMaster(facts) }))];
+  const pairs = listPairs(childOf(facts.configuration, 'crm_config'), 'cluster_property_set');
+  const found = pairs
+    .filter(isUnsafeProperty)
+    .map((pair) => planRemoval(pair, `the property ${pair.name}=${pair.value} is set`));
+
+  const obstacle = findUnwatchedMaster(facts);
+  for (const pair of filterEnabled(pairs, 'maintenance-mode')) {
+    found.push({ ...planRemoval(pair, 'the cluster is in maintenance mode'), obstacle });
+  }
+  return found;
 }
 
-/** When Pacemaker stops, it leaves running what it does not manage. If it managed the role again, it would start a second master. */
+function isUnsafeProperty({ name, value }: Pair): boolean {
+  if (name === 'startup-fencing') return !isTrue(value);
+  return name === 'no-quorum-policy' && value === 'ignore';
+}
+
+/**
+ * Returns an obstacle if Pacemaker is stopped on the master. Pacemaker leaves unmanaged resources running
+ * when it stops, so managing the role again would start a second master.
+ */
 function findUnwatchedMaster({ cluster, master }: CleanupFacts): string | undefined {
   const { state, pacemaker } = findNode(cluster, master);
-  return state === 'left' || pacemaker?.pending === true
-    ? `Pacemaker is stopped on the master ${master}, so a second master could start. First run there: systemctl start pacemaker`
-    : undefined;
+  const isPacemakerStopped = state === 'left' || pacemaker?.pending === true;
+  if (!isPacemakerStopped) return undefined;
+
+  return `Pacemaker is stopped on the master ${master}, so a second master could start. First run there: systemctl start pacemaker`;
 }
 
 function listNodeSettings(facts: CleanupFacts): readonly Hindrance[] {
   const { configuration, cluster, master, inService } = facts;
   const entries = childrenOf(childOf(configuration, 'nodes'), 'node');
-  return cluster.states.flatMap(({ node, pacemaker }) => {
+
+  const found: Hindrance[] = [];
+  for (const { node, pacemaker } of cluster.states) {
     const entry = entries.find(({ attributes }) => attributes.uname === pacemaker?.name);
-    const list = (wanted: string, text: string) =>
-      listPairs(entry, 'instance_attributes', (name, value) => name === wanted && isTrue(value) && text);
+    const pairs = listPairs(entry, 'instance_attributes');
+
+    if (inService.includes(node)) {
+      for (const pair of filterEnabled(pairs, 'standby')) {
+        found.push(planRemoval(pair, `${node} is in standby`));
+      }
+    }
+
     const obstacle = node === master ? findUnwatchedMaster(facts) : undefined;
-    return [
-      ...(inService.includes(node) ? list('standby', `${node} is in standby`) : []),
-      ...list('maintenance', `${node} is in maintenance mode`).map((mode) => ({ ...mode, obstacle })),
-    ];
-  });
+    for (const pair of filterEnabled(pairs, 'maintenance')) {
+      found.push({ ...planRemoval(pair, `${node} is in maintenance mode`), obstacle });
+    }
+  }
+  return found;
 }
 
 function listResourceSettings(facts: CleanupFacts): readonly Hindrance[] {
@@ -96,23 +139,35 @@ function listResourceSettings(facts: CleanupFacts): readonly Hindrance[] {
   const obstacle = findUnwatchedMaster(facts);
   const resources = [...configuredAgents(configuration), ...listDevices(configuration)];
   const elements = new Set(resources.flatMap(({ settings, containers }) => [...containers, settings]));
-  return [...elements].flatMap((element) => {
+
+  const found: Hindrance[] = [];
+  for (const element of elements) {
     const { id } = element.attributes;
-    const describeDisabled: Describe = (name, value) =>
-      name === 'target-role' && /^(stopped|unpromoted|slave)$/i.test(value) && `${id} is disabled`;
-    const describeUnmanaged: Describe = (name, value) =>
-      (name === 'is-managed' ? !isTrue(value) : name === 'maintenance' && isTrue(value)) &&
-      `${id} is unmanaged`;
-    return [
-      ...listPairs(element, 'meta_attributes', describeDisabled),
-      ...listPairs(element, 'meta_attributes', describeUnmanaged).map((found) => ({ ...found, obstacle })),
-    ];
-  });
+    const pairs = listPairs(element, 'meta_attributes');
+
+    for (const pair of pairs.filter(isDisabledSetting)) {
+      found.push(planRemoval(pair, `${id} is disabled`));
+    }
+    for (const pair of pairs.filter(isUnmanagedSetting)) {
+      found.push({ ...planRemoval(pair, `${id} is unmanaged`), obstacle });
+    }
+  }
+  return found;
+}
+
+function isDisabledSetting({ name, value }: Pair): boolean {
+  return name === 'target-role' && /^(stopped|unpromoted|slave)$/i.test(value);
+}
+
+function isUnmanagedSetting({ name, value }: Pair): boolean {
+  if (name === 'is-managed') return !isTrue(value);
+  return name === 'maintenance' && isTrue(value);
 }
 
 /**
- * `cli-` begins the constraints that a move or a ban leaves behind. Other bans may be wanted: of a fence device from its
- * own node, or of our agents from a host that is not in Ganeti.
+ * Returns the location constraints that are left over from a manual move or ban (their IDs begin with
+ * `cli-`), or that ban a resource from a node which needs it. Other bans may be intended: of a fence device
+ * from its own node, or of our agents from a host that is not in Ganeti.
  */
 function listBans({ configuration, cluster }: CleanupFacts): readonly Hindrance[] {
   const agents = configuredAgents(configuration).flatMap(({ id, containers }) => [
@@ -120,20 +175,26 @@ function listBans({ configuration, cluster }: CleanupFacts): readonly Hindrance[
     ...containers.map(({ attributes }) => attributes.id),
   ]);
   const devices = listDevices(configuration).map(({ id }) => id);
-  return childrenOf(childOf(configuration, 'constraints'), 'rsc_location').flatMap(({ attributes }) => {
+
+  const found: Hindrance[] = [];
+  for (const { attributes } of childrenOf(childOf(configuration, 'constraints'), 'rsc_location')) {
     const { id = '', rsc = '', node = '', score } = attributes;
     const isLeftOver = id.startsWith('cli-') && [...agents, ...devices].includes(rsc);
     const isNeededThere = isWaitDevice(rsc) || (agents.includes(rsc) && !cluster.notInGaneti.includes(node));
-    return isLeftOver || (isNeededThere && scoreOf(score) <= -INFINITY)
-      ? {
-          text: `the constraint ${id} limits where ${rsc} may run`,
-          change: deleteElement('rsc_location', id),
-        }
-      : [];
-  });
+    const isBan = scoreOf(score) <= -INFINITY;
+
+    if (isLeftOver || (isNeededThere && isBan)) {
+      const text = `the constraint ${id} limits where ${rsc} may run`;
+      found.push({ text, change: deleteElement('rsc_location', id) });
+    }
+  }
+  return found;
 }
 
-/** A node that was installed again with another id has two entries. Only the id tells them apart (2.1.5 and 3.0, tried). */
+/**
+ * Returns Pacemaker's entries for node IDs that corosync.conf no longer has. A node that was reinstalled with
+ * a new ID has two entries, and only the ID distinguishes them (observed with Pacemaker 2.1.5 and 3.0).
+ */
 function listOldEntries({ cluster: { answer }, memberIds }: CleanupFacts): readonly Hindrance[] {
   const nodes = answer.kind === 'ok' && memberIds.length > 0 ? answer.state.nodes : [];
   return nodes

@@ -1,20 +1,24 @@
-// What a step of a maintenance will have changed. So all steps can be shown, and checked before the first.
+// Predicts the effect of each maintenance step, so that all steps can be shown and checked in advance.
 
 import { DONE, type Failure, failure } from '../../env/attempt.ts';
 import { placeAll } from '../../placement/rules/place.ts';
 import { maintenanceTag, rehearsalTag } from '../../state/maintenance-tags.ts';
-import {
-  decideOn,
-  explainNoMigration,
-  listRequests,
-  type MaintainedNode,
-  type MaintenanceFacts,
-  type MaintenanceStep,
-  type Move,
-} from './steps.ts';
+import type { MaintainedNode, MaintenanceFacts, Move } from './facts.ts';
+import { explainNoMigration, listRequests } from './moves.ts';
+import { decideOn, type MaintenanceStep } from './steps.ts';
+
+/** The predicted course of a maintenance. */
+interface PredictedSteps {
+  /** One line for each change, as a dry run prints it. */
+  readonly lines: readonly string[];
+  /** The step at which the prediction stops. */
+  readonly last: Extract<MaintenanceStep, { readonly kind: 'done' | 'wait' | 'refuse' }>;
+  /** The facts after all changes. */
+  readonly facts: MaintenanceFacts;
+}
 
 /**
- * Takes all steps of `decideOn` in thought. Returns the facts at their end, or why the node would not be empty then.
+ * Simulates the emptying of a node. Returns the facts at the end, or why the node would not be empty.
  * Scenario: `a-maintenance-leaves-guests-that-do-not-run-and-fails-at-a-paused-one`.
  */
 export function predictEmptying(
@@ -23,19 +27,25 @@ export function predictEmptying(
   const { facts, last } = predictSteps(predictWaits(first), decideOn);
   if (last.kind === 'refuse') return failure(`${first.node.name} could not be emptied: ${last.text}`);
   if (last.kind !== 'done' || last.left.length === 0) return { kind: 'emptied', facts };
+
   return failure(
     `These instances cannot migrate from ${first.node.name}: ${last.left.join('; ')}. If they may stop for a while, add --failover.`,
   );
 }
 
-/** Assumes that each step succeeds. Returns a line for each, the step that ends them, and the facts at that point. */
-export function predictSteps(first: MaintenanceFacts, decide: typeof decideOn) {
+/**
+ * Simulates the steps that `decide` chooses, assuming that each succeeds, until it ends, waits or refuses.
+ */
+export function predictSteps(first: MaintenanceFacts, decide: typeof decideOn): PredictedSteps {
   const lines: string[] = [];
-  for (let facts = first; ; ) {
+  let facts = first;
+
+  for (;;) {
     const step = decide(facts);
     if (step.kind === 'done' || step.kind === 'wait' || step.kind === 'refuse') {
       return { lines, last: step, facts };
     }
+
     if (step.kind === 'move') {
       lines.push(...step.moves.map(({ instance, text }) => `${instance} ${text}`));
     } else {
@@ -45,32 +55,35 @@ export function predictSteps(first: MaintenanceFacts, decide: typeof decideOn) {
   }
 }
 
-/** Jobs and resyncs end by themselves, and must not hide what comes after them. Nobody knows where a job leaves its instance. */
+/**
+ * Returns the facts as they will be once all jobs and resyncs have ended, so that a wait does not hide a
+ * later obstacle. Instances with a job are left out, because it is unknown where the job will leave them.
+ */
 function predictWaits(facts: MaintenanceFacts): MaintenanceFacts {
-  const { node, instances } = facts;
-  const open = new Set(
-    instances.flatMap(({ name, state: { kind } }) =>
-      kind === 'busy' || kind === 'interrupted' ? [name] : [],
-    ),
+  const { node } = facts;
+  const unpredictable = new Set(
+    facts.instances
+      .filter(({ state }) => state.kind === 'busy' || state.kind === 'interrupted')
+      .map(({ name }) => name),
   );
+
   const inSync = { resyncPercent: undefined, badCopies: undefined };
-  return {
-    ...facts,
-    busy: undefined,
-    node: { ...node, guests: node.guests.filter((name) => !open.has(name)) },
-    instances: instances
-      .filter(({ name }) => !open.has(name))
-      .map((instance) => (instance.resyncPercent === undefined ? instance : { ...instance, ...inSync })),
-  };
+  const instances = facts.instances
+    .filter(({ name }) => !unpredictable.has(name))
+    .map((instance) => (instance.resyncPercent === undefined ? instance : { ...instance, ...inSync }));
+  const guests = node.guests.filter((name) => !unpredictable.has(name));
+
+  return { ...facts, busy: undefined, node: { ...node, guests }, instances };
 }
 
-/** The facts after a successful step. So all steps can be shown before the first one is done. */
+/** Returns the facts as they will be after the step has succeeded. */
 export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): MaintenanceFacts {
   const { node } = facts;
   const after = (change: Partial<MaintainedNode>): MaintenanceFacts => ({
     ...facts,
     node: { ...node, ...change },
   });
+
   switch (step.kind) {
     case 'mark':
       return after({
@@ -103,18 +116,18 @@ function predictMoves(facts: MaintenanceFacts, moves: readonly Move[]): Maintena
   const { node, places, instances } = facts;
   const moved = new Set(moves.map(({ instance }) => instance));
   const placements = placeAll(places, node.drained ? listRequests(facts) : []);
+
   const settled = new Map(facts.settled);
   for (const instance of instances) {
     const placement = placements.get(instance.name);
     if (moved.has(instance.name)) {
       settled.set(instance.name, DONE);
-    }
-    // An instance without a place is settled as failed. Otherwise it could get a place that the moved instances have
-    // just taken.
-    else if (placement?.kind === 'no-place') {
+    } else if (placement?.kind === 'no-place') {
+      // Record the failure, or the next round would offer this instance the room that the others have taken.
       settled.set(instance.name, failure(explainNoMigration(instance, placement, places)));
     }
   }
+
   return {
     ...facts,
     node: { ...node, guests: node.guests.filter((name) => !moved.has(name)) },

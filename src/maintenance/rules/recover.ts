@@ -15,23 +15,27 @@ import { isAllowed, type Situation } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import { describeProblem } from '../../problems/problem.ts';
 
+/** The input of `listRecoveryObstacles`. */
 export interface RecoveryFacts {
   readonly snapshot: NodesSnapshot;
-  /** Undefined if Pacemaker did not answer. */
+  /** Where Pacemaker runs our resources, or undefined if Pacemaker did not answer. */
   readonly placement: ResourcePlacement | undefined;
-  /** Whether Pacemaker runs the master role on Ganeti's master. Null if that is not known. */
+  /** Whether Pacemaker runs the master role on Ganeti's master, or null if that is not known. */
   readonly mastersAgree: boolean | null;
-  /** Also known without a master: each candidate has that flag. */
+  /** Whether the job queue is drained. Each candidate has a copy of that flag, so no master is needed. */
   readonly isQueueDrained: boolean;
-  /** Corosync has `two_node`. Then a node lacks the quorum only while it waits for the other one after its start. */
+  /**
+   * Whether Corosync has `two_node`, with which a node lacks quorum only until it has first seen its peer.
+   */
   readonly isTwoNode: boolean;
 }
 
-/** Returns all that would stop the recovery of these nodes, each with its remedy. `nodes`: Ganeti's names. */
+/** Returns everything that would stop the recovery of these Ganeti nodes, each with its remedy. */
 export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
   const { snapshot, isQueueDrained } = facts;
   const { answer } = snapshot.cluster;
   if (answer.kind === 'unavailable') return [describeProblem(describeSilentPacemaker(answer.message))];
+
   const situation = assessSituation('person', {
     ...snapshot,
     clusterTags: snapshot.ssconf.clusterTags,
@@ -43,20 +47,24 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
       'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back. If they stay down, see: gnt-ha why GNH102',
     ];
   }
-  const ofNodes = nodes.flatMap((node) => findNodeObstacle(node, snapshot) ?? []);
-  if (ofNodes.length > 0) return ofNodes;
-  const ofCluster = [
-    ...listPauseObstacles(situation),
-    ...(isQueueDrained ? [describeProblem(describeDrainedQueue())] : []),
-    ...listLoweredProtection(snapshot)
-      .filter(({ code }) => code === Reason.repairsOff)
-      .map(describeProblem),
-  ];
-  // Without quorum no agent runs, so their rules cannot be asked yet.
-  return ofCluster.length > 0 || !answer.state.quorum ? ofCluster : listLaterObstacles(nodes, facts);
+
+  const nodeObstacles = nodes
+    .map((node) => findNodeObstacle(node, snapshot))
+    .filter((text) => text !== undefined);
+  if (nodeObstacles.length > 0) return nodeObstacles;
+
+  const clusterObstacles = [...listPauseObstacles(situation)];
+  if (isQueueDrained) clusterObstacles.push(describeProblem(describeDrainedQueue()));
+  for (const problem of listLoweredProtection(snapshot)) {
+    if (problem.code === Reason.repairsOff) clusterObstacles.push(describeProblem(problem));
+  }
+  if (clusterObstacles.length > 0) return clusterObstacles;
+
+  // Without quorum no agent runs, so their decisions cannot be predicted yet.
+  return answer.state.quorum ? listLaterObstacles(nodes, facts) : [];
 }
 
-/** The author of a pause may be about to boot the node. Returns one text during a pause, and none otherwise. */
+/** Returns one obstacle during a pause, because the author of the pause may be about to boot the node. */
 export function listPauseObstacles({ conditions }: Situation<'pause'>): readonly string[] {
   const pause = conditions.find(({ kind }) => kind === 'pause');
   return pause ? [`No recovery can start now (${pause.text}). To end the pause: gnt-ha resume`] : [];
@@ -64,7 +72,9 @@ export function listPauseObstacles({ conditions }: Situation<'pause'>): readonly
 
 type AgentFacts = Pick<RecoveryFacts, 'snapshot' | 'placement'>;
 
-/** On how many members ganeti-node runs. Pacemaker also lists it as started on a lost node, which does not count. */
+/**
+ * Returns on how many members ganeti-node runs. Pacemaker also lists it on lost nodes, which do not count.
+ */
 export function countRunningAgents({ snapshot, placement }: AgentFacts): 'none' | 'some' | 'all' {
   const started = placement?.instances.filter(
     ({ type, role }) => type === 'ganeti-node' && role === 'Started',
@@ -73,81 +83,108 @@ export function countRunningAgents({ snapshot, placement }: AgentFacts): 'none' 
   const running = members.filter(({ pacemaker }) =>
     started?.some(({ nodes }) => nodes[0] === pacemaker?.name),
   );
-  return running.length === 0 ? 'none' : running.length < members.length ? 'some' : 'all';
+
+  if (running.length === 0) return 'none';
+  return running.length < members.length ? 'some' : 'all';
 }
 
-/** After a cold start or a loss of quorum, Pacemaker starts no agent until it has fenced all lost nodes. */
+/**
+ * Whether Pacemaker holds back all agents only because these nodes are not fenced. After a cold start or a
+ * loss of quorum, Pacemaker starts no agent until it has fenced all lost nodes.
+ */
 export function areAgentsWaiting(nodes: readonly string[], facts: AgentFacts): boolean {
   const unclean = facts.snapshot.cluster.states.filter(({ pacemaker }) => pacemaker?.unclean);
-  const isForThese = unclean.length > 0 && unclean.every(({ node }) => nodes.includes(node));
-  return isForThese && facts.placement !== undefined && countRunningAgents(facts) === 'none';
+  const areOnlyTheseUnclean = unclean.length > 0 && unclean.every(({ node }) => nodes.includes(node));
+  return areOnlyTheseUnclean && facts.placement !== undefined && countRunningAgents(facts) === 'none';
 }
 
 function findNodeObstacle(node: string, { cluster }: NodesSnapshot): string | undefined {
-  const seen = findNode(cluster, node);
-  const why = explainNodeState(seen);
-  if (seen.state === 'member') {
+  const observed = findNode(cluster, node);
+  const why = explainNodeState(observed);
+  if (observed.state === 'member') {
     return `${node} is up: ${why}. If you have just switched it off, wait ten seconds`;
   }
-  return hasReason(seen, 'maintenance') || seen.pacemaker === undefined
-    ? `${why}. See: gnt-ha check`
-    : undefined;
+
+  const isUnmanaged = hasReason(observed, 'maintenance') || observed.pacemaker === undefined;
+  return isUnmanaged ? `${why}. See: gnt-ha check` : undefined;
 }
 
-/** Asks the rules of the master role and of the offline mark, as if the nodes were fenced. */
+/** Predicts what would block the master role or the offline jobs once the nodes count as fenced. */
 function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
   const { snapshot } = facts;
-  const states = snapshot.cluster.states.map((seen) =>
-    nodes.includes(seen.node) ? assumeState(seen, 'fenced', `${seen.node} would count as fenced`) : seen,
+  const states = snapshot.cluster.states.map((state) =>
+    nodes.includes(state.node) ? assumeState(state, 'fenced', `${state.node} would count as fenced`) : state,
   );
   const after = { ...snapshot, cluster: { ...snapshot.cluster, states } };
-  const next = findNextMaster(nodes, { ...facts, snapshot: after }, areAgentsWaiting(nodes, facts));
-  if (next.kind === 'failed') return [next.message];
-  return decideOffline({ ...buildOfflineInput(after, states), master: next.value }).flatMap((decision) =>
-    decision.kind === 'blocked' && nodes.includes(decision.node)
-      ? [describeProblem(describeBlocked(decision, after.cluster))]
-      : [],
-  );
+
+  const nextMaster = findNextMaster(nodes, { ...facts, snapshot: after }, areAgentsWaiting(nodes, facts));
+  if (nextMaster.kind === 'failed') return [nextMaster.message];
+
+  return decideOffline({ ...buildOfflineInput(after, states), master: nextMaster.value })
+    .filter((decision) => decision.kind === 'blocked')
+    .filter(({ node }) => nodes.includes(node))
+    .map((decision) => describeProblem(describeBlocked(decision, after.cluster)));
 }
 
+/** Returns the node that will be the master after the recovery, or why there will be no working master. */
 function findNextMaster(
   nodes: readonly string[],
-  { snapshot, placement, mastersAgree }: RecoveryFacts,
-  isWaiting: boolean,
+  facts: RecoveryFacts,
+  areAgentsHeld: boolean,
 ): Result<string> {
-  const { ssconf, cluster, onMaster, ganeti } = snapshot;
-  const { masterNode: master } = ssconf;
-  const state = findNodeState(cluster, master);
-  if (state === 'member') {
-    if (isWaiting) return { kind: 'ok', value: master };
-    // One of two nodes cannot win Ganeti's vote, so its luxid starts only after the confirmation.
-    // Scenario: `recover-lets-the-master-of-two-nodes-go-on-that-has-booted-alone`.
-    if (onMaster && ganeti === undefined) {
-      return decideNoVoting(cluster, ssconf, master).kind === 'needed'
-        ? { kind: 'ok', value: master }
-        : failure('luxid does not answer. See: gnt-cluster master-ping');
+  const master = facts.snapshot.ssconf.masterNode;
+
+  switch (findNodeState(facts.snapshot.cluster, master)) {
+    case 'member': {
+      const obstacle = areAgentsHeld ? undefined : findMasterObstacle(facts);
+      return obstacle === undefined ? { kind: 'ok', value: master } : failure(obstacle);
     }
-    // The role may be starting, after an earlier call has replaced the master.
-    const isStarting = placement?.instances.some(({ role }) => role === 'Starting') === true;
-    return mastersAgree === true || isStarting
-      ? { kind: 'ok', value: master }
-      : failure(`Pacemaker does not run the master role on ${master}. See: gnt-ha status`);
+    case 'fenced':
+      return findSuccessor(facts, areAgentsHeld);
+    default: {
+      const allNodes = [master, ...nodes].join(' ');
+      return failure(
+        `The master ${master} is gone, too. If it is off as well, run: gnt-ha recover ${allNodes}`,
+      );
+    }
   }
-  if (state !== 'fenced') {
-    return failure(
-      `The master ${master} is gone, too. If it is off as well, run: gnt-ha recover ${[master, ...nodes].join(' ')}`,
-    );
+}
+
+/** Returns why a master that is still a member could not carry out the recovery. */
+function findMasterObstacle({ snapshot, placement, mastersAgree }: RecoveryFacts): string | undefined {
+  const { ssconf, cluster, onMaster, ganeti } = snapshot;
+
+  // One of two nodes cannot win Ganeti's vote, so its luxid starts only after the confirmation.
+  // Scenario: `recover-lets-the-master-of-two-nodes-go-on-that-has-booted-alone`.
+  const isLuxidSilent = onMaster && ganeti === undefined;
+  if (isLuxidSilent) {
+    const willSkipVote = decideNoVoting(cluster, ssconf, ssconf.masterNode).kind === 'needed';
+    return willSkipVote ? undefined : 'luxid does not answer. See: gnt-cluster master-ping';
   }
-  // The recovery makes Pacemaker forget failed starts, and start the agents that wait for it.
-  const retried = placement && {
+
+  // The role may be starting, after an earlier call has replaced the master.
+  const isStarting = placement?.instances.some(({ role }) => role === 'Starting') === true;
+  if (mastersAgree === true || isStarting) return undefined;
+
+  return `Pacemaker does not run the master role on ${ssconf.masterNode}. See: gnt-ha status`;
+}
+
+/** Returns the node that will take over from a fenced master, or why none can. */
+function findSuccessor({ snapshot, placement }: RecoveryFacts, areAgentsHeld: boolean): Result<string> {
+  const { ssconf, cluster } = snapshot;
+
+  // The recovery makes Pacemaker forget failed starts, and start the agents that it has held back.
+  const placementAfter = placement && {
     ...placement,
     bans: placement.bans.filter(({ kind }) => kind !== 'failed'),
-    instances: placement.instances.filter(({ type }) => !isWaiting || type !== 'ganeti-node'),
+    instances: placement.instances.filter(({ type }) => !areAgentsHeld || type !== 'ganeti-node'),
   };
-  const successors = successorsOf(ssconf, cluster, retried);
+  const successors = successorsOf(ssconf, cluster, placementAfter);
   if (successors === undefined) return failure('Pacemaker reports no master role. See: gnt-ha check');
+
   const [next] = successors.able;
   if (next === undefined) return failure(describeProblem(describeNoSuccessor(successors)));
+
   const vote = decideNoVoting(cluster, ssconf, next);
   return vote.kind === 'refused' ? failure(describeProblem(vote.reason)) : { kind: 'ok', value: next };
 }

@@ -1,20 +1,25 @@
-// How the commands for planned work tell a wait for resyncs.
+// Describes the progress of the DRBD resyncs for which planned work is waiting.
 
 import { listSome } from '../../env/format.ts';
 
+/** An instance, with the progress of its DRBD resync if it has one. */
 export interface Resyncing {
   readonly name: string;
-  /** How far its resync is, in whole percent. Undefined without a resync. */
+  /** The progress of the resync in whole percent, or undefined if none is running. */
   readonly resyncPercent?: number | undefined;
 }
 
 /**
- * Undefined if none of these instances has a resync. The text changes with the progress. A wait is given up only if its
- * text stays the same, so this one lasts as long as DRBD gets on. Scenario: `a-maintenance-waits-for-a-long-resync`.
+ * Describes the mean progress of the instances' resyncs, or returns undefined if there are none. A wait
+ * times out only while its text stays the same, so this one lasts as long as DRBD makes progress.
+ * Scenario: `a-maintenance-waits-for-a-long-resync`.
  */
 export function describeResyncs(instances: readonly Resyncing[]): string | undefined {
-  const open = instances.filter(({ resyncPercent }) => resyncPercent !== undefined);
-  if (open.length === 0) return undefined;
-  const mean = Math.floor(open.reduce((sum, { resyncPercent = 0 }) => sum + resyncPercent, 0) / open.length);
-  return `the resync of ${listSome(open.map(({ name }) => name))} is at ${mean}%`;
+  const syncing = instances.filter(({ resyncPercent }) => resyncPercent !== undefined);
+  if (syncing.length === 0) return undefined;
+
+  const total = syncing.reduce((sum, { resyncPercent = 0 }) => sum + resyncPercent, 0);
+  const meanPercent = Math.floor(total / syncing.length);
+  const names = listSome(syncing.map(({ name }) => name));
+  return `the resync of ${names} is at ${meanPercent}%`;
 }

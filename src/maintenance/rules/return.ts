@@ -7,18 +7,22 @@ import type { PlacementFacts } from '../../placement/facts.ts';
 import { findObjectionsToReturn } from '../../placement/rules/place.ts';
 import { readRepairTagState } from '../../repair/tags.ts';
 import { findDeparturesSince, KEEP_VOLUMES, replacedTag } from '../../state/departure-tags.ts';
+import type { MaintainedInstance } from './facts.ts';
 import { describeResyncs } from './resync.ts';
-import type { MaintainedInstance } from './steps.ts';
 
+/** An instance that may return to a readmitted node, or may have left volumes there. */
 export interface ReturningInstance extends MaintainedInstance {
   readonly mirror: MirrorState;
   readonly givenUp?: ObservedMirror['givenUp'];
-  /** Its primary node is in the group of the node. */
+  /** Whether the instance's primary node is in the same group as the readmitted node. */
   readonly isInGroup: boolean;
-  /** Volumes on the node that have the names of its disks, although it has no disk there. Undefined if not known. */
+  /**
+   * The leftover volumes on the readmitted node that are named like the instance's disks, if they are known.
+   */
   readonly oldVolumes: readonly string[] | undefined;
 }
 
+/** The input of `planReturns`. */
 export interface ReturnFacts {
   readonly node: string;
   readonly instances: readonly ReturningInstance[];
@@ -27,13 +31,17 @@ export interface ReturnFacts {
   readonly removesVolumes: boolean;
 }
 
+/** One step of an instance's return to a readmitted node. */
 export type ReturnStep =
   | { readonly kind: 'remove-volumes'; readonly volumes: readonly string[] }
-  /** `mirror`: the node becomes its secondary node. `connect`: it is that already. `move`: the instance is stopped. */
+  /**
+   * A change of the instance's nodes. `mirror` makes the node the secondary, `connect` reconnects an existing
+   * mirror on it, and `move` fails over a stopped instance.
+   */
   | { readonly kind: 'mirror' | 'connect' | 'migrate' | 'move' }
   | { readonly kind: 'untag'; readonly tags: readonly string[] };
 
-/** What is still to do for one instance. Only the first step is taken; then everything is observed again. */
+/** The remaining steps for one instance. Only the first is taken, and then everything is observed again. */
 export interface ReturnPlan {
   readonly instance: string;
   readonly steps: readonly ReturnStep[];
@@ -43,59 +51,81 @@ export interface ReturnPlan {
   readonly left: readonly string[];
 }
 
-/** Has only the instances for which something is to do, or to tell. */
+/** Plans the moves back to the node, and the removal of old volumes. Unaffected instances get no plan. */
 export function planReturns(facts: ReturnFacts): readonly ReturnPlan[] {
-  const { node, instances, places, bringsBack, removesVolumes } = facts;
-  const away = instances.filter(({ tags }) => bringsBack && findDeparturesSince(tags, node).length > 0);
-  const movable = away.filter(
-    (instance) => instance.primary !== node && findObstacle(instance, facts) === undefined,
-  );
-  const objections = findObjectionsToReturn(
-    places,
-    movable.map(({ name }) => name),
-    node,
-  );
-  return instances.flatMap((instance): readonly ReturnPlan[] => {
-    const { name, state, mirror, tags, oldVolumes } = instance;
-    const isRemoving = removesVolumes && (oldVolumes?.length !== 0 || tags.includes(replacedTag(node)));
-    if (!isRemoving && !away.includes(instance)) return [];
-    const wait = (text: string) => [{ ...NOTHING, instance: name, wait: text }];
-    if (state.kind === 'busy' || state.kind === 'interrupted') return wait(describeState(state));
-    // The repair tries this node next. Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
-    if (state.kind === 'down' && away.includes(instance) && readRepairTagState(tags).active !== undefined) {
-      return wait('its repair has not started it yet. See: gnt-ha status --all');
+  const { node, instances, places, bringsBack } = facts;
+  const departed = instances.filter(({ tags }) => bringsBack && findDeparturesSince(tags, node).length > 0);
+  const movable = departed
+    .filter((instance) => instance.primary !== node && findObstacle(instance, facts) === undefined)
+    .map(({ name }) => name);
+  const objections = findObjectionsToReturn(places, movable, node);
+
+  const plans: ReturnPlan[] = [];
+  for (const instance of instances) {
+    const { name } = instance;
+    const isReturning = departed.includes(instance);
+    const isRemoving = facts.removesVolumes && mayHaveLeftovers(instance, node);
+    if (!isReturning && !isRemoving) continue;
+
+    const wait = findWait(instance, isReturning);
+    if (wait !== undefined) {
+      plans.push({ ...NOTHING, instance: name, wait });
+      continue;
     }
-    if (mirror === 'syncing') return wait(describeResyncs([instance]) ?? 'its mirror is resyncing');
+
     const removal = isRemoving ? planRemoval(instance, node) : NOTHING;
-    const moves = away.includes(instance) ? planMovesHome(instance, facts, objections.get(name)) : NOTHING;
-    return [
-      { instance: name, steps: [...removal.steps, ...moves.steps], left: [...removal.left, ...moves.left] },
-    ];
-  });
+    const moves = isReturning ? planMovesHome(instance, facts, objections.get(name)) : NOTHING;
+    plans.push({
+      instance: name,
+      steps: [...removal.steps, ...moves.steps],
+      left: [...removal.left, ...moves.left],
+    });
+  }
+  return plans;
 }
 
 type PlanPart = Pick<ReturnPlan, 'steps' | 'left'>;
 
 const NOTHING: PlanPart = { steps: [], left: [] };
 
+/** Whether the instance may have old volumes on the node, or still has the tag that refers to them. */
+function mayHaveLeftovers({ oldVolumes, tags }: ReturningInstance, node: string): boolean {
+  return oldVolumes === undefined || oldVolumes.length > 0 || tags.includes(replacedTag(node));
+}
+
+/** Returns what has to end before any step is taken for the instance. */
+function findWait(instance: ReturningInstance, isReturning: boolean): string | undefined {
+  const { state, mirror, tags } = instance;
+  if (state.kind === 'busy' || state.kind === 'interrupted') return describeState(state);
+
+  // An active repair will try the readmitted node next.
+  // Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
+  const isUnderRepair = state.kind === 'down' && readRepairTagState(tags).active !== undefined;
+  if (isReturning && isUnderRepair) return 'its repair has not started it yet. See: gnt-ha status --all';
+
+  if (mirror === 'syncing') return describeResyncs([instance]) ?? 'its mirror is resyncing';
+  return undefined;
+}
+
 function planRemoval(instance: ReturningInstance, node: string): PlanPart {
-  const { tags, oldVolumes: volumes = [] } = instance;
+  const volumes = instance.oldVolumes ?? [];
   const doubt = findDoubtAboutVolumes(instance, node);
   if (doubt !== undefined) {
     const remedy =
       volumes.length === 0 ? '' : `. If you do not need them: ssh ${node} lvremove -f ${volumes.join(' ')}`;
     return { steps: [], left: [`keeps its old volumes: ${doubt}${remedy}`] };
   }
-  const removal: readonly ReturnStep[] = volumes.length === 0 ? [] : [{ kind: 'remove-volumes', volumes }];
-  return {
-    steps: [...removal, { kind: 'untag', tags: tags.filter((tag) => tag === replacedTag(node)) }],
-    left: [],
-  };
+
+  const steps: ReturnStep[] = [];
+  if (volumes.length > 0) steps.push({ kind: 'remove-volumes', volumes });
+  steps.push({ kind: 'untag', tags: instance.tags.filter((tag) => tag === replacedTag(node)) });
+  return { steps, left: [] };
 }
 
 /**
- * The name of a volume proves whose it is, but not that its data is anywhere else. A reinstalled instance has volumes of
- * the same names. Scenario: `old-volumes-stay-if-a-repair-has-given-up-their-data`.
+ * Returns why the instance's old volumes must not be removed, or undefined if that is safe. A volume's name
+ * shows its owner, but not that its data exists elsewhere: a reinstalled instance reuses the same names.
+ * Scenario: `old-volumes-stay-if-a-repair-has-given-up-their-data`.
  */
 function findDoubtAboutVolumes(
   { tags, state, mirror, oldVolumes }: ReturningInstance,
@@ -103,8 +133,10 @@ function findDoubtAboutVolumes(
 ): string | undefined {
   if (oldVolumes === undefined) return `${node} does not list its volumes`;
   if (oldVolumes.length === 0) return undefined;
+
   if (tags.includes(KEEP_VOLUMES)) return `they may have data that a repair has given up (${KEEP_VOLUMES})`;
   if (!tags.includes(replacedTag(node))) return 'no repair has recorded that it made a new copy of them';
+
   if (state.kind !== 'running') return describeState(state);
   return mirror === 'in-sync' ? undefined : 'it does not have two other copies that are in sync';
 }
@@ -117,18 +149,24 @@ function planMovesHome(
   const { storage, state, primary, secondary, mirror, tags } = instance;
   const { node } = facts;
   const untag = { kind: 'untag', tags: findDeparturesSince(tags, node) } as const;
+
   if (primary === node) {
-    return ['running', 'stopped', 'user-down'].includes(state.kind)
-      ? { steps: [untag], left: [] }
-      : { steps: [], left: [`is back, but ${describeState(state)}`] };
+    const isSettled = state.kind === 'running' || state.kind === 'stopped' || state.kind === 'user-down';
+    if (isSettled) return { steps: [untag], left: [] };
+    return { steps: [], left: [`is back, but ${describeState(state)}`] };
   }
+
   const obstacle = findObstacle(instance, facts) ?? objection;
   if (obstacle !== undefined) return { steps: [], left: [`stays on ${primary}: ${obstacle}`] };
-  const last = [{ kind: state.kind === 'running' ? 'migrate' : 'move' }, untag] as const;
-  if (storage === 'shared' || (secondary === node && mirror === 'in-sync')) return { steps: last, left: [] };
-  return { steps: [{ kind: secondary === node ? 'connect' : 'mirror' }, ...last], left: [] };
+
+  const steps: ReturnStep[] = [];
+  const hasCurrentDataOnNode = storage === 'shared' || (secondary === node && mirror === 'in-sync');
+  if (!hasCurrentDataOnNode) steps.push({ kind: secondary === node ? 'connect' : 'mirror' });
+  steps.push({ kind: state.kind === 'running' ? 'migrate' : 'move' }, untag);
+  return { steps, left: [] };
 }
 
+/** Returns why the instance cannot move back to the node, or undefined if it can. */
 function findObstacle(
   instance: ReturningInstance,
   { node, removesVolumes }: ReturnFacts,
@@ -136,23 +174,30 @@ function findObstacle(
   const { storage, state, secondary, mirror, isInGroup, oldVolumes } = instance;
   if (!isInGroup) return 'that is another node group';
   if (storage === 'local') return 'it has only local disks';
-  // Only a mirror that is in use shows whether it is in sync.
-  if (state.kind !== 'running' && !(state.kind === 'stopped' && storage === 'shared')) {
-    return describeState(state);
-  }
+
+  // A mirrored instance has to be running, because only a mirror in use shows whether it is in sync.
+  const isMovable = state.kind === 'running' || (state.kind === 'stopped' && storage === 'shared');
+  if (!isMovable) return describeState(state);
+
   if (instance.givenUp?.node === node) {
     return `${describeGivenUp(instance.givenUp)}. See: gnt-ha status --all`;
   }
-  if (storage === 'shared' || secondary === node) return undefined;
+
+  const needsNewMirror = storage !== 'shared' && secondary !== node;
+  if (!needsNewMirror) return undefined;
   if (mirror !== 'in-sync') return 'its mirror is not in sync';
   if (oldVolumes?.length === 0) return undefined;
+
   const obstacle = `its old volumes on ${node} are in the way of a new mirror`;
   const doubt = findDoubtAboutVolumes(instance, node);
   if (removesVolumes) return doubt && obstacle;
   return doubt === undefined ? `${obstacle}. Add: --remove-old-volumes` : `${obstacle}, and ${doubt}`;
 }
 
-/** A clause without the name of the instance. Empty for a step that is not worth a line. */
+/**
+ * Describes the step in a clause that follows the instance's name. Steps that are not printed get an empty
+ * text.
+ */
 export function describeReturnStep(step: ReturnStep, node: string): string {
   switch (step.kind) {
     case 'remove-volumes':

@@ -1,14 +1,15 @@
 // Decides the order of a rolling maintenance, and when its command has ended.
 
 import { DONE_PREFIX, isInMaintenance } from '../../state/maintenance-tags.ts';
-import type { MaintainedNode } from './steps.ts';
+import type { MaintainedNode } from './facts.ts';
 import { rollingTag } from './tags.ts';
 
-/** The rolling maintenance with this ID has finished the node at this time. */
+/** Returns the tag which records that the rolling maintenance `run` has finished a node at this time. */
 export function doneTag(run: string, nowMs: number): string {
   return `${DONE_PREFIX}${run}:${Math.floor(nowMs / 1_000)}`;
 }
 
+/** Returns the node's tags which say that the rolling maintenance `run` has finished it. */
 export function findDoneTags(tags: readonly string[], run: string): readonly string[] {
   return tags.filter((tag) => tag.startsWith(`${DONE_PREFIX}${run}:`));
 }
@@ -16,23 +17,28 @@ export function findDoneTags(tags: readonly string[], run: string): readonly str
 const ABANDONED_AFTER_MS = 7 * 86_400_000;
 
 /**
- * After a week, the same command starts a new run and does not continue the old one, because the finished nodes need
- * the next upgrade, too.
+ * Whether the run finished its last node more than a week ago. The same command then starts over, because
+ * the finished nodes need the next upgrade, too.
  */
 export function isAbandoned(nodes: readonly RollingNode[], run: string, nowMs: number): boolean {
-  const times = nodes
+  const finishedSeconds = nodes
     .flatMap(({ tags }) => findDoneTags(tags, run))
     .map((tag) => Number(tag.split(':').at(-1)));
-  return times.length > 0 && nowMs - Math.max(...times) * 1_000 > ABANDONED_AFTER_MS;
+  if (finishedSeconds.length === 0) return false;
+
+  const lastFinishedMs = Math.max(...finishedSeconds) * 1_000;
+  return nowMs - lastFinishedMs > ABANDONED_AFTER_MS;
 }
 
-/** Whether the command is known to reboot its node, also if it ends before that. */
+/** Whether the command is known to reboot its node, even though it may exit before the reboot. */
 export function isReboot([program = '', ...args]: readonly string[]): boolean {
   const name = program.split('/').at(-1);
   if (name === 'shutdown') return args.includes('-r') || args.includes('--reboot');
-  return name === 'reboot' || (name === 'systemctl' && (args.includes('reboot') || args.includes('kexec')));
+  if (name === 'systemctl') return args.includes('reboot') || args.includes('kexec');
+  return name === 'reboot';
 }
 
+/** The fields of a node that determine its turn in a rolling maintenance. */
 export type RollingNode = Pick<MaintainedNode, 'name' | 'tags' | 'isMaster'>;
 
 type RollingChoice =
@@ -40,7 +46,9 @@ type RollingChoice =
   | { readonly kind: 'all-done' }
   | { readonly kind: 'refused'; readonly text: string };
 
-/** Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once. */
+/**
+ * Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once.
+ */
 export function chooseNext(nodes: readonly RollingNode[], run: string): RollingChoice {
   const [begun, second] = nodes.filter(({ tags }) => isInMaintenance(tags));
   if (begun !== undefined && second !== undefined) {
@@ -49,14 +57,18 @@ export function chooseNext(nodes: readonly RollingNode[], run: string): RollingC
       text: `${begun.name} and ${second.name} are both in maintenance. Return one to service: gnt-ha readmit ${second.name}`,
     };
   }
-  if (begun?.tags.includes(rollingTag('rolling', run)) === false) {
+
+  if (begun !== undefined) {
+    const isPartOfThisRun = begun.tags.includes(rollingTag('rolling', run));
+    if (isPartOfThisRun) return { kind: 'next', node: begun };
+
     return {
       kind: 'refused',
       text: `${begun.name} is in maintenance. Return it to service first: gnt-ha readmit ${begun.name}`,
     };
   }
-  if (begun !== undefined) return { kind: 'next', node: begun };
-  const open = nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0);
-  const node = open.find(({ isMaster }) => !isMaster) ?? open[0];
+
+  const remaining = nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0);
+  const node = remaining.find(({ isMaster }) => !isMaster) ?? remaining[0];
   return node === undefined ? { kind: 'all-done' } : { kind: 'next', node };
 }

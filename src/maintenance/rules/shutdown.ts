@@ -2,26 +2,33 @@
 
 import type { Device } from '../../drbd/rules/device.ts';
 
-/** What the node that goes down sees. */
+/** The state of the cluster as a node sees it during its own shutdown. */
 export interface DepartureFacts {
-  /** Why Pacemaker will move nothing. Undefined if it does. */
+  /** Why Pacemaker cannot move any resource, or undefined if it can. */
   readonly standstill: string | undefined;
-  /** Pacemaker still has to stop one of our agents here. */
+  /** Whether Pacemaker still has to stop one of our agents on this node. */
   readonly hasAgents: boolean;
-  /** `elsewhere`: another node has finished taking the role. `none`: no other node can take it. */
+  /**
+   * Where the master role is: fully started `elsewhere`, still `moving`, or `none` if no node can take it.
+   */
   readonly master: 'elsewhere' | 'moving' | 'none';
-  /** `not-wanted`: the cluster has no tag for it. `ended`: the master has done what it can. */
+  /**
+   * The progress of migrating this node's instances: `not-wanted` without the cluster tag, and `ended` once
+   * the master has done what it can.
+   */
   readonly migration: 'not-wanted' | 'open' | 'ended';
 }
 
+/** The decision whether a shutdown waits or proceeds, with the reason for the log. */
 export interface DepartureStep {
   readonly kind: 'wait' | 'go';
   readonly text: string;
 }
 
 /**
- * systemd stops Ganeti and Pacemaker side by side. So the node waits until neither needs the other: the next master
- * asks its ConfD and its noded, and in full mode a monitor would take the end of the daemons for a failure.
+ * Decides whether the shutdown of this node may proceed. systemd stops Ganeti and Pacemaker in parallel, so
+ * the node waits until neither needs the other: the next master queries this node's confd and noded, and in
+ * full mode a monitor would mistake the end of the daemons for a failure.
  * Scenario: `the-master-role-moves-before-a-plain-reboot`.
  */
 export function decideDeparture({ standstill, hasAgents, master, migration }: DepartureFacts): DepartureStep {
@@ -30,52 +37,62 @@ export function decideDeparture({ standstill, hasAgents, master, migration }: De
   if (master === 'moving') return { kind: 'wait', text: 'another node becomes master' };
   if (master === 'none') return { kind: 'go', text: 'no other node can be master' };
   if (migration === 'open') return { kind: 'wait', text: 'the master migrates the instances of this node' };
+
   const text = migration === 'ended' ? 'the master has nothing more to migrate' : 'another node is master';
   return { kind: 'go', text };
 }
 
 /**
- * Returns the minors that only mirror a guest of another node. A guest whose own disk has
- * failed, or is still being filled, lives on the copy here. That one serves to the last moment.
+ * Returns the DRBD minors that only mirror a guest of another node, and can be disconnected. If that guest's
+ * own disk has failed or is still syncing, it depends on the copy here, which therefore stays connected.
  */
 export function listSpareMirrors(devices: readonly Device[]): readonly number[] {
-  return devices.flatMap(({ minor, role, peerRole, peerDisk }) =>
-    role === 'Secondary' && peerRole === 'Primary' && peerDisk === 'UpToDate' ? [minor] : [],
-  );
+  return devices
+    .filter(
+      ({ role, peerRole, peerDisk }) =>
+        role === 'Secondary' && peerRole === 'Primary' && peerDisk === 'UpToDate',
+    )
+    .map(({ minor }) => minor);
 }
 
-/** A node, as the master sees it. */
+/** What the master needs to know about a node to handle its shutdown and its return. */
 export interface ShutdownNode {
   readonly name: string;
-  /** It goes down, and waits for the master's answer. */
+  /** Whether the node is shutting down, and waits for the master to release it. */
   readonly isWaiting: boolean;
-  /** It is a member, and not in standby. */
+  /** Whether the node is a member, and not in standby. */
   readonly isHealthy: boolean;
-  /** Who began its maintenance. Undefined if it has none. */
+  /** Who began the node's maintenance, or undefined if it is not in maintenance. */
   readonly maintainedBy: 'shutdown' | 'person' | undefined;
 }
 
-/** `on`, `off`: the next step of its maintenance. `release`: it goes down as it is. */
+/**
+ * What the master does for a node around its shutdown: empty it (`on`), return it to service (`off`), or let
+ * it go down as it is (`release`).
+ */
 export interface ShutdownDuty {
   readonly node: string;
   readonly kind: 'on' | 'off' | 'release';
 }
 
 /**
- * Returns come first, because a node that is back can take the instances of the next one. A maintenance that a person
- * has begun is neither continued nor ended.
+ * Returns the master's work for the nodes that are shutting down or have come back. The latter come first,
+ * because they can take the instances of the others. A maintenance that an administrator has begun is
+ * neither continued nor ended.
  * Scenario: `a-plain-reboot-does-not-end-the-maintenance-of-an-administrator`.
  */
 export function listDuties(nodes: readonly ShutdownNode[], isPaused: boolean): readonly ShutdownDuty[] {
-  const back = nodes.filter(({ isHealthy, maintainedBy }) => isHealthy && maintainedBy === 'shutdown');
-  const waiting = nodes.filter(({ isWaiting }) => isWaiting);
-  return [
-    ...(isPaused ? [] : back).map(({ name }): ShutdownDuty => ({ node: name, kind: 'off' })),
-    ...waiting.map(
-      ({ name, maintainedBy }): ShutdownDuty => ({
-        node: name,
-        kind: isPaused || maintainedBy === 'person' ? 'release' : 'on',
-      }),
-    ),
-  ];
+  const duties: ShutdownDuty[] = [];
+
+  for (const { name, isHealthy, maintainedBy } of nodes) {
+    const isBack = isHealthy && maintainedBy === 'shutdown';
+    if (isBack && !isPaused) duties.push({ node: name, kind: 'off' });
+  }
+
+  for (const { name, isWaiting, maintainedBy } of nodes) {
+    const mayEmpty = !isPaused && maintainedBy !== 'person';
+    if (isWaiting) duties.push({ node: name, kind: mayEmpty ? 'on' : 'release' });
+  }
+
+  return duties;
 }

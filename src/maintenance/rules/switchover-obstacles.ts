@@ -1,55 +1,63 @@
-// Decides whether the master role can move now. It asks all that the start on the next master will ask.
+// Decides whether the master role can move now, by checking in advance what its start on the successor
+// checks.
 
 import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
 import { explainSilence, masterByNoded, type Poll } from '../../cluster/rules/votes.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import { formatWithRemedy } from '../../problems/remedy.ts';
 
-/** All names are Ganeti's. */
+/** The input of `decideMove`. All node names are Ganeti's. */
 export interface MoveFacts {
   readonly master: string;
-  /** Undefined: any node will do. */
+  /** The requested successor, or undefined if any node will do. */
   readonly wanted: string | undefined;
-  /** Pacemaker has the role on the master, and starts, stops or fences nothing. */
+  /** Whether Pacemaker runs the role on the master, and is not starting, stopping or fencing anything. */
   readonly isAtRest: boolean;
   readonly successors: Successors;
-  /** Those of `successors.able` to which Pacemaker can be asked to move the role. */
+  /** The nodes of `successors.able` to which Pacemaker can be asked to move the role. */
   readonly preferable: readonly string[];
-  /** False if the rule is missing by which Pacemaker follows that request. */
+  /**
+   * Whether Pacemaker can follow a switchover request, by promotion scores or the rule on
+   * `ganeti-master-moved`.
+   */
   readonly hasRule: boolean;
-  /** ConfD of the other candidates that are up, and noded of each possible successor. */
+  /** The answers of confd on the other living candidates, and of noded on each possible successor. */
   readonly poll: Poll;
   readonly jobs: readonly Pick<UnfinishedJob, 'id' | 'status'>[];
 }
 
+/** The successor of a planned switchover, or why the switchover waits or is refused. */
 export type MoveDecision =
   | { readonly kind: 'move'; readonly to: string }
   | { readonly kind: 'wait' | 'refuse'; readonly text: string };
 
+/** Decides whether a planned switchover can start now, and chooses the successor. */
 export function decideMove(facts: MoveFacts): MoveDecision {
   const refusal = findObstacle(facts);
   if (refusal !== undefined) return { kind: 'refuse', text: refusal };
+
   const { wanted, successors, preferable, poll, master, jobs } = facts;
-  const answering = (wanted === undefined ? successors.able : [wanted]).filter(
-    (node) => masterByNoded(poll, node) === master,
-  );
+  const candidates = wanted === undefined ? successors.able : [wanted];
+  const answering = candidates.filter((node) => masterByNoded(poll, node) === master);
   if (answering.length === 0) {
     return {
       kind: 'refuse',
       text: `noded on ${wanted ?? 'each successor'} does not answer, or names another master. See: gnt-cluster verify`,
     };
   }
+
   if (!facts.isAtRest) return { kind: 'wait', text: 'Pacemaker is busy' };
-  // A job that runs fails when the role moves. The next master starts those that are queued.
+
+  // A running job fails when the role moves. Queued jobs are safe, because the next master starts them.
   const job = jobs.find(({ status }) => status !== 'queued');
   if (job !== undefined) return { kind: 'wait', text: `job ${job.id} has to end` };
-  const to = answering.find((node) => preferable.includes(node) && isCurrent(node, poll));
-  return to === undefined
-    ? {
-        kind: 'wait',
-        text: `${answering[0]} needs the newest configuration. If this lasts: gnt-cluster redist-conf`,
-      }
-    : { kind: 'move', to };
+
+  const to = answering.find((node) => preferable.includes(node) && hasNewestConfiguration(node, poll));
+  if (to === undefined) {
+    const text = `${answering[0]} needs the newest configuration. If this lasts: gnt-cluster redist-conf`;
+    return { kind: 'wait', text };
+  }
+  return { kind: 'move', to };
 }
 
 function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string | undefined {
@@ -59,13 +67,17 @@ function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string 
       successors.remedy ?? [],
     );
   }
+
   if (wanted !== undefined && !successors.able.includes(wanted)) {
     const why = successors.unable.find(({ node }) => node === wanted)?.why ?? 'a remote node';
     return `${wanted} cannot take the role (${why}). These can: ${successors.able.join(', ')}`;
   }
+
   if (!hasRule) return 'Pacemaker lacks the rule on ganeti-master-moved. See: gnt-ha check';
+
   const silent = poll.peerAnswers.filter(({ report }) => report.kind === 'no-reply');
   if (silent.length === 0) return undefined;
+
   const { cause = 'its ConfD does not answer', remedy } = explainSilence(silent);
   const peers = silent.map(({ peer }) => peer).join(', ');
   return formatWithRemedy(
@@ -74,7 +86,7 @@ function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string 
   );
 }
 
-function isCurrent(node: string, { peerAnswers, mySerial }: Poll): boolean {
+function hasNewestConfiguration(node: string, { peerAnswers, mySerial }: Poll): boolean {
   const report = peerAnswers.find(({ peer }) => peer === node)?.report;
   return report?.kind === 'answered' && mySerial !== undefined && report.serial >= mySerial;
 }

@@ -10,63 +10,73 @@ import {
 } from '../../state/maintenance-tags.ts';
 
 /**
- * Tags of a rolling maintenance. `rolling`: it works on this node. The value is the ID of the command.
- * `boot`: the command has begun, when the node had this boot.
+ * Returns a node tag of a rolling maintenance. The `rolling` tag marks the current node, and holds the ID of
+ * the command. The `boot` tag holds the node's boot ID at the time when the command was started.
  */
 export function rollingTag(kind: 'rolling' | 'boot', value: string): string {
   return `${PREFIX}${kind}:${value}`;
 }
 
-/** The tags of a node that end with its maintenance. */
+/** Returns the tags that are removed from a node when its maintenance ends. */
 export function findNodeTags(tags: readonly string[]): readonly string[] {
-  return tags.filter(
-    (tag) =>
-      [maintenanceTag, shutdownTag, wasDrainedTag, wasStandbyTag].includes(tag) ||
-      [rollingTag('rolling', ''), rollingTag('boot', ''), movedTag(''), stoppedTag('')].some((prefix) =>
-        tag.startsWith(prefix),
-      ),
-  );
+  const fixedTags = [maintenanceTag, shutdownTag, wasDrainedTag, wasStandbyTag];
+  const prefixes = [rollingTag('rolling', ''), rollingTag('boot', ''), movedTag(''), stoppedTag('')];
+  return tags.filter((tag) => fixedTags.includes(tag) || prefixes.some((prefix) => tag.startsWith(prefix)));
 }
 
-/** Where an instance belongs, and where a maintenance has put it. Two tags, because both names can be long. */
+/** The node to which an instance belongs, and the node on which a maintenance has put it. */
 interface Away {
   readonly home: string;
   readonly at: string;
 }
 
+/** Returns the instance tags that record a temporary move. There are two, because both names can be long. */
 export function awayTags({ home, at }: Away): readonly string[] {
   return [`${PREFIX}home:${home}`, `${PREFIX}at:${at}`];
 }
 
+/** Returns the instance's tags that record a temporary move. */
 export function findAwayTags(tags: readonly string[]): readonly string[] {
   return tags.filter((tag) => tag.startsWith(`${PREFIX}home:`) || tag.startsWith(`${PREFIX}at:`));
 }
 
+/** Parses the tags of `awayTags`. Returns undefined unless the instance has both. */
 export function readAway(tags: readonly string[]): Away | undefined {
   const readName = (key: string): string | undefined =>
     tags.find((tag) => tag.startsWith(`${PREFIX}${key}:`))?.slice(PREFIX.length + key.length + 1);
+
   const home = readName('home');
   const at = readName('at');
   return home === undefined || at === undefined ? undefined : { home, at };
 }
 
-/** On a node: its maintenance has moved or stopped this instance. */
+/** Returns the node tag which records that the node's maintenance has moved or stopped this instance. */
 export function movedTag(instance: string): string {
   return `${PREFIX}moved:${instance}`.slice(0, MAX_TAG_LENGTH);
 }
 
-/** On a node: its maintenance has stopped this instance, which may belong to another node that is in maintenance. */
+/**
+ * Returns the node tag which records that the node's maintenance has stopped this instance. The instance may
+ * belong to another node that is in maintenance.
+ */
 export function stoppedTag(instance: string): string {
   return `${PREFIX}stopped:${instance}`.slice(0, MAX_TAG_LENGTH);
 }
 
-/** Others may tag an instance. So its tags about a maintenance count only if its home node has a record of it. */
+/**
+ * Returns the instance's tags without any maintenance record that its home node does not confirm. Other users
+ * may be allowed to tag an instance, so its own tags are not trusted.
+ */
 export function dropForgedTags(
   { name, tags }: { readonly name: string; readonly tags: readonly string[] },
   tagsOfNode: (node: string) => readonly string[] | undefined,
 ): readonly string[] {
   const away = readAway(tags);
-  if (away === undefined || tagsOfNode(away.home)?.includes(movedTag(name)) === true) return tags;
+  if (away === undefined) return tags;
+
+  const isConfirmed = tagsOfNode(away.home)?.includes(movedTag(name)) === true;
+  if (isConfirmed) return tags;
+
   const forged = new Set(findAwayTags(tags));
   return tags.filter((tag) => !forged.has(tag));
 }

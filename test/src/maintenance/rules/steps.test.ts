@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DONE, failure } from '../../../../src/env/attempt.ts';
 import { checkMove } from '../../../../src/maintenance/moves.ts';
+import type { MaintainedInstance, MaintenanceFacts } from '../../../../src/maintenance/rules/facts.ts';
 import { predictEmptying, predictStep } from '../../../../src/maintenance/rules/predict.ts';
 import {
   chooseNext,
@@ -14,8 +15,6 @@ import {
   decideOff,
   decideOn,
   findFencingObstacle,
-  type MaintainedInstance,
-  type MaintenanceFacts,
   type MaintenanceStep,
 } from '../../../../src/maintenance/rules/steps.ts';
 import { dropForgedTags, movedTag, rollingTag, stoppedTag } from '../../../../src/maintenance/rules/tags.ts';

@@ -1,0 +1,168 @@
+// Plans where the instances of a node go during its maintenance, and how they return afterwards.
+
+import { isStopped } from '../../instances/rules/health.ts';
+import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
+import { breaksPolicy, describeBroken } from '../../placement/rules/broken.ts';
+import { findObjectionsToReturn, placeAll } from '../../placement/rules/place.ts';
+import type { MaintainedInstance, MaintainedNode, MaintenanceFacts, Move } from './facts.ts';
+import { awayTags, findAwayTags, readAway, stoppedTag } from './tags.ts';
+
+/** The moves that empty a node as far as possible. */
+interface DeparturePlan {
+  readonly moves: readonly Move[];
+  /** The name of each instance that cannot leave, with the reason. */
+  readonly left: readonly string[];
+}
+
+function listRunningOnNode({ node, instances }: MaintenanceFacts): readonly MaintainedInstance[] {
+  return instances.filter(({ state, primary }) => state.kind === 'running' && primary === node.name);
+}
+
+/** Returns a placement request for each running instance that still has to migrate off the node. */
+export function listRequests(facts: MaintenanceFacts): readonly PlacementRequest[] {
+  const { node, settled, tried } = facts;
+
+  return listRunningOnNode(facts)
+    .filter(({ name, storage }) => storage !== 'local' && !settled.has(name))
+    .map(({ name, storage, primary, secondary, memory }) => {
+      const on = storage === 'mirrored' ? secondary : undefined;
+      const needs = [{ memory, disk: 0, on, not: [primary] }];
+      return { instance: name, group: node.group, move: 'live', needs, tried: tried?.get(name) };
+    });
+}
+
+/**
+ * Plans to migrate or stop the node's running instances. Instances with a running resync are left for later.
+ */
+export function planDepartures(facts: MaintenanceFacts): DeparturePlan {
+  const { places, settled, mayStop } = facts;
+  const placements = placeAll(places, listRequests(facts));
+  const moves: Move[] = [];
+  const left: string[] = [];
+
+  for (const instance of listRunningOnNode(facts)) {
+    const attempt = settled.get(instance.name);
+    if (attempt !== undefined) {
+      const why = attempt.kind === 'done' ? 'its job has not moved it' : attempt.message;
+      left.push(`${instance.name} (${why})`);
+      continue;
+    }
+    if (instance.resyncPercent !== undefined) continue;
+
+    const placement = placements.get(instance.name);
+    if (hasTargetNode(placement) || mayStop) {
+      moves.push(planDeparture(instance, placement, places));
+    } else {
+      left.push(`${instance.name} (${explainNoMigration(instance, placement, places)})`);
+    }
+  }
+  return { moves, left };
+}
+
+function hasTargetNode(placement: Placement | undefined): boolean {
+  return placement?.kind === 'fits' && placement.node !== undefined;
+}
+
+/** Returns the move that migrates the instance to its place, or stops it if it has none. */
+function planDeparture(
+  instance: MaintainedInstance,
+  placement: Placement | undefined,
+  places: PlacementFacts,
+): Move {
+  const { name, storage, primary, tags } = instance;
+  const place = placement?.kind === 'fits' ? placement : undefined;
+  const broken = place?.broken ?? [];
+
+  // An instance that the maintenance of another node has put here keeps that node as its home.
+  const earlier = readAway(tags);
+  const home = earlier?.at === primary ? earlier.home : primary;
+  const set = awayTags({ home, at: place?.node ?? primary });
+
+  const move = {
+    instance: name,
+    ignoresPolicy: breaksPolicy(broken),
+    target: storage === 'shared' ? place?.node : undefined,
+    connects: storage === 'mirrored',
+    set,
+    remove: findAwayTags(tags).filter((tag) => !set.includes(tag)),
+  };
+  if (place?.node === undefined) {
+    return { ...move, kind: 'stop', text: `stops (${explainNoMigration(instance, placement, places)})` };
+  }
+
+  const caveat =
+    broken.length === 0 ? '' : `; GNH460 nothing fits better, although ${describeBroken(broken)}`;
+  return { ...move, kind: 'migrate', text: `migrates to ${place.node}${caveat}` };
+}
+
+/** Returns why the instance cannot migrate. */
+export function explainNoMigration(
+  { storage, secondary }: MaintainedInstance,
+  placement: Placement | undefined,
+  { targets }: PlacementFacts,
+): string {
+  if (storage === 'mirrored' && !targets.some(({ name }) => name === secondary)) {
+    return `its other node ${secondary} cannot take it`;
+  }
+  return placement?.kind === 'no-place' ? placement.because : 'it has only local disks';
+}
+
+/**
+ * Plans the moves that undo a maintenance: migrations back to the node, restarts, and reconnected mirrors.
+ */
+export function planMovesBack({ node, places, instances, settled }: MaintenanceFacts): readonly Move[] {
+  const moves = instances
+    .filter(({ name }) => !settled.has(name))
+    .map((instance) => planMoveBack(instance, node))
+    .filter((move) => move !== undefined);
+
+  // Other instances may have come to the node meanwhile, or its tags may have changed.
+  const migrating = moves.filter(({ kind }) => kind === 'migrate').map(({ instance }) => instance);
+  const objections = findObjectionsToReturn(places, migrating, node.name);
+
+  return moves.map((move) => {
+    const objection = objections.get(move.instance);
+    if (objection !== undefined) {
+      return { ...move, kind: 'forget', text: `stays where it is: ${objection}`, target: undefined };
+    }
+
+    const ignoresPolicy = places.layout?.residents.get(move.instance)?.policyViolation !== undefined;
+    return { ...move, ignoresPolicy };
+  });
+}
+
+/** Returns the move that undoes the maintenance for one instance, or undefined if none is needed or safe. */
+function planMoveBack(instance: MaintainedInstance, node: MaintainedNode): Move | undefined {
+  const { name, storage, state, primary, secondary, tags } = instance;
+  const isRunning = state.kind === 'running';
+  if (!isRunning && !isStopped(state)) return undefined;
+
+  const isHomeNode = readAway(tags)?.home === node.name;
+  const hasMirrorOnNode = storage === 'mirrored' && [primary, secondary].includes(node.name);
+  const connects = hasMirrorOnNode && isRunning;
+  const move = {
+    instance: name,
+    target: undefined,
+    connects,
+    set: [],
+    remove: isHomeNode ? findAwayTags(tags) : [],
+  };
+
+  // Scenario: `an-instance-that-a-second-maintenance-has-stopped-starts-again`.
+  const wasStoppedHere = !isRunning && primary === node.name && node.tags.includes(stoppedTag(name));
+  if (wasStoppedHere) return { ...move, kind: 'start', text: 'starts again' };
+
+  if (!isHomeNode) return connects ? { ...move, kind: 'connect', text: 'connects its mirror' } : undefined;
+  if (!mayMigrateBack(instance, node)) return { ...move, kind: 'forget', text: 'stays where it is' };
+
+  const target = storage === 'shared' ? node.name : undefined;
+  return { ...move, kind: 'migrate', text: `migrates back to ${node.name}`, target };
+}
+
+/** Whether the instance still runs where the maintenance has put it, and its home node can take it. */
+function mayMigrateBack(instance: MaintainedInstance, home: MaintainedNode): boolean {
+  const { storage, state, primary, secondary, tags } = instance;
+  const isWhereItWasPut = primary === readAway(tags)?.at && primary !== home.name;
+  const hasMirrorMoved = storage === 'mirrored' && secondary !== home.name;
+  return state.kind === 'running' && isWhereItWasPut && !hasMirrorMoved && !home.drained;
+}
