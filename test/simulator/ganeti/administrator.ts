@@ -49,7 +49,7 @@ import {
 import { pauseWatcher, runWatcher } from './watcher.ts';
 
 /** What an administrator can do and see. Actions return at once. Their effects follow in simulated time. */
-export interface SimGaneti extends GanetiCommands, HostActions, GuestActions, GanetiViews {
+export interface SimGaneti extends GanetiCommands, HostActions, GuestActions, GanetiQueries {
   readonly faults: GanetiFaults;
 }
 
@@ -63,7 +63,7 @@ interface GanetiCommands {
   setCandidate(node: string, isOn: boolean): number | undefined;
   addClusterTag(tag: string): number | undefined;
   removeClusterTag(tag: string): number | undefined;
-  /** `name`: the full name of an instance or a node, or the name of a node group. */
+  /** Adds or removes tags. `name` is the full name of an instance or a node, or the name of a node group. */
   changeTags(
     kind: 'instance' | 'node' | 'nodegroup',
     name: string,
@@ -83,7 +83,7 @@ interface GanetiCommands {
 
 /** Changes to the daemons, files and addresses of a host. */
 interface HostActions {
-  /** Daemon names can be short or full: `luxid` or `ganeti-luxid`. */
+  /** Starts a daemon. All methods accept its short or its full name: `luxid` or `ganeti-luxid`. */
   startDaemon(host: string, daemon: string): void;
   stopDaemon(host: string, daemon: string): void;
   killDaemon(host: string, daemon: string): void;
@@ -97,34 +97,35 @@ interface HostActions {
   runWatcher(host: string): void;
 }
 
-/** What happens to a guest, wherever it runs. Each takes the full name of the instance. */
+/** Actions on a guest, wherever it runs. `name` is always the full name of the instance. */
 interface GuestActions {
   killGuest(name: string): void;
-  /** On all hosts. */
+  /** Kills the processes of the running jobs on all hosts. */
   killJobs(): void;
   shutDownFromInside(name: string): void;
   pressPowerButton(name: string): void;
-  /** QEMU stops the guest, as after an error of its disk. */
+  /** Makes QEMU stop the guest, as after a disk error or a `stop` in its monitor. */
   pauseGuest(name: string, status: 'io-error' | 'paused'): void;
   continueGuest(name: string): void;
   rebootAndExit(name: string): void;
-  /** `host`: Pacemaker name. */
+  /** Makes the volume under the instance's DRBD device fail on `host`, which is a Pacemaker name. */
   failDisk(name: string, host: string): void;
   changeDrbd(change: Partial<Pick<Ganeti['drbd'], 'hasPolicy' | 'protocol'>>): void;
-  /** Cuts the network for DRBD of these hosts, and joins that of all others. */
+  /** Cuts the DRBD network of the given hosts, and restores it on all other hosts. */
   cutMirrors(hosts: readonly string[]): void;
 }
 
-interface GanetiViews {
+/** Queries about the real state of the simulated cluster. */
+interface GanetiQueries {
   /** The configuration on this host's disk. */
   configOf(host: string): Configuration | undefined;
   /** The configuration of the working master, or of the last one if there is none. */
   validConfig(): Configuration;
-  /** From the newest configuration. */
+  /** Returns the nodes of the valid configuration. */
   nodes(): readonly NodeEntry[];
   isOffline(node: string): boolean;
   offlineNodes(): readonly string[];
-  /** The master in the newest configuration, by its Ganeti name. */
+  /** Returns the Ganeti name of the master in the valid configuration. */
   masterByConfig(): string;
   /** Hosts on which luxid runs. */
   hostsWithLuxid(): readonly SimHost[];
@@ -135,19 +136,20 @@ interface GanetiViews {
   jobs(): readonly SimJob[];
   /** The queue on this host's disk. A luxid on this host knows only these jobs. */
   jobsOn(host: string): readonly SimJob[];
-  /** The instances of the newest configuration, and where they really run. */
+  /** Returns the instances of the valid configuration, and where they really run. */
   instances(): readonly RealInstance[];
   /** The online nodes that have the parts, the memory and the data to run this instance now. */
   listAbleNodes(entry: InstanceEntry): readonly string[];
 }
 
+/** Returns the interface through which scenarios and tests control the simulated Ganeti. */
 export function administrator(ganeti: Ganeti): SimGaneti {
   return {
     faults: ganeti.faults,
-    ...commands(ganeti),
-    ...hostActions(ganeti),
-    ...guestActions(ganeti),
-    ...views(ganeti),
+    ...createCommands(ganeti),
+    ...createHostActions(ganeti),
+    ...createGuestActions(ganeti),
+    ...createQueries(ganeti),
   };
 }
 
@@ -155,7 +157,10 @@ function hostOf(ganeti: Ganeti, name: string): GanetiHost {
   return ganeti.hostState(mustExist(ganeti.world.host(name), name));
 }
 
-/** Serials do not identify the valid configuration, because the losing side of a fork may have the highest one. */
+/**
+ * Returns the configuration of the working master, or of the last one if there is none. Serial numbers do not
+ * identify it, because the losing side of a fork may have the highest one.
+ */
 function validConfig({ hosts, latestMaster }: Ganeti): Configuration {
   const isStillMaster = latestMaster?.daemons.has('ganeti-wconfd') === true;
   const working = isStillMaster ? [] : hosts.filter(({ daemons }) => daemons.has('ganeti-luxid'));
@@ -169,16 +174,19 @@ function validConfig({ hosts, latestMaster }: Ganeti): Configuration {
   throw new Error('no host of the simulated world has a configuration');
 }
 
-function commands(ganeti: Ganeti): GanetiCommands {
-  const full = (name: string): string => hostOf(ganeti, name).host.ganetiName;
+function createCommands(ganeti: Ganeti): GanetiCommands {
+  const toGanetiName = (name: string): string => hostOf(ganeti, name).host.ganetiName;
   const modify = (node: string, change: Readonly<Record<string, unknown>>): number | undefined =>
-    submitAsAdministrator(ganeti, [{ OP_ID: 'OP_NODE_SET_PARAMS', node_name: full(node), ...change }]);
+    submitAsAdministrator(ganeti, [
+      { OP_ID: 'OP_NODE_SET_PARAMS', node_name: toGanetiName(node), ...change },
+    ]);
   const tag = (
     opId: 'OP_TAGS_SET' | 'OP_TAGS_DEL',
     kind: 'cluster' | 'node',
     name: string,
     text: string,
   ): number | undefined => submitAsAdministrator(ganeti, [{ OP_ID: opId, kind, name, tags: [text] }]);
+
   return {
     submit: (ops) => submitAsAdministrator(ganeti, ops),
     cancel: (job) => void callMasterLuxid(ganeti, 'CancelJob', [job, false]),
@@ -195,7 +203,7 @@ function commands(ganeti: Ganeti): GanetiCommands {
           OP_ID: 'OP_TEST_DELAY',
           duration: seconds,
           on_master: false,
-          on_nodes: nodes.map(full),
+          on_nodes: nodes.map(toGanetiName),
           no_locks: false,
         },
       ]),
@@ -203,18 +211,21 @@ function commands(ganeti: Ganeti): GanetiCommands {
     activateMasterIp: () => activateMasterIp(ganeti),
     drainQueue: (isOn) => void callMasterLuxid(ganeti, 'SetDrainFlag', [isOn]),
     pauseWatcher: (ms) => pauseWatcher(ganeti, ms),
-    readd: (name) => readd(ganeti, full(name)),
+    readd: (name) => readd(ganeti, toGanetiName(name)),
     masterFailover: (name, { noVoting = false } = {}) =>
       runInBackground(masterFailover(ganeti, createTask(ganeti, hostOf(ganeti, name)), noVoting)),
   };
 }
 
-function hostActions(ganeti: Ganeti): HostActions {
+function createHostActions(ganeti: Ganeti): HostActions {
   const ssconf = (key: string): string => `${DATA_DIR}/ssconf_${key}`;
-  const plain = { noVoting: false, forceNode: false };
+  const defaultArgs = { noVoting: false, forceNode: false };
+
   return {
     startDaemon: (name, daemon) =>
-      runInBackground(startDaemon(ganeti, createTask(ganeti, hostOf(ganeti, name)), daemonOf(daemon), plain)),
+      runInBackground(
+        startDaemon(ganeti, createTask(ganeti, hostOf(ganeti, name)), daemonOf(daemon), defaultArgs),
+      ),
     stopDaemon: (name, daemon) =>
       runInBackground(stopDaemon(ganeti, createTask(ganeti, hostOf(ganeti, name)), daemonOf(daemon))),
     killDaemon: (name, daemon) => endDaemon(ganeti, hostOf(ganeti, name), daemonOf(daemon), 'killed'),
@@ -235,20 +246,22 @@ function hostActions(ganeti: Ganeti): HostActions {
     },
     runWatcher: (name) => {
       const here = hostOf(ganeti, name);
-      const submit = (op: Opcode) =>
-        isWorking(here, 'ganeti-luxid') && submitAsAdministrator(ganeti, [op], here);
+      const submit = (op: Opcode): void => {
+        if (isWorking(here, 'ganeti-luxid')) submitAsAdministrator(ganeti, [op], here);
+      };
       runInBackground(runWatcher(ganeti, here, submit));
     },
   };
 }
 
-function guestActions(ganeti: Ganeti): GuestActions {
+function createGuestActions(ganeti: Ganeti): GuestActions {
   const whereItRuns = (act: (ganetiHost: GanetiHost, name: string, qemu: Qemu) => void) => (name: string) => {
     for (const ganetiHost of ganeti.hosts) {
       const qemu = ganetiHost.guests.get(name);
       if (qemu?.status === 'running') act(ganetiHost, name, qemu);
     }
   };
+
   return {
     failDisk: (name, host) => failDisk(ganeti, hostOf(ganeti, host), name),
     changeDrbd: (change) => Object.assign(ganeti.drbd, change),
@@ -279,9 +292,10 @@ function guestActions(ganeti: Ganeti): GuestActions {
   };
 }
 
-function views(ganeti: Ganeti): GanetiViews {
+function createQueries(ganeti: Ganeti): GanetiQueries {
   const node = (name: string): NodeEntry | undefined =>
     validConfig(ganeti).nodes[uuidOf(hostOf(ganeti, name))];
+
   return {
     configOf: (name) => readConfig(hostOf(ganeti, name)),
     validConfig: () => validConfig(ganeti),
@@ -296,7 +310,8 @@ function views(ganeti: Ganeti): GanetiViews {
       ganeti.hosts.filter(({ daemons }) => daemons.has('ganeti-luxid')).map(({ host }) => host),
     daemonState: (name, daemon) => {
       const process = hostOf(ganeti, name).daemons.get(daemonOf(daemon));
-      return process === undefined ? 'stopped' : process.state === 'working' ? 'running' : 'hung';
+      if (process === undefined) return 'stopped';
+      return process.state === 'working' ? 'running' : 'hung';
     },
     isStarting: (name) => hostOf(ganeti, name).starting.size > 0,
     jobs: () => {
@@ -328,9 +343,10 @@ function isActingAsMaster(ganetiHost: GanetiHost): boolean {
   );
 }
 
-/** Time for ssh, keys and Python, before the node is asked anything. */
+/** The time that a readd spends on ssh, keys and Python before it calls the node. */
 const READD_MS = 4_000;
 
+/** How many times Ganeti saves a node whose role changes. */
 const ROLE_CHANGE_SAVES = 2;
 
 /**
@@ -370,10 +386,12 @@ function callMasterLuxid(
     ganeti.world.log(undefined, `${method}: no luxid answers`);
     return undefined;
   }
+
   const answer = answerLuxi(ganeti, ganetiHost, { method, args });
   const { success, result }: Readonly<Record<string, unknown>> =
     typeof answer === 'object' && answer !== null ? { ...answer } : {};
   if (success === true) return result;
+
   ganeti.world.log(ganetiHost.host, `${method} refused: ${JSON.stringify(result)}`);
   return undefined;
 }
@@ -384,7 +402,7 @@ function submitAsAdministrator(ganeti: Ganeti, ops: readonly Opcode[], on?: Gane
   return typeof id === 'number' ? id : undefined;
 }
 
-/** `gnt-node add --readd`: writes new ssconf files, resets the node's flags and starts noded. */
+/** Simulates `gnt-node add --readd`: writes new ssconf files, resets the node's flags and starts noded. */
 function readd(ganeti: Ganeti, name: string): void {
   const ganetiHost = findActingMaster(ganeti);
   const target = ganeti.findHost(name);
@@ -392,6 +410,7 @@ function readd(ganeti: Ganeti, name: string): void {
     ganeti.world.log(undefined, `readd ${name}: no luxid answers`);
     return;
   }
+
   runInBackground(
     readdFrom(ganeti, createTask(ganeti, ganetiHost), target).then(({ code, text }) =>
       ganeti.world.log(ganetiHost.host, `readd ${name}: exit ${code}${text === '' ? '' : `: ${text}`}`),
@@ -402,11 +421,15 @@ function readd(ganeti: Ganeti, name: string): void {
 async function readdFrom(ganeti: Ganeti, task: Task, target: GanetiHost): Promise<ProgramResult> {
   const { world } = ganeti;
   const { ganetiHost } = task;
+
   await task.sleep(READD_MS);
   if (!world.connected(ganetiHost.host, target.host)) return { code: 1, text: 'ssh: no route to host' };
+
   const { memory } = ganetiHost;
   const node = memory === undefined ? undefined : findNode(memory, target.host.ganetiName);
   if (memory === undefined || node === undefined) return { code: 1, text: 'wconfd does not answer' };
+
+  // Reset the flags, and promote the node if the pool of master candidates is not full.
   const nowSeconds = wallClockSeconds(ganetiHost.host, world.clock.now(), SCENARIO_START_MS);
   const reset = withNode(
     memory,
@@ -418,14 +441,17 @@ async function readdFrom(ganeti: Ganeti, task: Task, target: GanetiHost): Promis
   const stats = candidateStats(reset);
   const isPromoted = node.master_candidate || stats.now < stats.desired;
   const next = withNode(reset, node, { master_candidate: isPromoted }, nowSeconds, 1);
+
   writeConfigFiles(target, next);
   await startDaemon(ganeti, createTask(ganeti, target), 'ganeti-noded', {
     noVoting: false,
     forceNode: false,
   });
   await task.sleep(0);
+
   const saved = commit(ganeti, ganetiHost, next);
   if (saved.kind === 'failed') return { code: 1, text: saved.message };
+
   await ganetiHost.distributing?.catch(() => {});
   return { code: 0, text: '' };
 }

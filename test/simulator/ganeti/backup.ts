@@ -7,35 +7,44 @@ import { callOrFail, checkNotDrained, checkOnline, instanceOf, nodeEntryOf } fro
 import { startOnPrimary } from './start-stop.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
-/** How often the job asks both nodes, and how long it bears their silence (lib/masterd/instance.py). */
+/** The interval at which the job polls both nodes (lib/masterd/instance.py). */
 const POLL_MS = 3_000;
-const ERROR_MS = 60_000;
 
-/** The `comment` of the opcode is the time of the transfer, in milliseconds. */
+/** The time after which the job gives up on a node that does not answer. */
+const SILENCE_LIMIT_MS = 60_000;
+
+/** Executes OP_BACKUP_EXPORT. The opcode's `comment` holds the duration of the transfer in milliseconds. */
 export async function exportInstance(operation: Operation): Promise<null> {
   const { op, ganeti, task } = operation;
   const entry = instanceOf(operation);
   const { name, primary_node: source } = entry;
   const target = nodeEntryOf(operation, String(op.target_node)).name;
+
   for (const node of [source, target]) checkOnline(operation, node);
   checkNotDrained(operation, target);
   await passGate(operation, entry);
-  const stops = op.shutdown !== false;
-  if (stops) {
+
+  const shouldStop = op.shutdown !== false;
+  if (shouldStop) {
     await callOrFail(operation, source, `Could not shutdown instance ${name}`, (to) =>
       stopGuest(ganeti, to, name),
     );
   }
+
   const cached = operation.config();
   const startAgain = async (): Promise<void> => {
-    if (!stops || entry.admin_state !== 'up') return;
+    if (!shouldStop || entry.admin_state !== 'up') return;
     operation.log(`Starting instance ${name}`);
     await startOnPrimary(withCachedConfig(operation, cached), entry, { needsSecondary: false });
   };
+
+  // With LVM snapshots, the guest can run during the transfer.
   const hasSnapshots = entry.disk_template === 'drbd' || entry.disk_template === 'plain';
   if (hasSnapshots) await startAgain();
+
   operation.log(`Exporting snapshot/0 from ${source} to ${target}`);
   const backups = await callOrFail(operation, target, 'Failed to start import', (to) => to.backups.add(name));
+
   const isSilent = (node: string): boolean => {
     const to = ganeti.findHost(node);
     return to === undefined || !ganeti.world.connected(task.ganetiHost.host, to.host);
@@ -44,10 +53,11 @@ export async function exportInstance(operation: Operation): Promise<null> {
     await task.sleep(POLL_MS);
     silentMs = [source, target].some(isSilent) ? silentMs + POLL_MS : 0;
     if (silentMs === 0) leftMs -= POLL_MS;
-    if (silentMs < ERROR_MS) continue;
+    if (silentMs < SILENCE_LIMIT_MS) continue;
     backups.delete(name);
     break;
   }
+
   const isComplete = backups.delete(name);
   if (!hasSnapshots) await startAgain();
   if (!isComplete) {
@@ -59,7 +69,10 @@ export async function exportInstance(operation: Operation): Promise<null> {
   return null;
 }
 
-/** A job has its own copy of the configuration, so an export also starts its guest from a node that is no longer the master. */
+/**
+ * Returns an operation that falls back to `cached` if wconfd is gone. A real job has its own copy of the
+ * configuration, so an export starts its guest even from a node that is no longer the master.
+ */
 function withCachedConfig(operation: Operation, cached: Configuration): Operation {
   const hasWconfd = operation.task.ganetiHost.memory !== undefined;
   return hasWconfd ? operation : { ...operation, config: () => cached, save: async () => {} };

@@ -18,15 +18,15 @@ export const ISO = '/srv/install.iso';
 export const SHARED_DIR = '/srv/shared';
 export const PROVIDER = 'pool';
 
-/** The disk of an instance has one logical volume, with the name of the disk. */
+/** Returns the name of an instance's only logical volume, which is also the uuid of its disk. */
 export function volumeOf(instance: string): string {
   return DISK_PREFIX + instance;
 }
 
 interface ConfigFile extends Omit<Configuration, 'instances'> {
-  /** Key: uuid. */
+  /** The instances, by uuid. */
   readonly instances: Readonly<Record<string, StoredInstance>>;
-  /** Key: uuid. */
+  /** The disks, by uuid. */
   readonly disks: Readonly<Record<string, StoredDisk>>;
 }
 
@@ -41,9 +41,9 @@ interface StoredInstance extends Omit<InstanceEntry, 'secondary_node' | 'memory'
 interface StoredDisk {
   readonly dev_type: string;
   readonly size: number;
-  /** Uuids. */
+  /** The uuids of the nodes that have the disk. */
   readonly nodes: readonly (string | undefined)[];
-  /** For DRBD: both nodes, the port, both minors, and the secret. */
+  /** The disk's identity in its storage. For DRBD: both nodes, the port, both minors and the secret. */
   readonly logical_id: readonly (string | number | undefined)[];
   readonly children: readonly { readonly dev_type: 'plain'; readonly logical_id: readonly string[] }[];
 }
@@ -54,12 +54,14 @@ function toFile(config: Configuration): ConfigFile {
   const uuids = new Map(Object.values(config.nodes).map(({ name, uuid }) => [name, uuid]));
   const instances: Record<string, StoredInstance> = {};
   const disks: Record<string, StoredDisk> = {};
+
   for (const [minor, entry] of Object.values(config.instances).entries()) {
-    const { secondary_node: secondary, memory, disk: size, ...kept } = entry;
+    const { secondary_node: secondary, memory, disk: size, ...sharedFields } = entry;
     const primary = uuids.get(entry.primary_node) ?? '';
     const disk = DISK_PREFIX + entry.name;
     const stored = { hypervisor: 'kvm', beparams: { maxmem: memory }, disks: [disk] } as const;
-    instances[entry.uuid] = { ...kept, ...stored, ...describeNeeds(entry), primary_node: primary };
+    instances[entry.uuid] = { ...sharedFields, ...stored, ...describeNeeds(entry), primary_node: primary };
+
     const nodes = secondary === undefined ? [primary] : [primary, uuids.get(secondary)];
     const id =
       secondary === undefined
@@ -67,9 +69,11 @@ function toFile(config: Configuration): ConfigFile {
         : [...nodes, FIRST_DRBD_PORT + minor, minor, minor, 'secret'];
     const volume = { dev_type: 'plain', logical_id: [VOLUME_GROUP, volumeOf(entry.name)] } as const;
     const meta = { ...volume, logical_id: [VOLUME_GROUP, `${volumeOf(entry.name)}_meta`] };
-    const own = entry.disk_template === 'plain' ? volume : { dev_type: entry.disk_template, logical_id: id };
-    disks[disk] = { ...own, size, nodes, children: secondary === undefined ? [] : [volume, meta] };
+    const identity =
+      entry.disk_template === 'plain' ? volume : { dev_type: entry.disk_template, logical_id: id };
+    disks[disk] = { ...identity, size, nodes, children: secondary === undefined ? [] : [volume, meta] };
   }
+
   return { ...config, instances, disks };
 }
 
@@ -87,16 +91,17 @@ function identifyDisk({ name, disk_template: template }: InstanceEntry): readonl
 
 function fromFile({ instances, disks, ...config }: ConfigFile): Configuration {
   const entries = Object.values(instances).map((stored): InstanceEntry => {
-    const { hypervisor: _, hvparams: __, nics: ___, beparams, disks: diskIds, ...kept } = stored;
+    const { hypervisor: _, hvparams: __, nics: ___, beparams, disks: diskIds, ...sharedFields } = stored;
     const disk = disks[diskIds[0]];
     return {
-      ...kept,
+      ...sharedFields,
       primary_node: config.nodes[stored.primary_node]?.name ?? '',
       secondary_node: config.nodes[disk?.nodes[1] ?? '']?.name,
       memory: beparams.maxmem,
       disk: disk?.size ?? 0,
     };
   });
+
   return { ...config, instances: Object.fromEntries(entries.map((entry) => [entry.name, entry])) };
 }
 
@@ -104,8 +109,9 @@ const configTextCache = new WeakMap<Configuration, string>();
 
 /** Returns the text of `config.data`. */
 export function configText(config: Configuration): string {
-  const known = configTextCache.get(config);
-  if (known !== undefined) return known;
+  const cached = configTextCache.get(config);
+  if (cached !== undefined) return cached;
+
   const text = JSON.stringify(toFile(config));
   configTextCache.set(config, text);
   parsedConfigCache.set(text, config);
@@ -121,6 +127,7 @@ const parsedConfigCache = new Map<string, Configuration | undefined>();
 /** Parses `config.data`. Returns undefined if Ganeti could not load it either. */
 export function parseConfig(text: string): Configuration | undefined {
   if (parsedConfigCache.has(text)) return parsedConfigCache.get(text);
+
   let config: Configuration | undefined;
   try {
     const json: unknown = JSON.parse(text);
@@ -128,6 +135,7 @@ export function parseConfig(text: string): Configuration | undefined {
   } catch {
     config = undefined;
   }
+
   if (parsedConfigCache.size > MAX_CACHED_TEXTS) parsedConfigCache.clear();
   parsedConfigCache.set(text, config);
   return config;

@@ -5,13 +5,13 @@ export interface Configuration {
   readonly serial_no: number;
   readonly mtime: number;
   readonly cluster: ClusterEntry;
-  /** Key: uuid. */
+  /** The nodes, by uuid. */
   readonly nodes: Readonly<Record<string, NodeEntry>>;
-  /** Key: instance name. In the real `config.data` it is the uuid. */
+  /** The instances, by name. The real `config.data` uses the uuid as the key. */
   readonly instances: Readonly<Record<string, InstanceEntry>>;
-  /** Key: uuid. All nodes belong to the first group. */
+  /** The node groups, by uuid. All nodes belong to the first group. */
   readonly nodegroups: Readonly<Record<string, GroupEntry>>;
-  /** Job filters that pause an opcode. Key: uuid. Value: the id of the opcode. */
+  /** The id of the opcode that each job filter pauses, by the filter's uuid. */
   readonly filters?: Readonly<Record<string, string>>;
 }
 
@@ -25,10 +25,12 @@ interface ClusterEntry {
   readonly master_netmask: number;
   readonly primary_ip_family: number;
   readonly candidate_pool_size: number;
-  /** Empty if there is none. */
+  /** The name of the default iallocator, or an empty string if there is none. */
   readonly default_iallocator: string;
   readonly enabled_hypervisors: readonly string[];
-  /** These two exist only in a cluster with DRBD instances. */
+  /**
+   * The enabled disk templates. Like `diskparams`, the field exists only in a cluster with DRBD instances.
+   */
   readonly enabled_disk_templates?: readonly string[];
   readonly diskparams?: { readonly drbd: { readonly 'disk-custom': string } };
   readonly hvparams: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
@@ -48,7 +50,7 @@ export interface NodeEntry {
   readonly primary_ip: string;
   readonly secondary_ip: string;
   readonly serial_no: number;
-  /** In seconds since the epoch. */
+  /** The time of the last change, in seconds since the epoch. */
   readonly mtime: number;
   readonly master_candidate: boolean;
   readonly master_capable: boolean;
@@ -56,12 +58,12 @@ export interface NodeEntry {
   readonly offline: boolean;
   readonly drained: boolean;
   readonly powered: boolean;
-  /** Empty if there is none. */
+  /** The path of the out-of-band program, or an empty string if there is none. */
   readonly oob_program: string;
   readonly tags: readonly string[];
 }
 
-/** From Ganeti's src/Ganeti/Types.hs. */
+/** Ganeti's disk templates (src/Ganeti/Types.hs). */
 export const DISK_TEMPLATES = [
   'diskless',
   'drbd',
@@ -79,20 +81,21 @@ export const ADMIN_STATES = ['up', 'down', 'offline'] as const;
 export interface InstanceEntry {
   readonly name: string;
   readonly uuid: string;
-  /** Node name. The real `config.data` has the uuid. */
+  /** The name of the primary node. The real `config.data` has the uuid. */
   readonly primary_node: string;
-  /** Only for DRBD. The real `config.data` stores it with each disk. */
+  /** The name of a DRBD instance's secondary node. The real `config.data` stores it with each disk. */
   readonly secondary_node: string | undefined;
   readonly disk_template: string;
   readonly admin_state: (typeof ADMIN_STATES)[number];
-  /** Only kept true for DRBD. */
+  /** Whether Ganeti regards the disks as active. The simulator keeps the flag accurate only for DRBD. */
   readonly disks_active: boolean;
-  /** In MiB. */
+  /** The instance's `maxmem`, in MiB. */
   readonly memory: number;
-  /** Default: `memory`, which is `maxmem`. */
+  /** The instance's `minmem`, in MiB. Default: `memory`. */
   readonly min_memory?: number | undefined;
+  /** What a node must have to run the instance. */
   readonly needs?: readonly ('bridge' | 'iso')[] | undefined;
-  /** Default: 1. */
+  /** The number of virtual CPUs. Default: 1. */
   readonly vcpus?: number | undefined;
   /** Size of the only disk, in MiB. */
   readonly disk: number;
@@ -125,8 +128,10 @@ export function findNode(config: Configuration, name: string): NodeEntry | undef
 }
 
 /**
- * Returns the configuration with a changed node. `saves`: how often Ganeti writes the node for this change. Each
- * write increases the serial numbers by one.
+ * Returns the configuration with a changed node.
+ *
+ * @param saves How many times Ganeti writes the node for this change. Each write increases the serial numbers
+ * by one.
  */
 export function withNode(
   config: Configuration,
@@ -137,6 +142,7 @@ export function withNode(
 ): Configuration {
   const old = config.nodes[uuid];
   if (old === undefined) return config;
+
   const node = { ...old, ...flags, serial_no: old.serial_no + saves, mtime: nowSeconds };
   return {
     ...config,
@@ -146,6 +152,7 @@ export function withNode(
   };
 }
 
+/** Returns the configuration with changed cluster settings. */
 export function withCluster(
   config: Configuration,
   change: Partial<ClusterEntry>,
@@ -160,7 +167,7 @@ export function withCluster(
   };
 }
 
-/** Returns the configuration with this entry in place of the old one. */
+/** Returns the configuration with `entry` in place of the instance of the same name. */
 export function withInstance(config: Configuration, entry: InstanceEntry, nowSeconds: number): Configuration {
   return {
     ...config,
@@ -170,6 +177,7 @@ export function withInstance(config: Configuration, entry: InstanceEntry, nowSec
   };
 }
 
+/** Returns the configuration with `entry` in place of the node group with the same uuid. */
 export function withGroup(config: Configuration, entry: GroupEntry, nowSeconds: number): Configuration {
   return {
     ...config,
@@ -204,8 +212,9 @@ const ssconfCache = new WeakMap<Configuration, { readonly set: SsconfSet; readon
  * string, to compare two sets.
  */
 export function getSsconf(config: Configuration): { readonly set: SsconfSet; readonly text: string } {
-  const known = ssconfCache.get(config);
-  if (known !== undefined) return known;
+  const cached = ssconfCache.get(config);
+  if (cached !== undefined) return cached;
+
   const set = renderSsconf(config);
   const rendered = { set, text: set.map(([key, text]) => `${key}\n${text}`).join('\0') };
   ssconfCache.set(config, rendered);
@@ -220,6 +229,7 @@ function renderSsconf(config: Configuration): SsconfSet {
   );
   const names = (entries: readonly NodeEntry[]): readonly string[] => entries.map(({ name }) => name);
   const addresses = nodes.map(({ name, primary_ip: address }) => `${name} ${address}`);
+
   const files: Readonly<Record<string, readonly string[]>> = {
     cluster_name: [cluster.cluster_name],
     cluster_tags: cluster.tags,
@@ -248,6 +258,7 @@ function renderSsconf(config: Configuration): SsconfSet {
     ssh_ports: nodes.map(({ name }) => `${name}=22`),
     uid_pool: [],
   };
+
   return Object.entries(files).map(([key, lines]) => [key, lines.map((line) => `${line}\n`).join('')]);
 }
 
@@ -256,7 +267,7 @@ export function certificateOf(uuid: string): string {
   return `digest-of-${uuid}`;
 }
 
-/** Of the size of an instance, only its processors are limited. */
+/** The cluster's instance policy. The number of CPUs is the only size that it limits. */
 export const INSTANCE_POLICY = {
   'vcpu-ratio': 4,
   'disk-templates': DISK_TEMPLATES,

@@ -18,51 +18,55 @@ import {
   TaskEndedError,
 } from './state.ts';
 
-/**
- * If the vote is undecided, the daemon asks again. After this number of attempts it gives up
- * (src/Ganeti/Daemon/Utils.hs:57-117).
- */
+/** How many times a daemon holds an undecided vote before it gives up (src/Ganeti/Daemon/Utils.hs:57-117). */
 const MAX_VOTE_ATTEMPTS = 6;
 
 const VOTE_PAUSE_MS = 10_000;
 
 /**
- * The vote that wconfd and luxid hold at each start. They ask all nodes, even offline nodes. A noded that hangs
- * blocks the start for up to an hour.
+ * Holds the vote with which wconfd and luxid start, and returns whether this host wins. All nodes are asked,
+ * even offline ones. A noded that hangs blocks the start for up to an hour.
  */
 async function isVoteWon(ganeti: Ganeti, task: Task): Promise<boolean> {
   const config = readConfig(task.ganetiHost);
   if (config === undefined) return false;
+
   const ownName = task.ganetiHost.host.ganetiName;
   const names = Object.values(config.nodes).map(({ name }) => name);
   for (let asked = 1; ; asked++) {
     const answers = await Promise.all(
       names.map((name) => callNode(ganeti, task, ganeti.findHost(name), readSsconfMaster, LIMIT_MS.slow)),
     );
-    const given = answers.flatMap((answer) => (answer.kind === 'ok' ? [answer.value] : []));
-    const ownVotes = given.filter((name) => name === ownName).length;
+    const votes = answers.filter((answer) => answer.kind === 'ok');
+    const ownVotes = votes.filter(({ value }) => value === ownName).length;
     if (2 * ownVotes > names.length) return true;
-    if (2 * (ownVotes + names.length - given.length) <= names.length || asked >= MAX_VOTE_ATTEMPTS) {
-      return false;
-    }
+
+    const missingVotes = names.length - votes.length;
+    const canStillWin = 2 * (ownVotes + missingVotes) > names.length;
+    if (!canStillWin || asked >= MAX_VOTE_ATTEMPTS) return false;
+
     await task.sleep(VOTE_PAUSE_MS);
   }
 }
 
 interface Poll {
-  /** How many nodes were asked, and how many of them answered. */
+  /** How many nodes were asked. */
   readonly asked: number;
+  /** How many nodes named a master. */
   readonly answered: number;
   /** The node that most answers name as master. */
   readonly winner: string | undefined;
 }
 
-/** The vote of `gnt-cluster master-failover` (lib/bootstrap.py, _GatherMasterVotes). */
+/**
+ * Asks the nodes who is master, as `gnt-cluster master-failover` does (lib/bootstrap.py, _GatherMasterVotes).
+ */
 export async function pollNodes(ganeti: Ganeti, task: Task, names: readonly string[]): Promise<Poll> {
   const answers = await Promise.all(
     names.map((name) => callNode(ganeti, task, ganeti.findHost(name), readSsconfMaster)),
   );
   if (!task.isRunning()) throw new TaskEndedError();
+
   const counts = new Map<string, number>();
   let answered = 0;
   for (const answer of answers) {
@@ -70,16 +74,18 @@ export async function pollNodes(ganeti: Ganeti, task: Task, names: readonly stri
     answered++;
     counts.set(answer.value, (counts.get(answer.value) ?? 0) + 1);
   }
+
   const [first] = [...counts].sort(([, left], [, right]) => right - left);
   return { asked: names.length, answered, winner: first?.[0] };
 }
 
 interface StartArgs {
   readonly noVoting: boolean;
-  /** `--force-node`: starts the daemon even if ssconf names another master. */
+  /** Whether the daemon starts even if ssconf names another master (`--force-node`). */
   readonly forceNode: boolean;
 }
 
+/** The exit code of a simulated program, and the text on its standard error. */
 export interface ProgramResult {
   readonly code: number;
   readonly text: string;
@@ -88,7 +94,8 @@ export interface ProgramResult {
 const OK: ProgramResult = { code: 0, text: '' };
 
 /**
- * These daemons run as their own users. Debian's start-stop-daemon refuses to start them if their pid file exists.
+ * The daemons that run as their own users. Debian's start-stop-daemon refuses to start them if their pid file
+ * exists.
  */
 const NON_ROOT_DAEMONS: readonly Daemon[] = [
   'ganeti-confd',
@@ -110,17 +117,18 @@ const DAEMON_START_MS: Readonly<Record<Daemon, number>> = {
   'ganeti-kvmd': 150,
 };
 
+/** The duration of a start or a stop that changes nothing. */
 const NOTHING_DONE_MS = 60;
 
 const DAEMON_STOP_MS = 200;
 
-/** After this time `start-stop-daemon --retry 30` sends SIGKILL. */
+/** The time after which `start-stop-daemon --retry 30` sends SIGKILL. */
 const KILL_AFTER_MS = 30_000;
 
-/** While a host has this file, its rapi is bound to the master IP. */
+/** A marker file that binds the rapi of its host to the master IP. */
 export const RAPI_BOUND = '/etc/simulator/rapi-bound';
 
-/** `daemon-util start DAEMON`. Returns when the daemon answers or has failed to start. */
+/** Simulates `daemon-util start DAEMON`. Returns when the daemon answers or has failed to start. */
 export async function startDaemon(
   ganeti: Ganeti,
   task: Task,
@@ -131,6 +139,7 @@ export async function startDaemon(
   const { disk } = ganetiHost.host;
   const pidFile = `${RUN_DIR}/${daemon}.pid`;
   const isRunning = ganetiHost.daemons.has(daemon);
+
   if (disk.stat(pidFile).kind !== 'missing' && NON_ROOT_DAEMONS.includes(daemon)) {
     await task.sleep(NOTHING_DONE_MS);
     return {
@@ -139,6 +148,7 @@ export async function startDaemon(
     };
   }
   if (isRunning) return OK;
+
   if (
     isMasterDaemon(daemon) &&
     !args.forceNode &&
@@ -147,27 +157,30 @@ export async function startDaemon(
     await task.sleep(NOTHING_DONE_MS);
     return { code: 11, text: 'Not master, exiting.' };
   }
-  if (daemon === 'ganeti-wconfd' || daemon === 'ganeti-luxid') {
-    if (readConfig(ganetiHost) === undefined) {
-      return { code: 1, text: `${daemon}: cannot load the configuration` };
-    }
-    if (!args.noVoting && !isNoVotingConfigured(ganetiHost)) {
-      const lost = await holdVote(ganeti, task, daemon);
-      if (lost !== undefined) return lost;
-    }
+
+  const isVotingDaemon = daemon === 'ganeti-wconfd' || daemon === 'ganeti-luxid';
+  if (isVotingDaemon && readConfig(ganetiHost) === undefined) {
+    return { code: 1, text: `${daemon}: cannot load the configuration` };
   }
+  if (isVotingDaemon && !args.noVoting && !isNoVotingConfigured(ganetiHost)) {
+    const failure = await holdVote(ganeti, task, daemon);
+    if (failure !== undefined) return failure;
+  }
+
   await task.sleep(DAEMON_START_MS[daemon]);
-  return ganetiHost.daemons.has(daemon) ? OK : comeUp(ganeti, ganetiHost, daemon);
+  return ganetiHost.daemons.has(daemon) ? OK : completeStart(ganeti, ganetiHost, daemon);
 }
 
-function comeUp(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): ProgramResult {
+function completeStart(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): ProgramResult {
   const { host } = ganetiHost;
   if (host.disk.fault === 'run-full') return { code: 1, text: 'No space left on device' };
+
   if (daemon === 'ganeti-rapi' && host.disk.stat(RAPI_BOUND).kind === 'file') {
     const hasAddress = host.addresses.has(masterIpOf(ganetiHost) ?? '');
     ganeti.world.log(host, hasAddress ? 'rapi up' : 'rapi not started: it lacks the master IP');
     if (!hasAddress) return { code: 1, text: 'Cannot assign requested address' };
   }
+
   addDaemonProcess(ganeti, ganetiHost, daemon);
   if (daemon === 'ganeti-wconfd') loadWconfdState(ganetiHost);
   if (daemon === 'ganeti-luxid') {
@@ -177,6 +190,7 @@ function comeUp(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): Program
     // The script that adds the master IP runs in noded. It continues even if this luxid ends.
     runInBackground(bringUpMasterIp(ganeti, createTask(ganeti, ganetiHost)));
   }
+
   return OK;
 }
 
@@ -194,6 +208,7 @@ async function holdVote(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<Pro
       if (!isRunning()) throw new TaskEndedError();
     },
   };
+
   const voted = isVoteWon(ganeti, voting);
   runInBackground(voted);
   try {
@@ -214,7 +229,10 @@ function isMasterDaemon(daemon: Daemon): boolean {
 function loadWconfdState(ganetiHost: GanetiHost): void {
   ganetiHost.memory = readConfig(ganetiHost);
   ganetiHost.distributedSsconf = undefined;
-  for (const [node, job] of ganetiHost.locks) if (!ganetiHost.running.has(job)) ganetiHost.locks.delete(node);
+
+  for (const [lock, job] of ganetiHost.locks) {
+    if (!ganetiHost.running.has(job)) ganetiHost.locks.delete(lock);
+  }
 }
 
 /**
@@ -224,11 +242,12 @@ function loadWconfdState(ganetiHost: GanetiHost): void {
 function isNoVotingConfigured({ host: { disk } }: GanetiHost): boolean {
   const defaults = disk.read('/etc/default/ganeti');
   if (defaults.kind !== 'text') return false;
+
   if (defaults.text.includes(NO_VOTING) && disk.stat(NO_VOTING).kind === 'file') return true;
   return /^(LUXID|WCONFD)_ARGS=.*--no-voting/m.test(defaults.text);
 }
 
-/** `daemon-util stop DAEMON`. A daemon that does not react is killed after 30 seconds. */
+/** Simulates `daemon-util stop DAEMON`. A daemon that does not react is killed after 30 seconds. */
 export async function stopDaemon(ganeti: Ganeti, task: Task, daemon: Daemon): Promise<ProgramResult> {
   const { ganetiHost } = task;
   const process = ganetiHost.daemons.get(daemon);
@@ -236,18 +255,23 @@ export async function stopDaemon(ganeti: Ganeti, task: Task, daemon: Daemon): Pr
     await task.sleep(NOTHING_DONE_MS);
     return OK;
   }
+
   if (!isResponding(process)) {
     await task.sleep(KILL_AFTER_MS);
     if (process.isRunning) endDaemon(ganeti, ganetiHost, daemon, 'killed');
     ganetiHost.host.disk.remove(`${RUN_DIR}/${daemon}.pid`);
     return OK;
   }
+
   await task.sleep(DAEMON_STOP_MS);
   if (process.isRunning) endDaemon(ganeti, ganetiHost, daemon, 'terminated');
   return OK;
 }
 
-/** `daemon-util start-master`. It runs under `set -e`, so it stops at the first daemon that is already running. */
+/**
+ * Simulates `daemon-util start-master`. The script runs under `set -e`, so it stops at the first daemon that
+ * is already running.
+ */
 export async function startMaster(ganeti: Ganeti, task: Task, args: StartArgs): Promise<ProgramResult> {
   for (const daemon of ['ganeti-wconfd', 'ganeti-rapi', 'ganeti-luxid'] as const) {
     const started = await startDaemon(ganeti, task, daemon, args);
@@ -256,10 +280,10 @@ export async function startMaster(ganeti: Ganeti, task: Task, args: StartArgs): 
   return OK;
 }
 
-/** The limit in agents/hooks/daemon-util-hook. */
+/** The time limit that agents/hooks/daemon-util-hook sets. */
 const HOOK_TIMEOUT_MS = 20_000;
 
-/** `daemon-util stop-master`, with the hook that the agents add to `/etc/default/ganeti`. */
+/** Simulates `daemon-util stop-master`, with the hook that the agents add to `/etc/default/ganeti`. */
 export async function stopMaster(ganeti: Ganeti, task: Task): Promise<ProgramResult> {
   for (const daemon of ['ganeti-rapi', 'ganeti-luxid', 'ganeti-wconfd'] as const) {
     await stopDaemon(ganeti, task, daemon);
@@ -287,10 +311,11 @@ const BOOT_DAEMONS: readonly Daemon[] = [
   'ganeti-mond',
 ];
 
-/** Debian's init script. It starts one daemon after the other, even if one of them fails. */
+/** Simulates Debian's init script, which starts one daemon after the other, even if one of them fails. */
 export async function startAtBoot(ganeti: Ganeti, ganetiHost: GanetiHost): Promise<void> {
   const task = createTask(ganeti, ganetiHost);
   await task.sleep(BOOT_MS);
+
   const script = addStartingProcess(ganetiHost, 'ganeti', '/bin/sh\0/etc/init.d/ganeti\0start\0');
   const hasMond = ganetiHost.host.disk.stat('/usr/sbin/ganeti-mond').kind === 'file';
   for (const daemon of BOOT_DAEMONS) {

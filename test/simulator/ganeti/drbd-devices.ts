@@ -3,7 +3,10 @@
 import { callFencePeer, callUnfencePeer } from './drbd-handler.ts';
 import type { DrbdDevice, DrbdLink, Ganeti, GanetiHost } from './state.ts';
 
-/** A real end needs 11 to 21 s to notice a silent peer (run, 8.4.11). An end with pending writes notices it first. */
+/**
+ * The time that an end needs to notice a silent peer (11 to 21 s, observed with DRBD 8.4.11). An end with
+ * pending writes notices it first.
+ */
 const NOTICE_MS = { Primary: 11_000, Secondary: 21_000 } as const;
 
 /** One end of a mirror. */
@@ -13,6 +16,7 @@ export interface End {
   readonly device: DrbdDevice;
 }
 
+/** Returns a host's end of an instance's mirror, or undefined if the host has no such device. */
 export function findEnd(on: GanetiHost, name: string): End | undefined {
   const device = on.drbd.get(name);
   return device && { on, name, device };
@@ -21,8 +25,8 @@ export function findEnd(on: GanetiHost, name: string): End | undefined {
 /** Returns the host to which this end is configured to connect. */
 export function findPeerHost({ mirrors, findHost }: Ganeti, { on, name }: End): GanetiHost | undefined {
   const nodes = mirrors.get(name) ?? [];
-  const own = on.host.ganetiName;
-  return nodes.includes(own) ? findHost(nodes.find((node) => node !== own) ?? '') : undefined;
+  const ownName = on.host.ganetiName;
+  return nodes.includes(ownName) ? findHost(nodes.find((node) => node !== ownName) ?? '') : undefined;
 }
 
 function canReach({ world, faults }: Ganeti, from: GanetiHost, to: GanetiHost): boolean {
@@ -30,13 +34,16 @@ function canReach({ world, faults }: Ganeti, from: GanetiHost, to: GanetiHost): 
   return !isCut && world.connected(from.host, to.host);
 }
 
-/** Returns the other end, if packets really pass between the two. An end believes in its connection for longer. */
+/**
+ * Returns the other end, if packets really pass between the two. An end still reports a connection for some
+ * time after they have stopped.
+ */
 export function findLivePeer(ganeti: Ganeti, { on, name, device }: End): End | undefined {
   const peer = device.link && findEnd(device.link.peer, name);
   return peer?.device.link?.peerDevice === device && canReach(ganeti, on, peer.on) ? peer : undefined;
 }
 
-/** DRBD's word for the state of the local disk. Without a device, it is what the metadata say. */
+/** Returns the state of the local disk in DRBD's terms. Without a device, the metadata decide. */
 export function readDiskState(on: GanetiHost, name: string): string {
   const device = on.drbd.get(name);
   if (device !== undefined && on.failedDisks.has(name)) return 'Diskless';
@@ -50,14 +57,19 @@ export function isPolicyEnforced({ host }: GanetiHost): boolean {
   return host.disk.read('/etc/modprobe.d/zz-ganeti-ha.conf').kind === 'text';
 }
 
-/** What noded's `blockdev_assemble` does for a secondary. A boot creates no device. Call `settleMirrors` afterwards. */
+/**
+ * Brings up a device as secondary, as noded's `blockdev_assemble` does. A boot creates no device. Call
+ * `settleMirrors` afterwards.
+ */
 export function activateDrbd(ganeti: Ganeti, on: GanetiHost, name: string): void {
   if (!on.copies.has(name) || ganeti.mirrors.get(name)?.length !== 2) return;
+
   const { minors } = ganeti.drbd;
   const hasPolicy = ganeti.drbd.hasPolicy || isPolicyEnforced(on);
   const found = on.drbd.get(name);
   if (found?.isStandAlone === true) Object.assign(found, { isStandAlone: false, allowsTwoPrimaries: false });
   if (found !== undefined) return;
+
   on.drbd.set(name, {
     role: 'Secondary',
     hasPolicy,
@@ -74,8 +86,9 @@ export function activateDrbd(ganeti: Ganeti, on: GanetiHost, name: string): void
 
 /** Ends and makes the connections of one mirror, as the network and the devices now allow. */
 export function settleConnections(ganeti: Ganeti, name: string): void {
-  const ends = ganeti.hosts.flatMap((on) => findEnd(on, name) ?? []);
+  const ends = ganeti.hosts.map((on) => findEnd(on, name)).filter((end) => end !== undefined);
   for (const end of ends) checkLink(ganeti, end);
+
   for (const end of ends) {
     const host = findPeerHost(ganeti, end);
     const peer = host && findEnd(host, name);
@@ -85,9 +98,11 @@ export function settleConnections(ganeti: Ganeti, name: string): void {
   }
 }
 
+/** Ends a connection that is no longer valid: at once, or after a timeout if the peer is unreachable. */
 function checkLink(ganeti: Ganeti, end: End): void {
   const { link, role } = end.device;
   if (link === undefined) return;
+
   const isWanted = link.peer === findPeerHost(ganeti, end);
   if (isWanted && findLivePeer(ganeti, end) !== undefined) {
     link.timeout?.timer.cancel();
@@ -113,19 +128,21 @@ function exists({ on, name, device }: End): boolean {
   return on.drbd.get(name) === device;
 }
 
-/** A promotion holds the lock that the handshake needs. */
+/** Whether an end is ready for a handshake. A promotion holds the lock that the handshake needs. */
 function isConnecting({ on, name, device }: End): boolean {
   return device.link === undefined && !device.isStandAlone && !device.isPromoting && on.copies.has(name);
 }
 
 /** Returns why the handshake fails (drbd_receiver.c, drbd_sync_handshake and receive_protocol). */
 function findRefusal(ends: readonly End[]): string | undefined {
-  const stateOf = ({ on, name }: End) => on.copies.get(name)?.state;
+  const stateOf = ({ on, name }: End): string | undefined => on.copies.get(name)?.state;
   const primaries = ends.filter(({ device }) => device.role === 'Primary');
-  const open = ends.filter(({ device }) => device.allowsTwoPrimaries);
+  const allowingTwo = ends.filter(({ device }) => device.allowsTwoPrimaries);
+
   if (ends.some((end) => stateOf(end) === 'diverged')) return 'a split brain';
-  if (open.length === 1) return 'only one end allows two primaries';
-  if (primaries.length === 2 && open.length === 0) return 'both ends are primary';
+  if (allowingTwo.length === 1) return 'only one end allows two primaries';
+  if (primaries.length === 2 && allowingTwo.length === 0) return 'both ends are primary';
+
   const isPrimaryOld = primaries.some((end) => stateOf(end) === 'behind');
   return isPrimaryOld && ends.some((end) => stateOf(end) === 'good')
     ? 'the primary copy is older'
@@ -140,6 +157,7 @@ function connect(ganeti: Ganeti, first: End, second: End): void {
     ganeti.world.log(first.on.host, `${first.name}: DRBD stops connecting: ${refusal}`);
     return;
   }
+
   const needsResync = ends.some(({ on, name }) => on.copies.get(name)?.state !== 'good');
   for (const end of ends) {
     const { on, name, device } = end;
@@ -149,21 +167,29 @@ function connect(ganeti: Ganeti, first: End, second: End): void {
     device.isOnlyConsistent = false;
     on.outdated.delete(name);
     resumeIo(ganeti, end);
+
     // A resync without any changed block ends at once.
-    if (on.peerOutdated.delete(name) && !needsResync) callUnfencePeer(ganeti, on);
+    const wasPeerOutdated = on.peerOutdated.delete(name);
+    if (wasPeerOutdated && !needsResync) callUnfencePeer(ganeti, on);
   }
 }
 
-/** With the fencing policy, a primary suspends its I/O, unless it knows that its peer cannot be promoted. */
+/**
+ * Drops the connection of one end. A primary with the fencing policy then suspends its I/O and calls the
+ * handler, unless it knows that its peer cannot be promoted.
+ */
 export function loseConnection(ganeti: Ganeti, end: End): void {
   const { on, name, device } = end;
   const { link } = device;
   if (link === undefined) return;
+
   link.timeout?.timer.cancel();
   device.link = undefined;
   if (link.peerDisk === 'Inconsistent') on.peerOutdated.add(name);
-  const isExposed = device.role === 'Primary' && device.hasPolicy && !on.peerOutdated.has(name);
-  if (!isExposed || readDiskState(on, name) !== 'UpToDate') return;
+
+  const mustFencePeer = device.role === 'Primary' && device.hasPolicy && !on.peerOutdated.has(name);
+  if (!mustFencePeer || readDiskState(on, name) !== 'UpToDate') return;
+
   device.isSuspended = true;
   ganeti.world.log(on.host, `${name}: DRBD suspends its I/O`);
   const { connections } = device;
@@ -186,16 +212,22 @@ function checkPromotion(ganeti: Ganeti, end: End): boolean | 'ask' {
   const { on, name, device } = end;
   if (device.role === 'Primary') return true;
   if (device.link?.peerRole === 'Primary' && !device.allowsTwoPrimaries) return false;
+
   const disk = readDiskState(on, name);
   // An end that is being synchronised reads from its peer.
   if (findLivePeer(ganeti, end)) return [disk, device.link?.peerDisk].includes('UpToDate');
+
   // Before a promotion DRBD pings its peer, and so it notices a dead one.
   loseConnection(ganeti, end);
   if (disk !== 'UpToDate' && disk !== 'Consistent') return false;
   return !device.hasPolicy || on.peerOutdated.has(name) || 'ask';
 }
 
-/** `drbdsetup primary`. `done` is called at once, unless DRBD has to ask its handler. It is not called if the host dies. */
+/**
+ * Simulates `drbdsetup primary`.
+ *
+ * @param done Called at once, unless DRBD has to ask its handler. Never called if the host dies.
+ */
 export function promote(ganeti: Ganeti, end: End, done: (isPromoted: boolean) => void): void {
   const { on, name, device } = end;
   const finish = (isPromoted: boolean): void => {
@@ -208,6 +240,7 @@ export function promote(ganeti: Ganeti, end: End, done: (isPromoted: boolean) =>
     ganeti.settleMirrors();
     done(isPromoted);
   };
+
   const answer = checkPromotion(ganeti, end);
   device.isPromoting = answer === 'ask';
   if (answer !== 'ask') {
@@ -221,23 +254,27 @@ export function promote(ganeti: Ganeti, end: End, done: (isPromoted: boolean) =>
 }
 
 /**
- * `drbdsetup down`. It fails if a process has the device open. A secondary that leaves a primary with the fencing policy
- * marks its own copy as outdated (drbd_nl.c, conn_try_disconnect). Call `settleMirrors` afterwards.
+ * Simulates `drbdsetup down`. A secondary that leaves a primary with the fencing policy marks its own copy as
+ * outdated (drbd_nl.c, conn_try_disconnect). Call `settleMirrors` afterwards.
+ *
+ * @returns False if a process has the device open.
  */
 export function takeDown(ganeti: Ganeti, on: GanetiHost, name: string): boolean {
   const end = findEnd(on, name);
   if (end === undefined || on.guests.has(name)) return end === undefined;
+
   const peer = findLivePeer(ganeti, end);
   if (peer?.device.role === 'Primary' && peer.device.hasPolicy && readDiskState(on, name) === 'UpToDate') {
     on.outdated.add(name);
     peer.on.peerOutdated.add(name);
     ganeti.world.log(on.host, `${name}: DRBD marks the copy here as outdated`);
   }
+
   on.drbd.delete(name);
   return true;
 }
 
-/** New volumes have no device, and their metadata are empty. */
+/** Removes the device and clears its metadata, for volumes that are deleted or created anew. */
 export function forgetDrbd(on: GanetiHost, name: string): void {
-  for (const known of [on.drbd, on.failedDisks, on.outdated, on.peerOutdated]) known.delete(name);
+  for (const byInstance of [on.drbd, on.failedDisks, on.outdated, on.peerOutdated]) byInstance.delete(name);
 }

@@ -5,15 +5,17 @@ import type { Env } from '../../../src/env/env.ts';
 import { DRBD_CALLS_DIR, DRBD_HELPER } from '../../../src/env/paths.ts';
 import type { Ganeti, GanetiHost } from './state.ts';
 
-/** The kernel sets no time limit, and virtual time never reaches this value. */
+/** A time limit that simulated time never reaches, because the kernel sets none for the handler. */
 const FOREVER_MS = 1e12;
 
-/** How long the program needs to start, and how often the script looks for its answer. */
+/** The time that the program needs to start. */
 const START_MS = 100;
+
+/** The interval at which the script looks for the program's answer. */
 const POLL_MS = 200;
 
-/** The script's lock. */
-const LOCK = `${DRBD_CALLS_DIR}/lock`;
+/** The lock that lets only one handler script run the program at a time. */
+const LOCK_FILE = `${DRBD_CALLS_DIR}/lock`;
 
 function hasHandler({ drbdHelper, host }: GanetiHost): boolean {
   return drbdHelper === DRBD_HELPER && host.disk.stat(DRBD_HELPER).kind === 'file';
@@ -25,7 +27,12 @@ async function runRound(env: Env): Promise<void> {
   await env.sendLog();
 }
 
-/** `done` gets whether the exit code was 4, "peer is outdated". `/bin/true` exits with 0, which DRBD takes for a refusal. */
+/**
+ * Calls the fence-peer handler, as DRBD does.
+ *
+ * @param done Receives whether the exit code was 4, "peer is outdated". `/bin/true` exits with 0, which DRBD
+ * treats as a refusal.
+ */
 export function callFencePeer(
   { world, drbd }: Ganeti,
   on: GanetiHost,
@@ -36,26 +43,31 @@ export function callFencePeer(
     done(false);
     return;
   }
+
   const { disk } = on.host;
   const run = async (env: Env): Promise<void> => {
     const call = `${DRBD_CALLS_DIR}/${drbd.minors.get(name)}.${env.host.pid}`;
-    const has = (ending: string): boolean => disk.stat(`${call}.${ending}`).kind === 'file';
+    const hasFile = (ending: string): boolean => disk.stat(`${call}.${ending}`).kind === 'file';
+
     disk.put(`${call}.call`, '');
-    while (has('call')) {
-      if (disk.create(LOCK, '').kind === 'done') {
+    while (hasFile('call')) {
+      const locking = disk.create(LOCK_FILE, '');
+      if (locking.kind === 'done') {
         await runRound(env);
-        disk.remove(LOCK);
+        disk.remove(LOCK_FILE);
       }
-      if (has('call')) await env.clock.sleep(POLL_MS);
+      if (hasFile('call')) await env.clock.sleep(POLL_MS);
     }
-    const isAllowed = has('allow');
+
+    const isAllowed = hasFile('allow');
     for (const ending of ['allow', 'refuse']) disk.remove(`${call}.${ending}`);
     done(isAllowed);
   };
+
   world.start(on.host, { vars: {}, timeoutMs: FOREVER_MS, pollsMs: [ANSWER_RETRY_MS, POLL_MS], run });
 }
 
-/** DRBD calls this on the source of a resync that has ended. The round removes the record. */
+/** Calls the handler on the source of a resync that has ended, so that the DRBD record is removed. */
 export function callUnfencePeer({ world }: Ganeti, on: GanetiHost): void {
   if (hasHandler(on)) world.start(on.host, { vars: {}, timeoutMs: FOREVER_MS, run: runRound });
 }

@@ -17,7 +17,7 @@ import {
 import { findResyncPercent, findUnnoticedMs, settleMirrors } from './mirrors.ts';
 import type { Ganeti, GanetiHost } from './state.ts';
 
-const HELPER_PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
+const HELPER_PARAMETER_FILE = '/sys/module/drbd/parameters/usermode_helper';
 
 /** Installs the module and its programs on all hosts. A cluster without DRBD instances has neither. */
 export function installDrbd(ganeti: Ganeti): void {
@@ -27,8 +27,9 @@ export function installDrbd(ganeti: Ganeti): void {
       '/proc/drbd',
       () => `version: 8.4.11\n${formatDevices(ganeti, on).join('\n')}\n`,
     );
-    on.host.disk.computed.set(HELPER_PARAMETER, () => `${on.drbdHelper}\n`);
+    on.host.disk.computed.set(HELPER_PARAMETER_FILE, () => `${on.drbdHelper}\n`);
   }
+
   world.hooks.push({
     booted: (host) => {
       const options = host.disk.read('/etc/modprobe.d/zz-ganeti-ha.conf');
@@ -36,10 +37,11 @@ export function installDrbd(ganeti: Ganeti): void {
       hostState(host).drbdHelper = helper ?? '/bin/true';
     },
   });
+
   world.programs.set('drbdsetup', (host, { args }) => runDrbdsetup(ganeti, hostState(host), args));
   world.programs.set('drbdmeta', (host, { args }) => runDrbdmeta(ganeti, hostState(host), args));
   world.programs.set('sh', (host, { program, args: [, , file, value] }) => {
-    if (file !== HELPER_PARAMETER || value === undefined) return { kind: 'not-found', program };
+    if (file !== HELPER_PARAMETER_FILE || value === undefined) return { kind: 'not-found', program };
     hostState(host).drbdHelper = value;
     return exited(0, '');
   });
@@ -59,12 +61,14 @@ export function formatDevices(ganeti: Ganeti, on: GanetiHost): readonly string[]
     };
     const states = `cs:${connection} ro:${role}/${peerRole} ds:${readDiskState(on, name)}/${peerDisk}`;
     const flags = `${isStandAlone ? ' ' : ganeti.drbd.protocol} ${isSuspended ? 's' : 'r'}-----`;
+
     const percent = connection.startsWith('Sync') ? (findResyncPercent(ganeti, name) ?? 0) : undefined;
     const progress = percent === undefined ? [] : [`\t[>....] sync'ed: ${percent.toFixed(1)}% (1/1)M`];
     return [`${String(ganeti.drbd.minors.get(name)).padStart(2)}: ${states} ${flags}`, ...progress];
   });
 }
 
+/** Returns the local and the remote address of an end, or none if it has no network configuration. */
 function findAddresses(ganeti: Ganeti, end: End): readonly string[] {
   const peer = findPeerHost(ganeti, end);
   const port = FIRST_DRBD_PORT + (ganeti.drbd.minors.get(end.name) ?? 0);
@@ -73,6 +77,7 @@ function findAddresses(ganeti: Ganeti, end: End): readonly string[] {
     : [end.on, peer].map(({ host }) => `${host.address}:${port}`);
 }
 
+/** Returns the output of `drbdsetup show` for one device. */
 function formatSettings(ganeti: Ganeti, end: End): string {
   const { on, name, device } = end;
   const [local, remote] = findAddresses(ganeti, end);
@@ -84,6 +89,7 @@ function formatSettings(ganeti: Ganeti, end: End): string {
     `disk "/dev/${VOLUME_GROUP}/${volumeOf(name)}";`,
     ...(device.hasPolicy ? [`disk {\nfencing ${FENCING_POLICY};\n}`] : []),
   ];
+
   return [
     `resource resource${ganeti.drbd.minors.get(name)} {`,
     ...(remote === undefined ? ['_this_host {'] : [...net, `_this_host {\naddress ipv4 ${local};`]),
@@ -97,12 +103,14 @@ async function runDrbdsetup(ganeti: Ganeti, on: GanetiHost, args: readonly strin
   const [command, object = '', option] = args;
   const ends = listEnds(on);
   if (command === 'show') return exited(0, ends.map((end) => formatSettings(ganeti, end)).join(''));
+
   const end = ends.find(
     (known) =>
       object.replace(/^resource/, '') === String(ganeti.drbd.minors.get(known.name)) ||
       object === `ipv4:${findAddresses(ganeti, known)[0]}`,
   );
   if (end === undefined) return exited(10, '', `${object}: Failure: (158) Unknown resource`);
+
   const { name, device } = end;
   if (command === 'disk-options') {
     device.hasPolicy = isPolicyEnforced(on) || option === `--fencing=${FENCING_POLICY}`;
@@ -116,10 +124,12 @@ async function runDrbdsetup(ganeti: Ganeti, on: GanetiHost, args: readonly strin
     loseConnection(ganeti, end);
   } else if (command === 'down') {
     await ganeti.world.clock.sleep(findUnnoticedMs(ganeti, on, name));
-    if (!takeDown(ganeti, on, name)) return exited(11, '', 'Device is held open by someone');
+    const isDown = takeDown(ganeti, on, name);
+    if (!isDown) return exited(11, '', 'Device is held open by someone');
   } else {
     return exited(20, '', `drbdsetup: ${command} is not simulated`);
   }
+
   settleMirrors(ganeti);
   return exited(0, '');
 }
@@ -129,7 +139,9 @@ function outdate({ world }: Ganeti, on: GanetiHost, name: string): void {
   on.outdated.add(name);
 }
 
-/** Supports `dstate`, `outdate`, and the `set-gi` that declares a copy up to date. */
+/**
+ * Simulates the `drbdmeta` commands `dstate` and `outdate`, and the `set-gi` that declares a copy up to date.
+ */
 function runDrbdmeta(
   ganeti: Ganeti,
   on: GanetiHost,
@@ -138,6 +150,7 @@ function runDrbdmeta(
   const name = instanceOfDisk(/([^/]*)_meta$/.exec(path)?.[1] ?? '');
   if (!on.copies.has(name)) return exited(20, '', `open(${path}) failed: No such file or directory`);
   if (findEnd(on, name) !== undefined) return exited(20, '', 'Device is configured!');
+
   if (command === 'outdate') outdate(ganeti, on, name);
   if (command === 'set-gi') on.outdated.delete(name);
   return exited(0, command === 'dstate' ? `${readDiskState(on, name)}\n` : '');

@@ -1,4 +1,4 @@
-// What a node can lack: how it answers questions about that, and how the opcodes fail there.
+// Bridges, files and storage that a node can lack: how it reports them, and how opcodes fail without them.
 
 import type { Equipment } from '../../../src/ganeti/needs.ts';
 import type { InstanceEntry } from './config.ts';
@@ -9,7 +9,7 @@ function lacks({ faults }: Ganeti, node: string, part: Part): boolean {
   return faults.lacking?.get(node)?.has(part) === true;
 }
 
-/** What our hook answers about these paths. */
+/** Returns which of the paths are missing on a host, as ganeti-ha's check hook reports it. */
 export function answerEquipment(ganeti: Ganeti, { host }: GanetiHost, paths: readonly string[]): Equipment {
   const prefixes = [
     ['bridge', `/sys/class/net/${BRIDGE}/`],
@@ -18,16 +18,20 @@ export function answerEquipment(ganeti: Ganeti, { host }: GanetiHost, paths: rea
   ] as const;
   const isMissing = (path: string): boolean =>
     prefixes.some(([part, prefix]) => path.startsWith(prefix) && lacks(ganeti, host.ganetiName, part));
+
   return { missing: paths.filter(isMissing) };
 }
 
-/** noded's `vg_list` and `extstorage_diagnose`. */
+/** Returns noded's answer to `vg_list` or `extstorage_diagnose`. */
 export function listStorage(ganeti: Ganeti, { host }: GanetiHost, kind: 'groups' | 'providers'): unknown {
   if (kind === 'groups') return lacks(ganeti, host.ganetiName, 'volume-group') ? {} : { [VOLUME_GROUP]: 1 };
   return lacks(ganeti, host.ganetiName, 'storage') ? [] : [[PROVIDER, '/usr/share/ganeti/extstorage', true]];
 }
 
-/** Ganeti checks only this before it moves or starts an instance. Throws OpcodeError. */
+/**
+ * Throws OpcodeError if the node lacks the instance's bridge. Ganeti checks no other equipment before it
+ * moves or starts an instance.
+ */
 export function checkBridges(ganeti: Ganeti, node: string, { needs }: InstanceEntry): void {
   if (needs?.includes('bridge') && lacks(ganeti, node, 'bridge')) {
     throw new OpcodeError(
@@ -41,7 +45,9 @@ export function checkBridges(ganeti: Ganeti, node: string, { needs }: InstanceEn
 /** Whether the node reaches the disks of an instance on shared storage. */
 export function canAttach(ganeti: Ganeti, node: string, { disk_template: template }: InstanceEntry): boolean {
   if (template === 'ext' && lacks(ganeti, node, 'ext-volumes')) return false;
-  return !((template === 'ext' || template === 'sharedfile') && lacks(ganeti, node, 'storage'));
+
+  const needsStorage = template === 'ext' || template === 'sharedfile';
+  return !needsStorage || !lacks(ganeti, node, 'storage');
 }
 
 /** Whether QEMU could run the instance on this host, if it had the memory and the data. */

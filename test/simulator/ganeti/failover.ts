@@ -25,12 +25,15 @@ import {
 /** Time that Python needs to start. */
 const FAILOVER_START_MS = 400;
 
-/** If no host has the master IP, each check lasts until ARP gives up. */
+/** The duration of a check of the master IP if no host has it: the time until ARP gives up. */
 const ARP_TIMEOUT_MS = 3_000;
 
 const MASTER_IP_TIMEOUT_MS = 30_000;
 
-/** The pause between two checks of the master IP grows by half each time (lib/bootstrap.py, utils.Retry). */
+/**
+ * The first pause between two checks of the master IP. Each pause is half as long again (lib/bootstrap.py,
+ * utils.Retry).
+ */
 const FIRST_PAUSE_MS = 1_000;
 
 const MAX_PAUSE_MS = 5_000;
@@ -39,7 +42,7 @@ const STOP_MASTER_TIMEOUT_MS = 60_000;
 
 const START_MASTER_TIMEOUT_MS = 300_000;
 
-/** `gnt-cluster master-failover` on this host, with the same steps as in lib/bootstrap.py. */
+/** Simulates `gnt-cluster master-failover` on the task's host, with the steps of lib/bootstrap.py. */
 export async function masterFailover(
   ganeti: Ganeti,
   task: Task,
@@ -49,13 +52,13 @@ export async function masterFailover(
   const { host } = task.ganetiHost;
   const beganMs = world.clock.now();
   world.log(host, `master-failover started${isNoVoting ? ' without a vote' : ''}`);
+
   const ended = await failover(ganeti, task, isNoVoting);
+
   const seconds = ((world.clock.now() - beganMs) / 1000).toFixed(1);
   const [reason] = ended.text.split('\n');
-  world.log(
-    host,
-    `master-failover: exit ${ended.code} after ${seconds} s${reason === '' ? '' : `: ${reason}`}`,
-  );
+  const detail = reason === '' ? '' : `: ${reason}`;
+  world.log(host, `master-failover: exit ${ended.code} after ${seconds} s${detail}`);
   return ended;
 }
 
@@ -64,43 +67,49 @@ async function failover(ganeti: Ganeti, task: Task, isNoVoting: boolean): Promis
   const ownName = ganetiHost.host.ganetiName;
   const fault = ganeti.faults.failover?.(ganetiHost.host);
   await task.sleep(FAILOVER_START_MS);
-  const list = (key: string): readonly string[] => {
+
+  const readSsconf = (key: string): readonly string[] => {
     const read = ganetiHost.host.disk.read(`${DATA_DIR}/ssconf_${key}`);
     return read.kind === 'text' ? read.text.split('\n').filter((line) => line !== '') : [];
   };
-  const [oldMaster] = list('master_node');
+  const [oldMaster] = readSsconf('master_node');
   if (oldMaster === undefined) return { code: 2, text: 'Failure: configuration error: no master node' };
+
   if (!isNoVoting) {
-    const poll = await pollNodes(ganeti, task, list('online_nodes'));
-    // Ganeti also counts offline nodes in the total (run on a real cluster).
-    if (2 * poll.answered <= list('node_list').length) return failed(NO_MAJORITY);
+    const poll = await pollNodes(ganeti, task, readSsconf('online_nodes'));
+    // Ganeti also counts offline nodes in the total (observed on a real cluster).
+    if (2 * poll.answered <= readSsconf('node_list').length) return failed(NO_MAJORITY);
   }
+
   if (oldMaster === ownName) {
     return failed(
       `This commands must be run on the node where you want the new master to be. ${ownName} is already the master`,
     );
   }
-  if (!list('master_candidates').includes(ownName)) {
+  if (!readSsconf('master_candidates').includes(ownName)) {
     return failed('This node is not among the nodes marked as master candidates.');
   }
+
   if (!isNoVoting) {
-    const { winner } = await pollNodes(ganeti, task, list('node_list'));
+    const { winner } = await pollNodes(ganeti, task, readSsconf('node_list'));
     if (winner !== undefined && winner !== oldMaster) {
       return failed(
         `I have a wrong configuration, I believe the master is ${oldMaster} but the other nodes voted ${winner}. Please resync the configuration of this node.`,
       );
     }
   }
+
   if (fault === 'refused') return failed('Could not start the configuration daemon');
   const warnings: string[] = [];
-  const moved = await moveRole(ganeti, task, oldMaster, warnings);
-  if (moved !== undefined) return moved;
+  const failure = await moveRole(ganeti, task, oldMaster, warnings);
+  if (failure !== undefined) return failure;
   if (fault === 'dies') return { code: 1, text: 'Killed' };
+
   const isComplete = await startNewMaster(ganeti, task, isNoVoting, warnings);
   return { code: isComplete && fault !== 'exit-1-after' ? 0 : 1, text: warnings.join('\n') };
 }
 
-/** The second half of the failover: the master daemons and the master IP. Returns false if it added a warning. */
+/** Starts the master daemons and waits for the master IP. Returns false if it added a warning. */
 async function startNewMaster(
   ganeti: Ganeti,
   task: Task,
@@ -110,11 +119,14 @@ async function startNewMaster(
   const { ganetiHost } = task;
   const ownName = ganetiHost.host.ganetiName;
   const warningsBefore = warnings.length;
-  if (!(await waitForMasterIp(ganeti, task, false))) {
+
+  const isIpDown = await waitForMasterIp(ganeti, task, false);
+  if (!isIpDown) {
     warnings.push(
       'The master IP is still reachable after 30 seconds, continuing but activating the master IP on the current node will probably fail',
     );
   }
+
   if (isQueueDrained(ganetiHost)) setQueueDrained(ganeti, ganetiHost, false);
   const started = await runThroughNoded(ganeti, task, ganetiHost, START_MASTER_TIMEOUT_MS, (remoteTask) =>
     startMaster(ganeti, remoteTask, { noVoting: isNoVoting, forceNode: false }),
@@ -124,7 +136,9 @@ async function startNewMaster(
       `Could not start the master role on the new master ${ownName}, please check: ${started.text}`,
     );
   }
-  if (!(await waitForMasterIp(ganeti, task, true))) {
+
+  const isIpUp = await waitForMasterIp(ganeti, task, true);
+  if (!isIpUp) {
     warnings.push(
       `The master IP did not come up within 30 seconds; the cluster should still be working and reachable via ${ownName}, but not via the master IP address`,
     );
@@ -143,11 +157,12 @@ async function moveRole(
   warnings: string[],
 ): Promise<ProgramResult | undefined> {
   const { ganetiHost } = task;
-  const beganMs = await startDaemon(ganeti, task, 'ganeti-wconfd', { noVoting: true, forceNode: true });
+  const started = await startDaemon(ganeti, task, 'ganeti-wconfd', { noVoting: true, forceNode: true });
   const config = ganetiHost.memory ?? readConfig(ganetiHost);
-  if (beganMs.code !== 0 || config === undefined) {
-    return failed(`Could not start the configuration daemon: ${beganMs.text}`);
+  if (started.code !== 0 || config === undefined) {
+    return failed(`Could not start the configuration daemon: ${started.text}`);
   }
+
   const ownEntry = findNode(config, ganetiHost.host.ganetiName);
   const old = ganeti.findHost(oldMaster);
   try {
@@ -158,6 +173,8 @@ async function moveRole(
     ganeti.latestMaster = ganetiHost;
     await ganetiHost.distributing?.catch(() => {});
     await task.sleep(0);
+
+    // The old master may be dead, so failures on it are only warnings.
     const ip = masterIpOf(ganetiHost);
     const dropped = await callNode(ganeti, task, old, (remoteHost) => {
       if (ip !== undefined) removeAddress(ganeti, remoteHost, ip);
@@ -196,6 +213,7 @@ async function runThroughNoded(
     runInBackground(work);
   });
   if (asked.kind === 'failed') return { code: 1, text: asked.message };
+
   const deadlineMs = ganeti.world.clock.now() + limitMs;
   while (ended === undefined) {
     if (ganeti.world.clock.now() >= deadlineMs) {
@@ -214,12 +232,13 @@ async function waitForMasterIp(ganeti: Ganeti, task: Task, shouldBeUp: boolean):
   const { clock } = ganeti.world;
   const deadlineMs = clock.now() + MASTER_IP_TIMEOUT_MS;
   const ip = masterIpOf(task.ganetiHost);
-  for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 1.5, MAX_PAUSE_MS)) {
+
+  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(pauseMs * 1.5, MAX_PAUSE_MS)) {
     const owner = ip === undefined ? undefined : findAddressOwner(ganeti, task.ganetiHost, ip);
     if (owner === undefined) await task.sleep(ARP_TIMEOUT_MS);
     if ((owner !== undefined) === shouldBeUp) return true;
-    if (clock.now() + pause >= deadlineMs) return false;
-    await task.sleep(pause);
+    if (clock.now() + pauseMs >= deadlineMs) return false;
+    await task.sleep(pauseMs);
   }
 }
 

@@ -31,18 +31,19 @@ import {
 const REBOOT_MS = 10_000;
 
 /**
- * Instances start when all hosts of the scenario are on. Otherwise their copies on hosts that are still off would be
- * outdated at once.
+ * The time from a host's first boot until its instances start. All hosts must be on by then, because a copy
+ * on a host that is still off would be outdated at once.
  */
 const FIRST_RUN_MS = 1_000;
 
-/** Default memory of a node in MiB. `NODE_DISK` is also in MiB. */
+/** The default memory of a node, in MiB. */
 const NODE_MEMORY = 16_384;
 
+/** The default disk space of a node, in MiB. */
 const NODE_DISK = 1_048_576;
 
 /** Content of `hmac.key`, in base64. */
-const KEY = 'c2ltdWxhdGVk';
+const HMAC_KEY = 'c2ltdWxhdGVk';
 
 /**
  * Adds a Ganeti cluster to a simulated world whose hosts are all off. All hosts get the same configuration. Returns
@@ -75,25 +76,35 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
     hostState: (host) => mustExist(byHost.get(host), host.name),
     findHost: (name) => byName.get(name),
   };
+
   const config = createInitialConfiguration(world, options);
   for (const ganetiHost of hosts) {
-    install(ganeti, ganetiHost, config);
+    installFiles(ganeti, ganetiHost, config);
     ganetiHost.daemonEnded = (daemon) => handleDaemonEnd(ganeti, ganetiHost, daemon);
   }
   createCopies(ganeti, config);
   if (options.instances?.some(({ template }) => template === 'drbd')) installDrbd(ganeti);
+  installPrograms(ganeti);
+
+  followPowerAndNetwork(ganeti, config);
+  return administrator(ganeti);
+}
+
+/** Makes Ganeti's programs, sockets and ports available in the simulated world. */
+function installPrograms(ganeti: Ganeti): void {
+  const { world } = ganeti;
   for (const [name, program] of ganetiPrograms(ganeti)) world.programs.set(name, program);
   world.programs.set('ganeti-maintd', (host) => startMaintenanceDaemon(world, host));
+
   world.services.push({
     unix: (host, path) =>
       openSocket(ganeti, ganeti.hostState(host), path) ?? openQmpSocket(ganeti.hostState(host), path),
     udp: (to, port, payload) => answerConfdPacket(ganeti, ganeti.hostState(to), port, payload),
     tcp: (to, port, from) => answerTcp(ganeti, ganeti.hostState(to), port, ganeti.hostState(from)),
   });
-  followPowerAndNetwork(ganeti, config);
-  return administrator(ganeti);
 }
 
+/** Makes Ganeti react to boots, power failures and changes of the network. */
 function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
   const { world } = ganeti;
   world.hooks.push({
@@ -109,25 +120,22 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
       const ganetiHost = ganeti.hostState(host);
       endAllDaemons(ganetiHost);
       endGuests(ganeti, ganetiHost);
-      for (const gone of [
-        ganetiHost.running,
-        ganetiHost.locks,
-        ganetiHost.pendingLocks,
-        ganetiHost.blocked,
-        ganetiHost.skipped,
-        ganetiHost.calls,
-      ]) {
-        gone.clear();
-      }
+
+      ganetiHost.running.clear();
+      ganetiHost.locks.clear();
+      ganetiHost.pendingLocks.clear();
+      ganetiHost.blocked.clear();
+      ganetiHost.skipped.clear();
+      ganetiHost.calls.clear();
     },
     networkChanged: () => settleMirrors(ganeti),
   });
 }
 
-/** The daemon has no time limit, and virtual time never reaches this value. */
+/** A time limit that simulated time never reaches, because the maintenance daemon has none. */
 const FOREVER_MS = 1e12;
 
-/** While a host has this file, its daemon crashes at each start. */
+/** A marker file that makes the maintenance daemon of its host crash at each start. */
 export const BROKEN_MAINTD = '/etc/simulator/broken-maintd';
 
 /** Runs the real daemon in the background. */
@@ -135,6 +143,7 @@ function startMaintenanceDaemon(world: World, host: SimHost): Outcome {
   if (host.disk.stat(BROKEN_MAINTD).kind === 'file' || host.disk.fault === 'run-full') {
     return { kind: 'exited', code: 1, stdout: '', stderr: 'it ended with code 1', durationMs: 0 };
   }
+
   const run = async (env: Env): Promise<void> => {
     await runMaintenanceDaemon(env, { noVoting: true });
   };
@@ -178,17 +187,19 @@ function makeHost(host: SimHost): GanetiHost {
   };
 }
 
-function install(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration): void {
+function installFiles(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration): void {
   const { disk, ganetiName } = ganetiHost.host;
   for (const program of ['gnt-cluster', 'ganeti-noded', 'ganeti-mond']) {
     disk.put(`/usr/sbin/${program}`, '', { mode: 0o755 });
   }
   for (const hook of GATE_HOOKS) disk.put(`/etc/ganeti/hooks/${hook}.d/ganeti-ha`, '', { mode: 0o755 });
-  disk.put(`${DATA_DIR}/hmac.key`, KEY, { base64: true, mode: 0o440 });
+
+  disk.put(`${DATA_DIR}/hmac.key`, HMAC_KEY, { base64: true, mode: 0o440 });
   disk.put(`${DATA_DIR}/server.pem`, 'server certificate\n', { mode: 0o440 });
   disk.put(`${DATA_DIR}/client.pem`, `certificate of ${ganetiName}\n`, { mode: 0o440 });
   disk.put(`${DATA_DIR}/queue/serial`, '0\n');
   for (const name of ['queue/version', 'rapi.pem']) disk.put(`${DATA_DIR}/${name}`, '1\n');
+
   const nodes = ganeti.world.hosts.map((host) => `${host.address} ${host.ganetiName} ${host.name}\n`);
   disk.put('/etc/hosts', `${nodes.join('')}${config.cluster.master_ip} ${config.cluster.cluster_name}\n`);
   writeConfigFiles(ganetiHost, config);

@@ -9,23 +9,43 @@ import type { Damage, Ganeti, GanetiHost, Qemu } from './state.ts';
 export function startInitialGuests(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configuration): void {
   const isOnline = (name: string): boolean =>
     Object.values(config.nodes).some((node) => node.name === name && !node.offline);
+
   for (const entry of Object.values(config.instances)) {
     const { name, primary_node: primary, secondary_node: secondary } = entry;
     if (entry.admin_state !== 'up' || primary !== ganetiHost.host.ganetiName || !isOnline(primary)) continue;
+
     const peer = secondary !== undefined && isOnline(secondary) ? ganeti.findHost(secondary) : undefined;
-    for (const end of peer === undefined ? [ganetiHost] : [ganetiHost, peer]) activateDrbd(ganeti, end, name);
-    const device = ganetiHost.drbd.get(name);
-    if (device !== undefined) Object.assign(device, { role: 'Primary', isOnlyConsistent: false });
-    if (device !== undefined && peer === undefined) ganetiHost.peerOutdated.add(name);
+    activateInitialMirror(ganeti, name, ganetiHost, peer);
     ganetiHost.guests.set(name, { status: 'running' });
     ganetiHost.runtimes.add(name);
   }
+
   settleMirrors(ganeti);
 }
 
+/** Brings up an instance's DRBD devices, if it has any, and promotes one without asking the handler. */
+function activateInitialMirror(
+  ganeti: Ganeti,
+  name: string,
+  primary: GanetiHost,
+  peer: GanetiHost | undefined,
+): void {
+  activateDrbd(ganeti, primary, name);
+  if (peer !== undefined) activateDrbd(ganeti, peer, name);
+
+  const device = primary.drbd.get(name);
+  if (device === undefined) return;
+
+  device.role = 'Primary';
+  device.isOnlyConsistent = false;
+  if (peer === undefined) primary.peerOutdated.add(name);
+}
+
 /**
- * noded's `instance_start`. If it finds any process of the instance, it starts none and reports success. `half`: it
- * fails before it lets the guest run.
+ * Simulates noded's `instance_start`, which starts nothing and reports success if it finds any process of the
+ * instance.
+ *
+ * @param how With `half`, the start fails before it lets the guest run.
  */
 export function startGuest(
   ganeti: Ganeti,
@@ -41,12 +61,14 @@ export function startGuest(
     }
     return;
   }
+
   const qemu: Qemu = { status: 'prelaunch', memory, startsPaused: how === 'paused' };
   ganetiHost.guests.set(name, qemu);
   ganetiHost.runtimes.add(name);
   ganetiHost.userDown.delete(name);
   ganetiHost.poweredOff.delete(name);
   ganetiHost.exitsAtReboot.delete(name);
+
   if (how === 'run') {
     runGuest(ganeti, ganetiHost, name, qemu);
   } else {
@@ -54,30 +76,39 @@ export function startGuest(
   }
 }
 
-/** From now on this process writes to the disk, and acknowledges its writes. */
+/**
+ * Lets the guest run in a process, and records any damage. From now on it writes, and acknowledges its
+ * writes.
+ */
 function runGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string, qemu: Qemu): void {
   const copy = ganetiHost.copies.get(name) ?? ganeti.shared.get(name);
   const state = copy?.state ?? 'good';
   qemu.status = 'running';
-  ganeti.world.log(
-    ganetiHost.host,
-    `${name} runs here${state === 'good' ? '' : ` on disks that are ${state}`}`,
-  );
+  const detail = state === 'good' ? '' : ` on disks that are ${state}`;
+  ganeti.world.log(ganetiHost.host, `${name} runs here${detail}`);
+
   if (qemu.hasOldMemory === true) noteDamage(ganeti, ganetiHost, name, 'old-memory');
   if (state === 'behind' || state === 'diverged') {
     if (copy?.lacksWrites === true) noteDamage(ganeti, ganetiHost, name, 'old-copy');
     adoptOldCopy(ganeti, ganetiHost, name);
   }
+
+  checkOtherProcesses(ganeti, ganetiHost, name, qemu);
+  settleMirrors(ganeti);
+}
+
+/** Records a second writer beside `qemu`, and marks the memory of the instance's paused processes as old. */
+function checkOtherProcesses(ganeti: Ganeti, ganetiHost: GanetiHost, name: string, qemu: Qemu): void {
   for (const { guests } of ganeti.hosts) {
     const other = guests.get(name);
     if (other === undefined || other === qemu) continue;
+
     if (other.status === 'running') {
       noteDamage(ganeti, ganetiHost, name, 'two-writers');
     } else if (other.status !== 'inmigrate') {
       other.hasOldMemory = true;
     }
   }
-  settleMirrors(ganeti);
 }
 
 export const DAMAGE_TEXTS: Readonly<Record<Damage, string>> = {
@@ -91,7 +122,7 @@ function noteDamage({ world, damages }: Ganeti, { host }: GanetiHost, name: stri
   world.log(host, `${name}: DAMAGE: ${DAMAGE_TEXTS[damage]}`);
 }
 
-/** noded's `instance_shutdown`: ends the process in any state, and removes its files. */
+/** Simulates noded's `instance_shutdown`: ends the process in any state, and removes its files. */
 export function stopGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
   killGuest(ganeti, ganetiHost, name, 'is stopped here');
   ganetiHost.runtimes.delete(name);
@@ -103,31 +134,32 @@ export function stopGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string):
 export function killGuest({ world }: Ganeti, { host, guests }: GanetiHost, name: string, how: string): void {
   const qemu = guests.get(name);
   if (qemu === undefined) return;
+
   guests.delete(name);
   world.log(host, qemu.status === 'running' ? `${name} ${how}` : `${name}: its process ends, ${qemu.status}`);
 }
 
-/** The guest switches itself off. ganeti-kvmd notes that in a file below /run. */
+/** Lets the guest switch itself off. ganeti-kvmd records such a shutdown in a file below /run. */
 export function shutDownFromInside(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
   killGuest(ganeti, ganetiHost, name, 'is shut down by its user');
   ganetiHost.userDown.add(name);
 }
 
-/** Ends all processes of a host that has lost its power. Their peers hear nothing. */
+/** Ends all guests and DRBD devices of a host that has lost its power, without notice to their peers. */
 export function endGuests(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   for (const name of [...ganetiHost.guests.keys()]) killGuest(ganeti, ganetiHost, name, 'dies with its host');
-  for (const inRun of [
-    ganetiHost.runtimes,
-    ganetiHost.userDown,
-    ganetiHost.poweredOff,
-    ganetiHost.backups,
-    ganetiHost.drbd,
-  ]) {
-    inRun.clear();
-  }
+
+  ganetiHost.runtimes.clear();
+  ganetiHost.userDown.clear();
+  ganetiHost.poweredOff.clear();
+  ganetiHost.backups.clear();
+  ganetiHost.drbd.clear();
 }
 
-/** QMP's `cont`, with which Ganeti's abort wakes the source. QEMU does not ask whether the guest has moved on. */
+/**
+ * Simulates QMP's `cont`, with which Ganeti's abort wakes the source of a migration. QEMU does not check
+ * whether the guest has run elsewhere.
+ */
 export function wakeGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
   const qemu = ganetiHost.guests.get(name);
   if (qemu === undefined) {
@@ -137,17 +169,18 @@ export function wakeGuest(ganeti: Ganeti, ganetiHost: GanetiHost, name: string):
   }
 }
 
-/** For a small instance and a fast network. */
+/** The default duration of a memory transfer, as for a small instance on a fast network. */
 const TRANSFER_MS = 5_000;
 
-/** After this time without an answer, Linux gives a connection up (tcp_retries2). */
+/** The time without an answer after which Linux gives up a connection (tcp_retries2). */
 const TCP_TIMEOUT_MS = 900_000;
 
 const TRANSFER_STEP_MS = 500;
 
 /**
- * QMP's `migrate`. From here on the two processes need no job and no master. Returns QEMU's error, or undefined if
- * the transfer has begun.
+ * Simulates QMP's `migrate`. Once the transfer has begun, the two processes need no job and no master.
+ *
+ * @returns QEMU's error, or undefined if the transfer has begun.
  */
 export function beginTransfer(
   ganeti: Ganeti,
@@ -162,6 +195,7 @@ export function beginTransfer(
   if (source.status === 'postmigrate') {
     return "Can't migrate the vm that was paused due to previous migration";
   }
+
   source.migration = 'active';
   source.transfer = { to, beganMs: ganeti.world.clock.now() };
   ganeti.world.log(from.host, `${name}: its transfer to ${to.host.name} begins`);
@@ -179,33 +213,48 @@ interface Transfer {
   readonly sourceBoot: number;
 }
 
+/** Schedules the next step of a transfer. `silentMs` is how long the target has been unreachable. */
 function continueTransfer(ganeti: Ganeti, transfer: Transfer, restMs: number, silentMs: number): void {
-  const { world } = ganeti;
-  const { name, from, to, source, target, sourceBoot } = transfer;
-  const { transfer: connection } = source;
-  world.clock.after(TRANSFER_STEP_MS, () => {
-    // The target only listens. So it waits for ever for a source that has lost its power (run, QEMU 7.2).
-    if (!from.host.on || from.host.boot !== sourceBoot) return;
-    const isConnected = world.connected(from.host, to.host);
-    const isReceiving = target?.status === 'inmigrate' && to.guests.get(name) === target;
-    if (from.guests.get(name) !== source || source.transfer !== connection) {
-      if (isConnected && isReceiving) killGuest(ganeti, to, name, 'is stopped here');
-    } else if (!isConnected && silentMs < TCP_TIMEOUT_MS) {
-      continueTransfer(ganeti, transfer, restMs, silentMs + TRANSFER_STEP_MS);
-    } else if (!isConnected || !isReceiving) {
-      failTransfer(ganeti, from, name);
-    } else if (restMs > TRANSFER_STEP_MS) {
-      continueTransfer(ganeti, transfer, restMs - TRANSFER_STEP_MS, 0);
-    } else {
-      completeTransfer(ganeti, transfer, target);
-    }
-  });
+  const connection = transfer.source.transfer;
+  ganeti.world.clock.after(TRANSFER_STEP_MS, () =>
+    advanceTransfer(ganeti, transfer, connection, restMs, silentMs),
+  );
 }
 
-/** The connection of the transfer is closed. The guest runs on at the source. */
+function advanceTransfer(
+  ganeti: Ganeti,
+  transfer: Transfer,
+  connection: Qemu['transfer'],
+  restMs: number,
+  silentMs: number,
+): void {
+  const { name, from, to, source, target, sourceBoot } = transfer;
+
+  // The target only listens, so it waits forever for a source that has lost its power (observed with QEMU 7.2).
+  if (!from.host.on || from.host.boot !== sourceBoot) return;
+
+  const isConnected = ganeti.world.connected(from.host, to.host);
+  const isReceiving = target?.status === 'inmigrate' && to.guests.get(name) === target;
+  const isSending = from.guests.get(name) === source && source.transfer === connection;
+
+  if (!isSending) {
+    if (isConnected && isReceiving) killGuest(ganeti, to, name, 'is stopped here');
+  } else if (!isConnected && silentMs < TCP_TIMEOUT_MS) {
+    continueTransfer(ganeti, transfer, restMs, silentMs + TRANSFER_STEP_MS);
+  } else if (!isConnected || !isReceiving) {
+    failTransfer(ganeti, from, name);
+  } else if (restMs > TRANSFER_STEP_MS) {
+    continueTransfer(ganeti, transfer, restMs - TRANSFER_STEP_MS, 0);
+  } else {
+    completeTransfer(ganeti, transfer, target);
+  }
+}
+
+/** Closes the connection of a transfer. The guest keeps running on the source. */
 export function failTransfer({ world }: Ganeti, { host, guests }: GanetiHost, name: string): void {
   const source = guests.get(name);
   if (source?.transfer === undefined) return;
+
   world.log(host, `${name}: its transfer to ${source.transfer.to.host.name} fails`);
   source.migration = 'failed';
   source.transfer = undefined;
@@ -218,6 +267,7 @@ function completeTransfer(ganeti: Ganeti, { name, from, to, source }: Transfer, 
   source.transfer = undefined;
   target.migration = 'completed';
   ganeti.world.log(from.host, `${name} migrates live to ${to.host.name}`);
+
   target.startsPaused = startsPaused;
   target.status = status === 'running' ? 'paused' : status;
   if (status === 'running' && !startsPaused) {

@@ -4,7 +4,7 @@ import type { Command } from '../../../src/env/env.ts';
 import type { ProgramResult } from './daemons.ts';
 import type { Ganeti, Task } from './state.ts';
 
-interface Question {
+interface HailRequest {
   readonly nodes: Readonly<Record<string, { group: string; offline: boolean; free_memory: number }>>;
   readonly instances: Readonly<Record<string, { nodes: readonly string[]; memory: number }>>;
   readonly request: { readonly instances: readonly string[] };
@@ -12,7 +12,10 @@ interface Question {
 
 const HAIL_MS = 20;
 
-/** As the real one, it mostly evens out the numbers of instances, then the memory. Of equal nodes it takes the last. */
+/**
+ * Chooses new nodes for instances. Like the real hail, it evens out mainly the number of instances and then
+ * the memory, and takes the last of several equal nodes.
+ */
 export async function hail(
   { faults }: Ganeti,
   task: Task,
@@ -20,7 +23,8 @@ export async function hail(
 ): Promise<ProgramResult & { readonly out?: string }> {
   await task.sleep(faults.hail === 'hangs' ? 2 * timeoutMs : HAIL_MS);
   if (faults.hail === 'refuses') return { code: 1, text: 'Error: simulated failure' };
-  const { nodes, instances, request }: Question = JSON.parse(input);
+
+  const { nodes, instances, request }: HailRequest = JSON.parse(input);
   const sources = request.instances.map((name) => instances[name]?.nodes[0]);
   const targets = Object.entries(nodes)
     .filter(([name, { offline }]) => !offline && !sources.includes(name))
@@ -29,15 +33,19 @@ export async function hail(
       return { name, group, free, count };
     })
     .reverse();
-  const moved = request.instances.flatMap((name) => {
+
+  const moved: unknown[] = [];
+  for (const name of request.instances) {
     const memory = instances[name]?.memory ?? 0;
     const [best] = targets
       .filter(({ free }) => free > memory)
       .sort((left, right) => left.count - right.count || right.free - left.free);
-    if (best === undefined) return [];
+    if (best === undefined) continue;
+
     best.free -= memory;
     best.count += 1;
-    return [[name, best.group, [best.name]]];
-  });
+    moved.push([name, best.group, [best.name]]);
+  }
+
   return { code: 0, text: '', out: JSON.stringify({ success: true, info: '', result: [moved, [], []] }) };
 }

@@ -8,11 +8,11 @@ import { MIGRATION_PORT } from './config-file.ts';
 import { uuidOf } from './network.ts';
 import { mustExist } from './state.ts';
 
-/** Hosts can be given by their Pacemaker name or their Ganeti name. */
+/** The settings of a simulated Ganeti cluster. Hosts can be given by their Pacemaker or their Ganeti name. */
 export interface GanetiOptions {
-  /** Default: the first host that is neither offline nor drained. */
+  /** The master. Default: the first host that is neither offline nor drained. */
   readonly master?: string;
-  /** Default: the first hosts that can be candidates, up to `candidatePoolSize`. */
+  /** The master candidates. Default: the first hosts that can be candidates, up to `candidatePoolSize`. */
   readonly candidates?: readonly string[];
   readonly offline?: readonly string[];
   readonly drained?: readonly string[];
@@ -21,9 +21,9 @@ export interface GanetiOptions {
   readonly clusterTags?: readonly string[];
   /** Whether the nodes have an out-of-band program. Default: false. */
   readonly oob?: boolean;
-  /** Default: 192.0.2.200. */
+  /** The master IP address. Default: 192.0.2.200. */
   readonly masterIp?: string;
-  /** Default: 10. */
+  /** How many master candidates Ganeti wants. Default: 10. */
   readonly candidatePoolSize?: number;
   readonly instances?: readonly InitialInstance[];
   /** Whether Ganeti gives DRBD devices the fencing policy, as after an armed `gnt-ha setup`. Default: false. */
@@ -31,15 +31,15 @@ export interface GanetiOptions {
   /** Whether an activation waits for DRBD's handshake, as in Ganeti's master branch. Default: false. */
   readonly waitsForHandshake?: boolean;
   readonly groupTags?: readonly string[];
-  /** Key: name of the host. */
+  /** The tags of each node, by host name. */
   readonly nodeTags?: Readonly<Record<string, readonly string[]>>;
-  /** Empty for none. Default: hail. */
+  /** The default iallocator, or an empty string for none. Default: hail. */
   readonly iallocator?: string;
-  /** For each node, in MiB. Default: 16384. */
+  /** The memory of each node, in MiB. Default: 16384. */
   readonly nodeMemory?: number;
-  /** For the hosts that differ. Key: name of the host. */
+  /** The memory of the hosts that differ from `nodeMemory`, by host name. */
   readonly memoryOf?: Readonly<Record<string, number>>;
-  /** For each node, in MiB. Default: 1048576. */
+  /** The disk space of each node, in MiB. Default: 1048576. */
   readonly nodeDisk?: number;
   /** Whether Debian's init script starts Ganeti at boot. Default: true. */
   readonly startAtBoot?: boolean;
@@ -49,25 +49,25 @@ export interface GanetiOptions {
 
 /** An instance that exists from the beginning. It runs if `admin` is `up` and its primary node is not offline. */
 export interface InitialInstance {
-  /** Full name. */
+  /** The full name of the instance. */
   readonly name: string;
   readonly template: string;
   readonly primary: string;
   readonly secondary?: string | undefined;
   readonly admin: InstanceEntry['admin_state'];
-  /** In MiB. */
+  /** The instance's `maxmem`, in MiB. */
   readonly memory: number;
   readonly min_memory?: number | undefined;
   readonly needs?: InstanceEntry['needs'];
   readonly vcpus?: number | undefined;
-  /** In MiB. */
+  /** The size of the only disk, in MiB. */
   readonly disk: number;
   readonly tags: readonly string[];
 }
 
 const POOL_SIZE = 10;
 
-/** The same uuid as in ssconf_nodegroups. */
+/** The uuid of the only node group, which must match ssconf_nodegroups. */
 const GROUP_UUID = 'uuid-default';
 
 const MASTER_IP = '192.0.2.200';
@@ -80,7 +80,8 @@ const INITIAL_MTIME_SECONDS = SCENARIO_START_MS / 1000 - 86_400;
 export function createInitialConfiguration(world: World, options: GanetiOptions): Configuration {
   const poolSize = options.candidatePoolSize ?? POOL_SIZE;
   const { master, nodes } = createNodeEntries(world, options, poolSize);
-  const instances = (options.instances ?? []).map((first) => createInstanceEntry(world, first));
+  const instances = (options.instances ?? []).map((instance) => createInstanceEntry(world, instance));
+
   return {
     serial_no: 10 + nodes.length,
     mtime: INITIAL_MTIME_SECONDS,
@@ -120,16 +121,18 @@ function createNodeEntries(
     names?.some((name) => name === host.name || name === host.ganetiName) ?? false;
   const isUnavailable = (host: SimHost): boolean =>
     isListed(options.offline, host) || isListed(options.drained, host);
-  const able = world.hosts.filter(
+
+  const eligible = world.hosts.filter(
     (host) => !isUnavailable(host) && !isListed(options.notMasterCapable, host),
   );
-  const candidates = options.candidates ?? able.slice(0, poolSize).map(({ ganetiName }) => ganetiName);
+  const candidates = options.candidates ?? eligible.slice(0, poolSize).map(({ ganetiName }) => ganetiName);
   const master = mustExist(
     world.hosts.find((host) =>
       options.master === undefined ? !isUnavailable(host) : isListed([options.master], host),
     ),
     options.master ?? 'master',
   );
+
   const nodes = world.hosts.map((host): NodeEntry => {
     return {
       uuid: uuidOf({ host }),
@@ -151,21 +154,21 @@ function createNodeEntries(
   return { master, nodes };
 }
 
-function createInstanceEntry(world: World, first: InitialInstance): InstanceEntry {
+function createInstanceEntry(world: World, instance: InitialInstance): InstanceEntry {
   const node = (name: string): string => mustExist(world.host(name), name).ganetiName;
   return {
-    name: first.name,
-    uuid: `uuid-${first.name}`,
-    primary_node: node(first.primary),
-    secondary_node: first.secondary === undefined ? undefined : node(first.secondary),
-    disk_template: first.template,
-    admin_state: first.admin,
-    disks_active: first.admin === 'up',
-    memory: first.memory,
-    min_memory: first.min_memory,
-    needs: first.needs,
-    vcpus: first.vcpus,
-    disk: first.disk,
-    tags: first.tags,
+    name: instance.name,
+    uuid: `uuid-${instance.name}`,
+    primary_node: node(instance.primary),
+    secondary_node: instance.secondary === undefined ? undefined : node(instance.secondary),
+    disk_template: instance.template,
+    admin_state: instance.admin,
+    disks_active: instance.admin === 'up',
+    memory: instance.memory,
+    min_memory: instance.min_memory,
+    needs: instance.needs,
+    vcpus: instance.vcpus,
+    disk: instance.disk,
+    tags: instance.tags,
   };
 }

@@ -19,15 +19,16 @@ import {
   copyOf,
   hasLocalDisks,
   instanceOf,
+  listNodeNames,
   nodeEntryOf,
   prerequisiteError,
 } from './instances.ts';
 import { failover, migrate, withPrimary } from './migration-jobs.ts';
 import { readDrbdStatus, removeCopy, setMirror, settleMirrors } from './mirrors.ts';
 import { assembleDisks, shutDownDisks, startInstance, startOnPrimary, stopInstance } from './start-stop.ts';
-import { type DiskCopy, OpcodeError, type Operation } from './state.ts';
+import { type DiskCopy, type Ganeti, type GanetiHost, OpcodeError, type Operation } from './state.ts';
 
-/** For a small disk and a fast network. */
+/** The time to copy a disk to another node, as for a small disk on a fast network. */
 const COPY_MS = 8_000;
 
 /**
@@ -44,6 +45,7 @@ async function moveInstance(operation: Operation): Promise<null> {
       'wrong_state',
     );
   }
+
   const target = nodeEntryOf(operation, String(op.target_node)).name;
   if (target === source) {
     throw prerequisiteError(`Instance ${name} is already on the node ${target}`, 'wrong_state');
@@ -54,9 +56,11 @@ async function moveInstance(operation: Operation): Promise<null> {
   const isUp = entry.admin_state === 'up';
   if (isUp) await checkMemory(operation, target, entry, 'failing over instance');
   await passGate(operation, entry, target);
+
   await callOrFail(operation, source, `Could not shutdown instance ${name} on node ${source}`, (ganetiHost) =>
     stopGuest(ganeti, ganetiHost, name),
   );
+
   checkVolumes(ganeti, target);
   await callOrFail(operation, target, "Can't create block device", (ganetiHost) =>
     ganetiHost.copies.set(name, { installation: 0, state: 'blank', disk: entry.disk }),
@@ -73,6 +77,7 @@ async function moveInstance(operation: Operation): Promise<null> {
   if (copied.kind === 'failed' || arrived.kind === 'failed') {
     throw new OpcodeError('OpExecError', 'Errors during disk copy: Failed to transfer instance data');
   }
+
   await operation.save(withInstance(config(), { ...entry, primary_node: target }, now()));
   setMirror(ganeti, name, [target]);
   await callInstanceNode(operation, source, (ganetiHost) => removeCopy(ganeti, ganetiHost, name));
@@ -80,11 +85,12 @@ async function moveInstance(operation: Operation): Promise<null> {
   return null;
 }
 
-/** OP_INSTANCE_SET_PARAMS with `runtime_mem`. */
+/** Reduces the memory of a running guest (OP_INSTANCE_SET_PARAMS with `runtime_mem`). */
 async function balloon(operation: Operation): Promise<null> {
   const entry = instanceOf(operation);
   const memory = Number(operation.op.runtime_mem);
   await passGate(operation, entry);
+
   await callOrFail(
     operation,
     entry.primary_node,
@@ -99,22 +105,27 @@ async function balloon(operation: Operation): Promise<null> {
   return null;
 }
 
-/** OP_INSTANCE_SET_PARAMS with `pnode`. If the old primary node does not answer, Ganeti only warns. */
+/**
+ * Changes the primary node in the configuration (OP_INSTANCE_SET_PARAMS with `pnode`). If the old primary
+ * node does not answer, Ganeti only warns.
+ */
 async function setPrimaryNode(operation: Operation): Promise<null> {
   const { op, config, now } = operation;
   const entry = instanceOf(operation);
   const { name, primary_node: source } = entry;
   const target = nodeEntryOf(operation, String(op.pnode)).name;
+
   const found = await callInstanceNode(operation, source, ({ guests }) => guests.has(name));
   if (target !== source && found.kind === 'ok' && found.value) {
     throw prerequisiteError(`Instance is still running on ${source}`, 'wrong_state');
   }
+
   await passGate(operation, entry);
   await operation.save(withInstance(config(), withPrimary(entry, target), now()));
   return null;
 }
 
-/** Supports only the mode `replace_new_secondary`. */
+/** Moves a DRBD mirror to a new secondary node. Only the mode `replace_new_secondary` is simulated. */
 async function replaceDisks(operation: Operation): Promise<null> {
   const { op, ganeti, config, now } = operation;
   const entry = instanceOf(operation);
@@ -128,10 +139,12 @@ async function replaceDisks(operation: Operation): Promise<null> {
       'wrong_input',
     );
   }
-  const fresh = await newSecondary(operation, entry, old);
+
+  const fresh = await chooseNewSecondary(operation, entry, old);
   checkNewSecondary(operation, entry, fresh);
   checkOnline(operation, primary);
   const isEarlyRelease = op.early_release === true || nodeEntryOf(operation, old).offline;
+
   const primaryCopy = await callOrFail(
     operation,
     primary,
@@ -148,12 +161,14 @@ async function replaceDisks(operation: Operation): Promise<null> {
       `Node ${primary} has degraded storage, unsafe to replace disks for instance ${name}`,
     );
   }
+
   checkVolumes(ganeti, fresh);
   await callOrFail(operation, fresh, "Can't create block device", (ganetiHost) => {
     forgetDrbd(ganetiHost, name);
     ganetiHost.copies.set(name, { ...primaryCopy, state: 'incomplete' });
     activateDrbd(ganeti, ganetiHost, name);
   });
+
   await callInstanceNode(operation, old, (ganetiHost) => {
     takeDown(ganeti, ganetiHost, name);
     settleMirrors(ganeti);
@@ -164,26 +179,32 @@ async function replaceDisks(operation: Operation): Promise<null> {
   return null;
 }
 
-/** `entry`: from before the change. Without an early release, the job keeps the locks of three nodes to its end. */
+/** A change of the secondary node. */
+interface Replacement {
+  readonly old: string;
+  readonly fresh: string;
+  /** Whether the job gives up the old copy and the locks of its three nodes before the resync. */
+  readonly isEarlyRelease: boolean;
+}
+
+/** Waits for the resync and removes the old copy. `entry` is the instance as it was before the change. */
 async function finishReplacement(
   operation: Operation,
   entry: InstanceEntry,
-  {
-    old,
-    fresh,
-    isEarlyRelease,
-  }: { readonly old: string; readonly fresh: string; readonly isEarlyRelease: boolean },
+  { old, fresh, isEarlyRelease }: Replacement,
 ): Promise<void> {
   const { ganeti } = operation;
   const { name, primary_node: primary } = entry;
   const releaseOld = async (): Promise<void> => {
     await callInstanceNode(operation, old, (ganetiHost) => removeCopy(ganeti, ganetiHost, name));
   };
+
   if (isEarlyRelease) await releaseOld();
   operation.keepNodeLocks(isEarlyRelease ? [] : [primary, old, fresh]);
-  if (!(await waitForSync(operation, entry))) {
-    throw new OpcodeError('OpExecError', 'DRBD device disk/0 is degraded!');
-  }
+
+  const isInSync = await waitForSync(operation, entry);
+  if (!isInSync) throw new OpcodeError('OpExecError', 'DRBD device disk/0 is degraded!');
+
   if (!isEarlyRelease) await releaseOld();
   if (entry.admin_state !== 'up') await shutDownDisks(operation, { ...entry, secondary_node: fresh });
 }
@@ -198,12 +219,13 @@ function checkNewSecondary(operation: Operation, entry: InstanceEntry, fresh: st
       'wrong_input',
     );
   }
+
   checkNotDrained(operation, fresh);
   checkVmCapable(operation, fresh);
   checkOnline(operation, fresh);
 }
 
-async function newSecondary(operation: Operation, entry: InstanceEntry, old: string): Promise<string> {
+async function chooseNewSecondary(operation: Operation, entry: InstanceEntry, old: string): Promise<string> {
   const { op } = operation;
   if (typeof op.remote_node !== 'string' && typeof op.iallocator !== 'string') {
     throw prerequisiteError(
@@ -211,6 +233,7 @@ async function newSecondary(operation: Operation, entry: InstanceEntry, old: str
       'wrong_input',
     );
   }
+
   const allocator = allocatorOf(operation, 'remote_node');
   const [chosen] =
     allocator === undefined
@@ -219,33 +242,46 @@ async function newSecondary(operation: Operation, entry: InstanceEntry, old: str
   return chosen ?? entry.primary_node;
 }
 
-/** Ganeti's pauses and numbers of tries (lib/cmdlib/instance_storage.py, WaitForSync). */
+/**
+ * The pauses and retry limits with which Ganeti waits for a resync (lib/cmdlib/instance_storage.py,
+ * WaitForSync).
+ */
 const RESYNC_WAIT = { silentMs: 6_000, silentTries: 10, degradedMs: 1_000, degradedTries: 10, maxMs: 60_000 };
 
-/** Asks only the primary node. Returns whether the mirror is in sync. Throws OpcodeError if that node stays silent. */
+/**
+ * Polls the primary node until no resync runs, and returns whether the mirror is in sync.
+ *
+ * @throws OpcodeError if the primary node does not answer.
+ */
 async function waitForSync(
   operation: Operation,
   { name, primary_node: primary }: InstanceEntry,
 ): Promise<boolean> {
   const { ganeti, task, log } = operation;
   log(` - INFO: Waiting for instance ${name} to sync disks`);
-  for (let [silent, degraded] = [0, 0]; ; ) {
+
+  let silent = 0;
+  let degraded = 0;
+  for (;;) {
     const answer = await callInstanceNode(operation, primary, (to) => readDrbdStatus(ganeti, to, name));
     if (answer.kind === 'failed' || answer.value === undefined) {
       log(` - WARNING: Can't get any data from node ${primary}`);
-      if (++silent >= RESYNC_WAIT.silentTries) {
+      silent++;
+      if (silent >= RESYNC_WAIT.silentTries) {
         throw new OpcodeError('RemoteError', `Can't contact node ${primary} for mirror data, aborting.`);
       }
       await task.sleep(RESYNC_WAIT.silentMs);
       continue;
     }
+
     silent = 0;
     const { sync_percent: percent, is_degraded: isDegraded } = answer.value;
     if (percent !== null) {
       log(` - INFO: - device disk/0: ${percent.toFixed(2)}% done, some time remaining (estimated)`);
       const leftMs = (ganeti.resyncs.get(name)?.endMs ?? 0) - ganeti.world.clock.now();
       await task.sleep(Math.max(1, Math.min(RESYNC_WAIT.maxMs, leftMs)));
-    } else if (isDegraded && degraded++ < RESYNC_WAIT.degradedTries) {
+    } else if (isDegraded && degraded < RESYNC_WAIT.degradedTries) {
+      degraded++;
       await task.sleep(RESYNC_WAIT.degradedMs);
     } else {
       log(` - INFO: Instance ${name}'s disks are in sync`);
@@ -261,10 +297,11 @@ async function recreateDisks(operation: Operation): Promise<null> {
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   const given = Array.isArray(op.nodes) ? op.nodes.map(String) : [];
   const allocator = typeof op.iallocator === 'string' && op.iallocator !== '' ? op.iallocator : undefined;
-  const old = [primary, ...(secondary === undefined ? [] : [secondary])];
-  if (given.length > 0 && given.length !== old.length) {
+  const count = secondary === undefined ? 1 : 2;
+
+  if (given.length > 0 && given.length !== count) {
     throw prerequisiteError(
-      `Instance ${name} currently has ${old.length} nodes, but ${given.length} replacement nodes were specified`,
+      `Instance ${name} currently has ${count} nodes, but ${given.length} replacement nodes were specified`,
       'wrong_input',
     );
   }
@@ -273,43 +310,51 @@ async function recreateDisks(operation: Operation): Promise<null> {
     throw prerequisiteError(`Instance '${name}' has no disks`, 'wrong_input');
   }
   const isMoving = allocator !== undefined || given.length > 0;
-  if (!(isMoving && nodeEntryOf(operation, primary).offline)) {
+  const isLeavingOfflineNode = isMoving && nodeEntryOf(operation, primary).offline;
+  if (!isLeavingOfflineNode) {
     await checkDown(operation, entry, ['down', 'offline'], 'cannot recreate disks');
   }
+
   const nodes =
     allocator === undefined
       ? given.map((node) => nodeEntryOf(operation, node).name)
-      : await allocate(operation, allocator, entry, { count: old.length, without: [] });
+      : await allocate(operation, allocator, entry, { count, without: [] });
   if (op.dry_run === true) return null;
+
   const [first = primary, second = secondary] = nodes;
   const moved = { ...entry, primary_node: first, secondary_node: second };
   await operation.save(withInstance(config(), moved, now()));
-  setMirror(ganeti, name, second === undefined ? [first] : [first, second]);
-  for (const node of second === undefined ? [first] : [first, second]) {
+
+  const newNodes = listNodeNames(moved);
+  setMirror(ganeti, name, newNodes);
+  for (const node of newNodes) {
     checkVolumes(ganeti, node);
-    await callOrFail(operation, node, `Can't create block device on node ${node}`, (ganetiHost) => {
-      const blank = { installation: 0, state: 'blank', disk: entry.disk } as const;
-      forgetDrbd(ganetiHost, name);
-      if (hasLocalDisks(entry)) {
-        ganetiHost.copies.set(name, blank);
-      } else {
-        ganeti.shared.set(name, blank);
-      }
-      ganeti.world.log(ganetiHost.host, `${name}: empty disks`);
-    });
+    await callOrFail(operation, node, `Can't create block device on node ${node}`, (ganetiHost) =>
+      createBlankDisk(ganeti, ganetiHost, entry),
+    );
   }
   return null;
+}
+
+function createBlankDisk(ganeti: Ganeti, ganetiHost: GanetiHost, entry: InstanceEntry): void {
+  forgetDrbd(ganetiHost, entry.name);
+
+  const copies = hasLocalDisks(entry) ? ganetiHost.copies : ganeti.shared;
+  copies.set(entry.name, { installation: 0, state: 'blank', disk: entry.disk });
+  ganeti.world.log(ganetiHost.host, `${entry.name}: empty disks`);
 }
 
 /** Reconnects the DRBD mirror. DRBD then brings an outdated copy up to date. */
 async function activateDisks(operation: Operation): Promise<null> {
   const entry = instanceOf(operation);
   checkOnline(operation, entry.primary_node);
-  if (!(await assembleDisks(operation, entry, { needsSecondary: true }))) {
-    throw new OpcodeError('OpExecError', 'Cannot activate block devices');
-  }
-  if (operation.op.wait_for_sync === true && !(await waitForSync(operation, entry))) {
-    throw new OpcodeError('OpExecError', 'Some disks of the instance are degraded!');
+
+  const isAssembled = await assembleDisks(operation, entry, { needsSecondary: true });
+  if (!isAssembled) throw new OpcodeError('OpExecError', 'Cannot activate block devices');
+
+  if (operation.op.wait_for_sync === true) {
+    const isInSync = await waitForSync(operation, entry);
+    if (!isInSync) throw new OpcodeError('OpExecError', 'Some disks of the instance are degraded!');
   }
   return null;
 }
@@ -319,6 +364,7 @@ async function reboot(operation: Operation): Promise<null> {
   const { name, primary_node: primary } = entry;
   checkOnline(operation, primary);
   await passGate(operation, entry);
+
   await callOrFail(operation, primary, 'Could not reboot instance', (to) =>
     stopGuest(operation.ganeti, to, name),
   );
@@ -337,11 +383,13 @@ async function reinstall(operation: Operation): Promise<null> {
     throw prerequisiteError(`Instance '${name}' has no disks`, 'wrong_input');
   }
   await checkDown(operation, entry, ['down'], 'cannot reinstall');
+
   await task.sleep(INSTALL_MS);
   const errorText = `Could not install OS for instance ${name} on node ${primary}`;
   await callOrFail(operation, primary, errorText, (ganetiHost) => {
     const old = copyOf(ganeti, ganetiHost, entry);
     if (old === undefined) throw new OpcodeError('OpExecError', `${errorText}: no disk`);
+
     const fresh: DiskCopy = {
       disk: old.disk,
       installation: newestInstallation(operation, name) + 1,
@@ -367,7 +415,7 @@ function newestInstallation({ ganeti }: Operation, name: string): number {
   return Math.max(...copies.map((copy) => copy?.installation ?? 0));
 }
 
-/** Returns the function that executes an instance opcode. Undefined for other opcodes. */
+/** Returns the function that executes an instance opcode, or undefined for any other opcode. */
 export function instanceOpcode(opId: string): ((operation: Operation) => Promise<unknown>) | undefined {
   return Object.hasOwn(OPCODES, opId) ? OPCODES[opId] : undefined;
 }
@@ -383,7 +431,7 @@ const OPCODES: Readonly<Record<string, (operation: Operation) => Promise<unknown
   OP_INSTANCE_ACTIVATE_DISKS: activateDisks,
   OP_INSTANCE_REINSTALL: reinstall,
   OP_INSTANCE_SET_PARAMS: (operation) =>
-    ('runtime_mem' in operation.op ? balloon : setPrimaryNode)(operation),
+    'runtime_mem' in operation.op ? balloon(operation) : setPrimaryNode(operation),
   OP_INSTANCE_STARTUP: startInstance,
   OP_INSTANCE_SHUTDOWN: stopInstance,
 };

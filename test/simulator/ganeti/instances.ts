@@ -31,49 +31,56 @@ export function hasLocalDisks({ disk_template: template }: InstanceEntry): boole
 /** An instance as it really is. Ganeti's configuration may say something else. */
 export interface RealInstance {
   readonly entry: InstanceEntry;
-  /** Pacemaker names. An instance that runs on more than one host damages its data. */
+  /** The Pacemaker names of the hosts on which the guest runs. With more than one, it damages its data. */
   readonly runsOn: readonly string[];
-  /** All its processes, also those in which the guest does not run. `on`: Pacemaker name. */
+  /**
+   * All QEMU processes of the instance, including those that do not run the guest. `on` is a Pacemaker name.
+   */
   readonly processes: readonly { readonly on: string; readonly qemu: Readonly<Qemu> }[];
   readonly isUserDown: boolean;
-  /** Both ends of its DRBD mirror are connected, and have all writes. */
+  /** Whether both ends of the DRBD mirror are connected and have all writes. */
   readonly isInSync: boolean;
-  /** Pacemaker names of the hosts on which DRBD has suspended its I/O. */
+  /** The Pacemaker names of the hosts on which DRBD has suspended the instance's I/O. */
   readonly suspendedOn: readonly string[];
   /** Pacemaker names of the hosts whose copy DRBD has marked as outdated. */
   readonly outdatedOn: readonly string[];
   readonly damages: readonly Damage[];
-  /** Pacemaker name, or `shared` for shared storage. */
+  /** All copies of the instance's data. `on` is a Pacemaker name, or `shared` for shared storage. */
   readonly copies: readonly { readonly on: string; readonly copy: DiskCopy }[];
 }
 
 /** Returns the real state of all instances in the configuration. */
 export function listRealInstances(ganeti: Ganeti, config: Configuration): readonly RealInstance[] {
+  return Object.values(config.instances).map((entry) => inspectInstance(ganeti, entry));
+}
+
+function inspectInstance(ganeti: Ganeti, entry: InstanceEntry): RealInstance {
   const { hosts, shared, damages } = ganeti;
-  return Object.values(config.instances).map((entry) => {
-    const common = shared.get(entry.name);
-    const own = hosts.flatMap(({ host, copies }) => {
-      const copy = copies.get(entry.name);
-      return copy === undefined ? [] : [{ on: host.name, copy }];
-    });
-    const processes = hosts.flatMap(({ host, guests }) => {
-      const qemu = guests.get(entry.name);
-      return qemu === undefined ? [] : [{ on: host.name, qemu }];
-    });
-    return {
-      entry,
-      runsOn: processes.filter(({ qemu }) => qemu.status === 'running').map(({ on }) => on),
-      processes,
-      isUserDown: hosts.some(({ userDown }) => userDown.has(entry.name)),
-      isInSync:
-        findConnectedEnds(ganeti, entry.name).filter(({ failedDisks }) => !failedDisks.has(entry.name))
-          .length === 2 && !ganeti.resyncs.has(entry.name),
-      suspendedOn: hosts.flatMap(({ host, drbd }) => (drbd.get(entry.name)?.isSuspended ? [host.name] : [])),
-      outdatedOn: hosts.filter(({ outdated }) => outdated.has(entry.name)).map(({ host }) => host.name),
-      damages: [...(damages.get(entry.name) ?? [])],
-      copies: common === undefined ? own : [{ on: 'shared', copy: common }, ...own],
-    };
-  });
+  const { name } = entry;
+
+  const sharedCopy = shared.get(name);
+  const copies = sharedCopy === undefined ? [] : [{ on: 'shared', copy: sharedCopy }];
+  const processes: { on: string; qemu: Qemu }[] = [];
+  for (const ganetiHost of hosts) {
+    const on = ganetiHost.host.name;
+    const copy = ganetiHost.copies.get(name);
+    const qemu = ganetiHost.guests.get(name);
+    if (copy !== undefined) copies.push({ on, copy });
+    if (qemu !== undefined) processes.push({ on, qemu });
+  }
+
+  const healthyEnds = findConnectedEnds(ganeti, name).filter(({ failedDisks }) => !failedDisks.has(name));
+  return {
+    entry,
+    runsOn: processes.filter(({ qemu }) => qemu.status === 'running').map(({ on }) => on),
+    processes,
+    isUserDown: hosts.some(({ userDown }) => userDown.has(name)),
+    isInSync: healthyEnds.length === 2 && !ganeti.resyncs.has(name),
+    suspendedOn: hosts.filter(({ drbd }) => drbd.get(name)?.isSuspended).map(({ host }) => host.name),
+    outdatedOn: hosts.filter(({ outdated }) => outdated.has(name)).map(({ host }) => host.name),
+    damages: [...(damages.get(name) ?? [])],
+    copies,
+  };
 }
 
 /** Creates the data of all instances when a scenario begins. All copies are good. */
@@ -83,20 +90,30 @@ export function createCopies(ganeti: Ganeti, config: Configuration): void {
     if (!hasLocalDisks(entry)) {
       ganeti.shared.set(entry.name, copy);
     } else {
-      for (const ganetiHost of nodesOf(ganeti, entry)) {
+      for (const ganetiHost of listHosts(ganeti, entry)) {
         ganetiHost.copies.set(entry.name, copy);
       }
     }
+
     ganeti.mirrors.set(
       entry.name,
-      nodesOf(ganeti, entry).map(({ host }) => host.ganetiName),
+      listHosts(ganeti, entry).map(({ host }) => host.ganetiName),
     );
   }
 }
 
-function nodesOf(ganeti: Ganeti, entry: InstanceEntry): readonly GanetiHost[] {
-  const names = [entry.primary_node, ...(entry.secondary_node === undefined ? [] : [entry.secondary_node])];
-  return names.flatMap((name) => ganeti.findHost(name) ?? []);
+/** Returns the name of an instance's primary node, followed by that of its secondary node if it has one. */
+export function listNodeNames({
+  primary_node: primary,
+  secondary_node: secondary,
+}: InstanceEntry): readonly string[] {
+  return secondary === undefined ? [primary] : [primary, secondary];
+}
+
+function listHosts(ganeti: Ganeti, entry: InstanceEntry): readonly GanetiHost[] {
+  return listNodeNames(entry)
+    .map((name) => ganeti.findHost(name))
+    .filter((host) => host !== undefined);
 }
 
 /** Returns the data that the instance uses when it runs on this host. */
@@ -114,7 +131,7 @@ export function listAbleNodes(
   config: Configuration,
   entry: InstanceEntry,
 ): readonly string[] {
-  const hosts = hasLocalDisks(entry) ? nodesOf(ganeti, entry) : ganeti.hosts;
+  const hosts = hasLocalDisks(entry) ? listHosts(ganeti, entry) : ganeti.hosts;
   const able = hosts.filter(
     (ganetiHost) =>
       ganetiHost.host.on &&
@@ -131,10 +148,8 @@ export function freeMemory({ nodeMemory }: Ganeti, config: Configuration, ganeti
   const taken = [...ganetiHost.guests].map(
     ([name, { memory }]) => memory ?? config.instances[name]?.memory ?? 0,
   );
-  return Math.max(
-    0,
-    taken.reduce((rest, memory) => rest - memory, nodeMemory(ganetiHost.host)),
-  );
+  const free = taken.reduce((rest, memory) => rest - memory, nodeMemory(ganetiHost.host));
+  return Math.max(0, free);
 }
 
 /**
@@ -162,7 +177,7 @@ export function prerequisiteError(
   return new OpcodeError('OpPrereqError', text, code);
 }
 
-/** Throws OpcodeError if the instance does not exist. */
+/** Returns an instance's entry in the configuration. Throws OpcodeError if it does not exist. */
 export function instanceOf({ op, config }: Operation, name: unknown = op.instance_name): InstanceEntry {
   const found = config().instances[String(name)];
   if (found !== undefined) return found;
@@ -178,16 +193,19 @@ export function nodeEntryOf({ config }: Operation, name: string): NodeEntry {
   return node;
 }
 
+/** Throws OpcodeError if the node is marked offline. */
 export function checkOnline(operation: Operation, name: string, detail = "Can't use offline node"): void {
   if (nodeEntryOf(operation, name).offline) throw prerequisiteError(`${detail}: ${name}`, 'wrong_state');
 }
 
+/** Throws OpcodeError if the node is drained. */
 export function checkNotDrained(operation: Operation, name: string): void {
   if (nodeEntryOf(operation, name).drained) {
     throw prerequisiteError(`Can't use drained node ${name}`, 'wrong_state');
   }
 }
 
+/** Throws OpcodeError if the node may not have instances. */
 export function checkVmCapable(operation: Operation, name: string): void {
   if (!nodeEntryOf(operation, name).vm_capable) {
     throw prerequisiteError(`Can't use non-vm_capable node ${name}`, 'wrong_state');
@@ -195,8 +213,8 @@ export function checkVmCapable(operation: Operation, name: string): void {
 }
 
 /**
- * Ganeti's CheckInstanceState for an instance that must not run. If the primary node is offline, Ganeti does not
- * check whether the instance runs. Throws OpcodeError.
+ * Throws OpcodeError unless the instance has one of the admin states and does not run, as Ganeti's
+ * CheckInstanceState does. If the primary node is offline, Ganeti does not check whether the instance runs.
  */
 export async function checkDown(
   operation: Operation,
@@ -211,6 +229,7 @@ export async function checkDown(
     );
   }
   if (nodeEntryOf(operation, entry.primary_node).offline) return;
+
   const nodeAnswer = await callInstanceNode(operation, entry.primary_node, (ganetiHost) =>
     ganetiHost.guests.has(entry.name),
   );
@@ -225,7 +244,7 @@ export async function checkDown(
   }
 }
 
-/** Also checks the bridges, as Ganeti does next. Throws OpcodeError. */
+/** Throws OpcodeError if the node lacks the memory or, as Ganeti checks next, the bridges for an instance. */
 export async function checkMemory(
   operation: Operation,
   nodeName: string,
@@ -242,6 +261,7 @@ export async function checkMemory(
       'environment_error',
     );
   }
+
   if (nodeAnswer.value >= memory) return checkBridges(operation.ganeti, nodeName, entry);
   throw new OpcodeError(
     'OpPrereqError',
@@ -261,7 +281,7 @@ export async function callInstanceNode<T>(
   return await callNode(ganeti, task, ganeti.findHost(name), act, LIMIT_MS.normal);
 }
 
-/** Like `callInstanceNode`, but throws OpcodeError if the call fails. The error message begins with `detail`. */
+/** Calls noded and returns its result. If the call fails, throws an OpcodeError that begins with `detail`. */
 export async function callOrFail<T>(
   operation: Operation,
   name: string,
@@ -288,6 +308,7 @@ export function allocatorOf(
     throw prerequisiteError('Do not specify both, iallocator and node', 'wrong_input');
   }
   if (hasNode) return undefined;
+
   const name = hasAllocator ? String(op.iallocator) : config().cluster.default_iallocator;
   if (name !== '') return name;
   throw prerequisiteError(
@@ -320,12 +341,14 @@ export async function allocate(
     }
     usable.push(nodeAnswer.value);
   }
+
   const needed = { memory: entry.memory, disk: hasLocalDisks(entry) ? entry.disk : 0 };
   const others = usable.filter(({ node }) => !without.includes(node.name));
   const fitting = others
     .filter(({ memory, disk }) => memory >= needed.memory && disk >= needed.disk)
     .toSorted((left, right) => right.memory - left.memory || right.disk - left.disk);
   if (fitting.length >= count) return fitting.slice(0, count).map(({ node }) => node.name);
+
   const failureOf = (memory: number): string => (memory < needed.memory ? 'FailMem' : 'FailDisk');
   const failures = others.map(({ node, memory }) => `Node ${node.name} failed: ${failureOf(memory)};`);
   throw new OpcodeError(

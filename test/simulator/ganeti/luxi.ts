@@ -18,14 +18,15 @@ import {
 } from './state.ts';
 
 /**
- * How long luxid waits for wconfd before it returns an error (61 s with a suspended wconfd; run, 3.0.2). Simplified:
- * luxid waits the full time even if wconfd works again earlier.
+ * How long luxid waits for wconfd before it returns an error (61 s with a suspended wconfd, observed with
+ * Ganeti 3.0.2). As a simplification, luxid waits the full time even if wconfd recovers earlier.
  */
 const WCONFD_TIMEOUT_MS = 60_000;
 
-/** Throws the error that luxid returns if wconfd is dead or does not answer (run, 3.0.2). */
+/** Throws the error that luxid returns if wconfd is dead or does not answer (observed with Ganeti 3.0.2). */
 function assertLocksKnown(ganetiHost: GanetiHost): void {
   if (isWorking(ganetiHost, 'ganeti-wconfd')) return;
+
   const detail = ganetiHost.daemons.has('ganeti-wconfd')
     ? 'user error (Timeout in reading a response)'
     : 'Network.Socket.connect: <socket: 10>: does not exist (Connection refused)';
@@ -35,9 +36,10 @@ function assertLocksKnown(ganetiHost: GanetiHost): void {
 /** Returns how long luxid waits for wconfd before it can answer this request, in milliseconds. */
 function locksDelayMs(ganetiHost: GanetiHost, frame: string): number {
   const isLockQuery = frame.includes('"Query"') && frame.includes('"lock"');
-  return isLockQuery && ganetiHost.daemons.has('ganeti-wconfd') && !isWorking(ganetiHost, 'ganeti-wconfd')
-    ? WCONFD_TIMEOUT_MS
-    : 0;
+  if (!isLockQuery) return 0;
+
+  const isWconfdHung = ganetiHost.daemons.has('ganeti-wconfd') && !isWorking(ganetiHost, 'ganeti-wconfd');
+  return isWconfdHung ? WCONFD_TIMEOUT_MS : 0;
 }
 
 /** The maximum length of Ganeti's job queue (Constants.hs:3561). */
@@ -47,6 +49,7 @@ const MAX_JOBS = 5_000;
 export function answerLuxi(ganeti: Ganeti, ganetiHost: GanetiHost, request: unknown): unknown {
   const { method, args }: Readonly<Record<string, unknown>> =
     typeof request === 'object' && request !== null ? { ...request } : {};
+
   try {
     const given: readonly unknown[] = Array.isArray(args) ? args : [];
     return { success: true, result: executeRequest(ganeti, ganetiHost, method, given) };
@@ -65,8 +68,10 @@ function executeRequest(
 ): unknown {
   const config = readConfig(ganetiHost);
   if (config === undefined) throw new OpcodeError('ConfigurationError', 'Unable to load the configuration');
+
   const [first, second, third] = args;
   const names = (value: unknown): readonly string[] => (Array.isArray(value) ? value.map(String) : []);
+
   switch (method) {
     case 'Query': {
       if (first === 'lock') assertLocksKnown(ganetiHost);
@@ -86,7 +91,9 @@ function executeRequest(
     case 'QueryJobs': {
       const ids = names(first).map(Number);
       const jobs =
-        ids.length === 0 ? [...ganetiHost.jobs.values()] : ids.flatMap((id) => ganetiHost.jobs.get(id) ?? []);
+        ids.length === 0
+          ? [...ganetiHost.jobs.values()]
+          : ids.map((id) => ganetiHost.jobs.get(id)).filter((job) => job !== undefined);
       return plainRows(queryRows('job', names(second), null, config, jobs));
     }
     case 'QueryClusterInfo':
@@ -109,8 +116,10 @@ function changeQueue(
 ): unknown {
   switch (method) {
     case 'ReplaceFilter':
-    case 'DeleteFilter':
-      return setFilter(ganeti, ganetiHost, String(first), /"OP_ID","(\w+)"/.exec(JSON.stringify(third))?.[1]);
+    case 'DeleteFilter': {
+      const pausedOpId = /"OP_ID","(\w+)"/.exec(JSON.stringify(third))?.[1];
+      return setFilter(ganeti, ganetiHost, String(first), pausedOpId);
+    }
     case 'SubmitJob':
       if (isQueueDrained(ganetiHost)) throw new OpcodeError('GenericError', 'Queue drained');
       return acceptJob(ganeti, ganetiHost, first);
@@ -121,16 +130,16 @@ function changeQueue(
       return acceptJobs(ganeti, ganetiHost, Array.isArray(first) ? first : []);
     case 'CancelJob':
       return cancelJob(ganeti, ganetiHost, Number(first), second === true);
-    // The job stays in the list. No code reads the archive.
+    // An archived job stays in the list, because no code reads the archive.
     case 'ArchiveJob':
       return true;
     case 'SetDrainFlag': {
       if (first === isQueueDrained(ganetiHost) && first === false) {
         throw new OpcodeError('GenericError', `${DATA_DIR}/queue/drain: does not exist`);
       }
-      if (!setQueueDrained(ganeti, ganetiHost, first === true)) {
-        throw new OpcodeError('GenericError', 'No space left on device');
-      }
+
+      const isStored = setQueueDrained(ganeti, ganetiHost, first === true);
+      if (!isStored) throw new OpcodeError('GenericError', 'No space left on device');
       return true;
     }
     default:
@@ -171,6 +180,7 @@ function clusterInfo(config: Configuration): unknown {
 
 function tagsOf(config: Configuration, kind: unknown, name: unknown): readonly string[] {
   if (kind === 'cluster') return config.cluster.tags;
+
   const byKind = { node: config.nodes, instance: config.instances, nodegroup: config.nodegroups };
   const all: Readonly<Record<string, { readonly name: string; readonly tags: readonly string[] }>> =
     kind === 'node' || kind === 'instance' || kind === 'nodegroup' ? byKind[kind] : {};
@@ -180,17 +190,18 @@ function tagsOf(config: Configuration, kind: unknown, name: unknown): readonly s
 /** Accepts several jobs in one call. A dependency on `-1` means the previous job of this call (Types.hs:750). */
 function acceptJobs(ganeti: Ganeti, ganetiHost: GanetiHost, jobs: readonly unknown[]): readonly unknown[] {
   const ids: (number | undefined)[] = [];
-  const absolute = (dependency: unknown): unknown => {
+  const toAbsolute = (dependency: unknown): unknown => {
     const [id, states]: readonly unknown[] = Array.isArray(dependency) ? dependency : [];
     return typeof id === 'number' && id < 0 ? [ids.at(id), states] : dependency;
   };
-  const resolved = (op: unknown): unknown =>
+  const resolveDependencies = (op: unknown): unknown =>
     typeof op === 'object' && op !== null && 'depends' in op && Array.isArray(op.depends)
-      ? { ...op, depends: op.depends.map(absolute) }
+      ? { ...op, depends: op.depends.map(toAbsolute) }
       : op;
+
   return jobs.map((ops) => {
     try {
-      const id = acceptJob(ganeti, ganetiHost, Array.isArray(ops) ? ops.map(resolved) : ops);
+      const id = acceptJob(ganeti, ganetiHost, Array.isArray(ops) ? ops.map(resolveDependencies) : ops);
       ids.push(id);
       return [true, id];
     } catch (error) {
@@ -217,15 +228,19 @@ function configValue(ganetiHost: GanetiHost, config: Configuration, field: strin
 function acceptJob(ganeti: Ganeti, ganetiHost: GanetiHost, given: unknown): number {
   const ops = parseOps(given);
   if (ganetiHost.jobs.size >= MAX_JOBS) throw new OpcodeError('JobQueueFull', `Job queue is full`);
-  const kept = ganetiHost.host.disk.write(`${DATA_DIR}/queue/serial`, `${ganetiHost.lastJob + 1}\n`);
-  if (kept.kind === 'failed') throw new OpcodeError('GenericError', kept.message);
+
+  const written = ganetiHost.host.disk.write(`${DATA_DIR}/queue/serial`, `${ganetiHost.lastJob + 1}\n`);
+  if (written.kind === 'failed') throw new OpcodeError('GenericError', written.message);
   return addJob(ganeti, ganetiHost, ops);
 }
 
-/** Rejects the same opcodes as the real luxid. See src/ganeti/opcodes.ts. */
+/**
+ * Parses the opcodes of a job, and throws for those that the real luxid rejects. See src/ganeti/opcodes.ts.
+ */
 function parseOps(given: unknown): readonly Opcode[] {
   const ops: readonly unknown[] = Array.isArray(given) ? given : [];
   if (ops.length === 0) throw new Error('Failed to parse request: SubmitJob: no opcodes');
+
   return ops.map((op) => {
     const { OP_ID: id, ...rest }: Readonly<Record<string, unknown>> =
       typeof op === 'object' && op !== null ? { ...op } : {};
@@ -257,9 +272,10 @@ export function openSocket(
   ganetiHost: GanetiHost,
   path: string,
 ): NetResult<Stream> | undefined {
-  const real = path.startsWith('/var/run/') ? path.slice('/var'.length) : path;
-  const daemon = SOCKETS[real];
+  const realPath = path.startsWith('/var/run/') ? path.slice('/var'.length) : path;
+  const daemon = SOCKETS[realPath];
   if (daemon === undefined) return undefined;
+
   const process = ganetiHost.daemons.get(daemon);
   if (process !== undefined) return { kind: 'ok', value: new DaemonStream(ganeti, ganetiHost, process) };
   const code = ganetiHost.staleSockets.has(daemon) ? 'ECONNREFUSED' : 'ENOENT';
@@ -267,8 +283,10 @@ export function openSocket(
 }
 
 /**
- * The kernel accepts connections even for a stuck or suspended daemon. When the daemon works again, it handles the
- * waiting requests. It does so even if the client no longer waits for the answer.
+ * A connection to the Unix socket of a daemon.
+ *
+ * The kernel accepts connections even for a stuck or suspended daemon. When the daemon works again, it
+ * handles the waiting requests, even if the client no longer waits for the answer.
  */
 class DaemonStream implements Stream {
   readonly #ganeti: Ganeti;
@@ -300,17 +318,19 @@ class DaemonStream implements Stream {
     const ganeti = this.#ganeti;
     const ganetiHost = this.#ganetiHost;
     const { clock } = this.#ganeti.world;
+
     if (!process.isRunning) {
       this.#notifyReaders();
       return;
     }
+
     if (process.state === 'refusing') {
-      this.#chunks.push(
-        `${JSON.stringify({ success: false, result: ['GenericError', ['refused']] })}${END_OF_MESSAGE}`,
-      );
+      const refusal = { success: false, result: ['GenericError', ['refused']] };
+      this.#chunks.push(JSON.stringify(refusal) + END_OF_MESSAGE);
       this.#notifyReaders();
       return;
     }
+
     if (process.state !== 'working') {
       const retry = (): void => {
         process.listeners.delete(retry);
@@ -319,12 +339,14 @@ class DaemonStream implements Stream {
       process.listeners.add(retry);
       return;
     }
+
     clock.after(answerDelayMs(ganeti, ganetiHost, process.daemon, frame), () => {
       if (!process.isRunning || process.state !== 'working') {
         this.#handle(frame);
         return;
       }
-      const answer = `${JSON.stringify(answerTo(ganeti, ganetiHost, process.daemon, frame))}${END_OF_MESSAGE}`;
+
+      const answer = JSON.stringify(answerTo(ganeti, ganetiHost, process.daemon, frame)) + END_OF_MESSAGE;
       clock.after(replicationDelayMs(ganeti, ganetiHost, process.daemon, frame), () => {
         if (process.isRunning) this.#chunks.push(answer);
         this.#notifyReaders();
@@ -343,23 +365,25 @@ class DaemonStream implements Stream {
     const next = this.#chunks.shift();
     if (next !== undefined) return Promise.resolve({ kind: 'ok', value: next });
     if (!process.isRunning) return Promise.resolve(connectionClosed());
+
     return new Promise((resolve) => {
-      const forget = (): void => {
+      const unsubscribe = (): void => {
         this.#waiting.delete(onChange);
         // The callback is also registered with the daemon, so that the wait ends when the daemon ends.
         process.listeners.delete(onChange);
       };
       const limit = this.#ganeti.world.clock.after(timeoutMs, () => {
-        forget();
+        unsubscribe();
         resolve({ kind: 'failed', code: 'ETIMEDOUT', message: `no answer within ${timeoutMs} ms` });
       });
       const onChange = (): void => {
         const chunk = this.#chunks.shift();
         if (chunk === undefined && process.isRunning) return;
         limit.cancel();
-        forget();
+        unsubscribe();
         resolve(chunk === undefined ? connectionClosed() : { kind: 'ok', value: chunk });
       };
+
       this.#waiting.add(onChange);
       process.listeners.add(onChange);
     });
@@ -370,6 +394,7 @@ class DaemonStream implements Stream {
 
 function answerDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, frame: string): number {
   if (daemon !== 'ganeti-luxid') return SOCKET_ANSWER_MS;
+
   const config = readConfig(ganetiHost);
   const nodesMs = config === undefined ? 0 : liveDelayMs(ganeti, ganetiHost, config, frame);
   const waitsMs = nodesMs + locksDelayMs(ganetiHost, frame);
@@ -377,12 +402,15 @@ function answerDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, f
 }
 
 /**
- * How long a submission waits for master candidates that do not answer, in milliseconds. luxid sends them the job
- * number before it accepts the job, and the job file before it answers. Both together took 10 s on five hosts (run,
- * 3.0.2). Simplified: requests do not wait for each other, and a noded that hangs delays nothing.
+ * Returns how long a submission waits for master candidates that do not answer.
+ *
+ * luxid sends them the job number before it accepts the job, and the job file before it answers. Both
+ * together took 10 s on five hosts (observed with Ganeti 3.0.2). As a simplification, requests do not wait
+ * for each other, and a noded that hangs delays nothing.
  */
 function replicationDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, frame: string): number {
   if (!isSubmission(daemon, frame)) return 0;
+
   const mustWait = Object.values(readConfig(ganetiHost)?.nodes ?? {}).some(
     ({ name, master_candidate: candidate, offline }) =>
       candidate &&
@@ -405,6 +433,7 @@ function isUnreachable(ganeti: Ganeti, from: GanetiHost, to: GanetiHost | undefi
 function answerTo(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, frame: string): unknown {
   const request: unknown = JSON.parse(frame);
   if (daemon === 'ganeti-luxid') return answerLuxi(ganeti, ganetiHost, request);
+
   const { method, args }: Readonly<Record<string, unknown>> =
     typeof request === 'object' && request !== null ? { ...request } : {};
   if (method !== 'echo') return { success: false, result: `Unknown method ${String(method)}` };

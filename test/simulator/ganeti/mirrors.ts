@@ -4,10 +4,10 @@ import { findEnd, findLivePeer, forgetDrbd, readDiskState, settleConnections } f
 import { callUnfencePeer } from './drbd-handler.ts';
 import type { DiskCopy, Ganeti, GanetiHost } from './state.ts';
 
-/** For a small disk and a fast network. */
+/** The default duration of a resync, as for a small disk on a fast network. */
 const SYNC_MS = 10_000;
 
-/** A guest acknowledges a write this often. A shorter gap loses nothing. */
+/** The interval at which a guest acknowledges writes. A shorter gap in the replication loses nothing. */
 const WRITE_MS = 250;
 
 /** Sets the nodes between which DRBD replicates the instance from now on. */
@@ -16,7 +16,7 @@ export function setMirror(ganeti: Ganeti, name: string, nodes: readonly string[]
   settleMirrors(ganeti);
 }
 
-/** Returns both ends, if they are connected, and packets pass between them. */
+/** Returns both ends of a mirror if they are connected and packets pass between them, and otherwise none. */
 export function findConnectedEnds(ganeti: Ganeti, name: string): readonly GanetiHost[] {
   const first = ganeti.findHost(ganeti.mirrors.get(name)?.[0] ?? '');
   const end = first && findEnd(first, name);
@@ -24,18 +24,24 @@ export function findConnectedEnds(ganeti: Ganeti, name: string): readonly Ganeti
   return end && peer ? [end.on, peer.on] : [];
 }
 
-/** Call this after each change of guests, devices or the network. Copies fall behind, or begin to catch up. */
+/**
+ * Updates all mirrors, so that copies fall behind or begin to catch up. Call it after each change of guests,
+ * devices or the network.
+ */
 export function settleMirrors(ganeti: Ganeti): void {
   for (const name of ganeti.mirrors.keys()) {
     if (ganeti.shared.has(name)) continue;
+
     settleConnections(ganeti, name);
     settleResync(ganeti, name);
     exchangeStates(ganeti, name);
+
     for (const peer of findSkippedPeers(ganeti, name, () => true)) {
       if (peer.copies.get(name)?.state !== 'good') continue;
       changeCopy(peer, name, { state: 'behind' });
       ganeti.world.log(peer.host, `${name}: the copy here falls behind`);
     }
+
     if (findPeersLosingWrites(ganeti, name).length === 0) continue;
     ganeti.world.clock.after(WRITE_MS, () => {
       for (const peer of findPeersLosingWrites(ganeti, name)) changeCopy(peer, name, { lacksWrites: true });
@@ -43,19 +49,21 @@ export function settleMirrors(ganeti: Ganeti): void {
   }
 }
 
-/** Each connected end learns the state of the other. */
+/** Lets each connected end learn the state of the other. */
 function exchangeStates(ganeti: Ganeti, name: string): void {
   const target = ganeti.resyncs.get(name)?.target;
   for (const on of findConnectedEnds(ganeti, name)) {
     const link = on.drbd.get(name)?.link;
     if (link === undefined) continue;
-    link.connection = target === undefined ? 'Connected' : target === on ? 'SyncTarget' : 'SyncSource';
+
+    const syncState = target === on ? 'SyncTarget' : 'SyncSource';
+    link.connection = target === undefined ? 'Connected' : syncState;
     link.peerRole = link.peerDevice.role;
     link.peerDisk = readDiskState(link.peer, name);
   }
 }
 
-/** DRBD holds the writes back while it waits for a silent peer, and while it is suspended. */
+/** Whether DRBD holds writes back, as it does while it waits for a silent peer or is suspended. */
 function isWriteBlocked(ganeti: Ganeti, on: GanetiHost, name: string): boolean {
   const end = findEnd(on, name);
   if (end === undefined) return false;
@@ -69,21 +77,28 @@ function findSkippedPeers(
   isSelected: (writer: GanetiHost) => boolean,
 ): readonly GanetiHost[] {
   const connected = findConnectedEnds(ganeti, name);
-  return ganeti.hosts.flatMap((writer) => {
-    const own = writer.copies.get(name);
-    if (writer.guests.get(name)?.status !== 'running' || own?.state !== 'good' || !isSelected(writer)) {
-      return [];
-    }
-    if (isWriteBlocked(ganeti, writer, name)) return [];
+  const skipped: GanetiHost[] = [];
+
+  for (const writer of ganeti.hosts) {
+    const copy = writer.copies.get(name);
+    const runsOnGoodCopy = writer.guests.get(name)?.status === 'running' && copy?.state === 'good';
+    if (!runsOnGoodCopy || !isSelected(writer) || isWriteBlocked(ganeti, writer, name)) continue;
+
     // A copy from before a reinstallation is no longer written, so it cannot fall behind.
-    const peers = ganeti.hosts.filter(({ copies }) => copies.get(name)?.installation === own.installation);
-    return peers.filter(
-      (peer) => peer !== writer && !(connected.includes(writer) && connected.includes(peer)),
-    );
-  });
+    const peers = ganeti.hosts.filter(({ copies }) => copies.get(name)?.installation === copy.installation);
+    for (const peer of peers) {
+      const getsWrites = peer === writer || (connected.includes(writer) && connected.includes(peer));
+      if (!getsWrites) skipped.push(peer);
+    }
+  }
+
+  return skipped;
 }
 
-/** The clients are in the common network. They hear no acknowledgement from a host that is cut off. */
+/**
+ * Returns the hosts whose copies are about to miss their first acknowledged write. The clients are in the
+ * common network, so they get no acknowledgement from a host that is cut off.
+ */
 function findPeersLosingWrites(ganeti: Ganeti, name: string): readonly GanetiHost[] {
   const skipped = findSkippedPeers(ganeti, name, ({ host }) => host.segment === 0);
   return skipped.filter(({ copies }) => copies.get(name)?.lacksWrites !== true);
@@ -96,7 +111,10 @@ function changeCopy({ copies }: GanetiHost, name: string, change: Partial<DiskCo
 
 const NEWEST_FIRST: readonly DiskCopy['state'][] = ['good', 'behind', 'blank', 'incomplete'];
 
-/** DRBD copies the data without any job. Until it has finished, the copy of the target is of no use. */
+/**
+ * Starts or cancels the resync of a mirror. DRBD needs no job for it. The target's copy is unusable until the
+ * resync has finished.
+ */
 function settleResync(ganeti: Ganeti, name: string): void {
   const { world, resyncs } = ganeti;
   const ends = findConnectedEnds(ganeti, name).filter(({ failedDisks }) => !failedDisks.has(name));
@@ -104,11 +122,13 @@ function settleResync(ganeti: Ganeti, name: string): void {
   const [source, other] = ends.toSorted((left, right) => rankOf(left) - rankOf(right));
   const target =
     source !== undefined && other !== undefined && rankOf(other) > rankOf(source) ? other : undefined;
+
   const running = resyncs.get(name);
   if (running !== undefined && running.target === target) return;
   running?.timer.cancel();
   resyncs.delete(name);
   if (source === undefined || target === undefined) return;
+
   changeCopy(target, name, { state: 'incomplete' });
   const { resyncMs = SYNC_MS } = ganeti.faults;
   const timer = world.clock.after(resyncMs, () => {
@@ -123,20 +143,24 @@ function settleResync(ganeti: Ganeti, name: string): void {
   resyncs.set(name, { target, timer, beganMs: world.clock.now(), endMs: world.clock.now() + resyncMs });
 }
 
-/** DRBD detaches the volume, and a guest on this host goes on with the copy of the peer. */
+/** Makes a volume fail. DRBD detaches it, and a guest on this host continues with the peer's copy. */
 export function failDisk(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
   ganetiHost.failedDisks.add(name);
   changeCopy(ganetiHost, name, { state: 'incomplete' });
   settleMirrors(ganeti);
 }
 
-/** A guest runs on a copy that was behind. The copy with the newer writes can never join it again: a split brain. */
+/**
+ * Makes an outdated copy the current one, because a guest runs on it. The result is a split brain: the copy
+ * with the newer writes can never connect again.
+ */
 export function adoptOldCopy({ world, hosts }: Ganeti, ganetiHost: GanetiHost, name: string): void {
   const { installation } = ganetiHost.copies.get(name) ?? {};
   const newer = hosts.filter(({ copies }) => {
     const copy = copies.get(name);
     return copy?.state === 'good' && copy.installation === installation;
   });
+
   changeCopy(ganetiHost, name, { state: 'good', lacksWrites: false });
   for (const peer of newer) {
     changeCopy(peer, name, { state: 'diverged' });
@@ -144,16 +168,19 @@ export function adoptOldCopy({ world, hosts }: Ganeti, ganetiHost: GanetiHost, n
   }
 }
 
+/** Deletes an instance's data and its DRBD device on a host. */
 export function removeCopy(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
   forgetDrbd(ganetiHost, name);
-  if (ganetiHost.copies.delete(name)) ganeti.world.log(ganetiHost.host, `${name}: the copy here is removed`);
+  const wasPresent = ganetiHost.copies.delete(name);
+  if (wasPresent) ganeti.world.log(ganetiHost.host, `${name}: the copy here is removed`);
 }
 
-/** For so long this end still believes in its silent peer, and its shutdown waits. */
+/** Returns the time until an end notices that its peer is silent. A shutdown of the device waits as long. */
 export function findUnnoticedMs({ world }: Ganeti, { drbd }: GanetiHost, name: string): number {
   return Math.max(0, (drbd.get(name)?.link?.timeout?.endMs ?? 0) - world.clock.now());
 }
 
+/** Returns the progress of an instance's resync, or undefined if none runs. */
 export function findResyncPercent({ resyncs, world }: Ganeti, name: string): number | undefined {
   const resync = resyncs.get(name);
   return resync && (100 * (world.clock.now() - resync.beganMs)) / (resync.endMs - resync.beganMs);
@@ -169,8 +196,11 @@ export interface DrbdStatus {
 }
 
 /**
- * What noded reads in /proc/drbd (lib/storage/drbd.py, GetSyncStatus). Undefined if there is no device. An end without
- * a peer calls its copy up to date, however old it is. An end does not tell that the disk of its peer has failed.
+ * Returns the status that noded reads in /proc/drbd (lib/storage/drbd.py, GetSyncStatus), or undefined if
+ * there is no device.
+ *
+ * An end without a peer reports its copy as up to date, however old it is. An end does not report that its
+ * peer's disk has failed.
  */
 export function readDrbdStatus(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): DrbdStatus | undefined {
   const device = ganetiHost.drbd.get(name);
@@ -178,11 +208,13 @@ export function readDrbdStatus(ganeti: Ganeti, ganetiHost: GanetiHost, name: str
   if (ganetiHost.failedDisks.has(name)) {
     return { is_degraded: true, ldisk_status: LOCAL_DISK.faulty, sync_percent: null };
   }
+
   const isSyncing = device.link?.connection.startsWith('Sync') === true;
   const isUpToDate = readDiskState(ganetiHost, name) === 'UpToDate';
+  const staleStatus = isSyncing ? LOCAL_DISK.syncing : LOCAL_DISK.unknown;
   return {
     is_degraded: device.link === undefined || isSyncing || !isUpToDate,
-    ldisk_status: isUpToDate ? LOCAL_DISK.okay : isSyncing ? LOCAL_DISK.syncing : LOCAL_DISK.unknown,
+    ldisk_status: isUpToDate ? LOCAL_DISK.okay : staleStatus,
     sync_percent: (isSyncing ? findResyncPercent(ganeti, name) : undefined) ?? null,
   };
 }

@@ -23,13 +23,18 @@ export const CONNECT_MS = 5_000;
 /** Ganeti's time limits for an answer when the connection is open (Constants.hs:1416). */
 export const LIMIT_MS = { urgent: 60_000, fast: 300_000, normal: 900_000, slow: 3_600_000 } as const;
 
+/** The result of a call to noded. */
 export type NodedAnswer<T> =
   | { readonly kind: 'ok'; readonly value: T }
   | { readonly kind: 'failed'; readonly message: string };
 
-/** As in src/nodes/firewall.ts. Each call by Ganeti renews the block. The first packet from the node ends it. */
+/**
+ * The time for which each call by Ganeti renews a firewall block, as in src/nodes/firewall.ts. The first
+ * packet from the node ends the block.
+ */
 const BLOCK_RENEWAL_MS = 5_000;
 
+/** Returns whether the firewall on `from` rejects a call to a host, and renews or ends the block. */
 export function isBlocked({ world }: Ganeti, from: GanetiHost, { host }: GanetiHost): boolean {
   const nowMs = world.clock.now();
   const isRefused = nowMs < (from.blocked.get(host.address) ?? 0) && !world.connected(from.host, host);
@@ -38,6 +43,7 @@ export function isBlocked({ world }: Ganeti, from: GanetiHost, { host }: GanetiH
   } else {
     from.blocked.delete(host.address);
   }
+
   return isRefused || nowMs < (from.skipped.get(host.address) ?? 0);
 }
 
@@ -58,6 +64,7 @@ export async function callNode<T>(
   if (!ganeti.world.connected(from.host, to.host)) return await waitForConnectTimeout(task, CONNECT_MS);
   const noded = to.daemons.get('ganeti-noded');
   if (noded === undefined) return connectionRefused(to);
+
   const { boot } = to.host;
   await task.sleep(CALL_MS / 2);
   if (noded.state === 'refusing') {
@@ -67,32 +74,33 @@ export async function callNode<T>(
   if (!acceptsCallsFrom(to, from)) {
     return { kind: 'failed', message: `${to.host.ganetiName}: the client certificate is not accepted` };
   }
+
   // There is no answer if one of the hosts or the network failed during the call.
-  if (
-    !ganeti.world.connected(from.host, to.host) ||
-    to.host.boot !== boot ||
-    !isWorking(to, 'ganeti-noded')
-  ) {
-    return await waitForTimeout(ganeti, task, to, limitMs);
-  }
+  const canAnswer =
+    ganeti.world.connected(from.host, to.host) && to.host.boot === boot && isWorking(to, 'ganeti-noded');
+  if (!canAnswer) return await waitForTimeout(ganeti, task, to, limitMs);
+
   const value = act(to);
   await task.sleep(CALL_MS / 2);
   return { kind: 'ok', value };
 }
 
+/** Whether the ssconf of `to` lists the certificate of `from` as that of a master candidate. */
 export function acceptsCallsFrom(to: GanetiHost, from: GanetiHost): boolean {
-  const known = to.host.disk.read(`${DATA_DIR}/ssconf_master_candidates_certs`);
-  return known.kind === 'text' && known.text.includes(`=${certificateOf(uuidOf(from))}\n`);
+  const certificates = to.host.disk.read(`${DATA_DIR}/ssconf_master_candidates_certs`);
+  return certificates.kind === 'text' && certificates.text.includes(`=${certificateOf(uuidOf(from))}\n`);
 }
 
-/** Makes the uuid from the node name, so that logs are readable. */
+/** Returns a node's uuid, which is made from its name so that logs are readable. */
 export function uuidOf({ host }: Pick<GanetiHost, 'host'>): string {
   return `uuid-${host.ganetiName}`;
 }
 
 /**
- * Waits for an answer on an open connection. If the other host dies, no signal arrives and the wait lasts until the
- * time limit. `aborted`: a program on this host closed the connection. Without `answer` there is never an answer.
+ * Waits for an answer on an open connection. If the other host dies, the wait lasts until the time limit.
+ *
+ * @param answer When the answer is due, and whether it is then given. By default there is never an answer.
+ * @returns How the call ended. `aborted` means that a program on this host closed the connection.
  */
 export async function waitForAnswer(
   { world }: Ganeti,
@@ -110,11 +118,15 @@ export async function waitForAnswer(
       calls.delete(call);
       resolve(result);
     };
+
     calls.add(call);
     if (answer !== undefined) {
-      world.clock.after(answer.afterMs, () => answer.given() && finish('answered'));
+      world.clock.after(answer.afterMs, () => {
+        if (answer.given()) finish('answered');
+      });
     }
   });
+
   await task.sleep(0);
   return callEnd;
 }
@@ -171,8 +183,9 @@ function writeSsconf({ host: { disk } }: GanetiHost, config: Configuration): voi
 }
 
 /**
- * Makes this the configuration of wconfd on this host. Writes it to the local disk, then sends it to the other nodes.
- * If the local disk fails, it returns `failed` and nothing has changed.
+ * Saves a configuration as wconfd does: writes it to the local disk, then sends it to the other nodes.
+ *
+ * @returns A failure if the local disk fails, in which case nothing has changed.
  */
 export function commit(
   ganeti: Ganeti,
@@ -181,6 +194,7 @@ export function commit(
 ): { readonly kind: 'done' } | { readonly kind: 'failed'; readonly message: string } {
   const written = ganetiHost.host.disk.write(`${DATA_DIR}/config.data`, configText(config), 0o640);
   if (written.kind === 'failed') return written;
+
   const before = ganetiHost.memory;
   ganetiHost.memory = config;
   logChanges(ganeti, ganetiHost, before, config);
@@ -193,6 +207,7 @@ export function commit(
  */
 function distribute(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   if (ganetiHost.distributing !== undefined) return;
+
   const task = createTask(ganeti, ganetiHost, () => ganetiHost.memory !== undefined);
   ganetiHost.distributing = distributeUntilCurrent(ganeti, task).finally(() => {
     ganetiHost.distributing = undefined;
@@ -216,6 +231,7 @@ async function sendConfig(ganeti: Ganeti, task: Task, config: Configuration): Pr
   const others = Object.values(config.nodes).filter(
     (node) => node.master_candidate && !node.offline && node.name !== task.ganetiHost.host.ganetiName,
   );
+
   await Promise.all(
     others.map((node) =>
       callNode(
@@ -237,6 +253,7 @@ async function sendConfig(ganeti: Ganeti, task: Task, config: Configuration): Pr
 async function sendSsconf(ganeti: Ganeti, task: Task, config: Configuration): Promise<void> {
   const { text, set } = getSsconf(config);
   if (task.ganetiHost.distributedSsconf === text) return;
+
   const nodes = Object.values(config.nodes).filter(({ offline }) => !offline);
   const answers = await Promise.all(
     nodes.map((node) =>
@@ -255,6 +272,7 @@ async function sendSsconf(ganeti: Ganeti, task: Task, config: Configuration): Pr
       ),
     ),
   );
+
   const hasReachedAll = answers.every((answer) => answer.kind === 'ok' && answer.value);
   task.ganetiHost.distributedSsconf = hasReachedAll ? text : undefined;
 }
@@ -266,8 +284,10 @@ function logChanges(
   after: Configuration,
 ): void {
   if (before === undefined) return;
+
   const master = masterOf(after)?.name;
   if (masterOf(before)?.name !== master) world.log(host, `master by configuration: ${master}`);
+
   for (const node of Object.values(after.nodes)) {
     const old = before.nodes[node.uuid];
     if (old === undefined || old === node) continue;
@@ -287,14 +307,18 @@ function describeChange(
   onText: string,
   offText: string,
 ): string | undefined {
-  return old[flag] === now[flag] ? undefined : now[flag] ? onText : offText;
+  if (old[flag] === now[flag]) return undefined;
+  return now[flag] ? onText : offText;
 }
 
-/** noded's script first checks whether another host has the address. On real clusters this takes 2 to 3 s. */
+/**
+ * The time in which noded's script checks that no other host has the master IP (2 to 3 s on real clusters).
+ */
 const ADDRESS_CHECK_MS = 2_500;
 
 const TAKE_DOWN_MS = 100;
 
+/** Returns the master IP from a host's configuration, or from its ssconf if it has none. */
 export function masterIpOf(ganetiHost: GanetiHost): string | undefined {
   const read = ganetiHost.host.disk.read(`${DATA_DIR}/ssconf_master_ip`);
   const ip =
@@ -318,6 +342,7 @@ export async function bringUpMasterIp(ganeti: Ganeti, task: Task): Promise<Attem
   if (!isWorking(ganetiHost, 'ganeti-noded')) return failure('noded does not answer');
   const ip = masterIpOf(ganetiHost);
   if (ip === undefined || ganetiHost.host.addresses.has(ip)) return DONE;
+
   await task.sleep(ADDRESS_CHECK_MS);
   if (ganetiHost.host.addresses.has(ip)) return DONE;
   const owner = findAddressOwner(ganeti, ganetiHost, ip);
@@ -325,6 +350,7 @@ export async function bringUpMasterIp(ganeti: Ganeti, task: Task): Promise<Attem
     ganeti.world.log(ganetiHost.host, `master IP not up: ${owner.name} has it`);
     return failure(`${ip} is in use by another host`);
   }
+
   ganetiHost.host.addresses.add(ip);
   ganeti.world.log(ganetiHost.host, 'master IP up');
   return DONE;
@@ -337,5 +363,6 @@ export async function takeDownMasterIp(ganeti: Ganeti, task: Task): Promise<void
 }
 
 export function removeAddress({ world }: Ganeti, { host }: GanetiHost, ip: string): void {
-  if (host.addresses.delete(ip)) world.log(host, 'master IP down');
+  const wasUp = host.addresses.delete(ip);
+  if (wasUp) world.log(host, 'master IP down');
 }

@@ -10,7 +10,11 @@ import { listStorage } from './equipment.ts';
 import { failTransfer, stopGuest, wakeGuest } from './guests.ts';
 import type { Ganeti, GanetiHost, Qemu } from './state.ts';
 
-/** Returns the payload of the answer. Undefined if the call fails, or if it is none of these calls. */
+/**
+ * Executes a noded call about guests, storage or power.
+ *
+ * @returns The payload of the answer, or undefined if the call fails or is unknown.
+ */
 export function executeGuestCall(
   ganeti: Ganeti,
   path: string,
@@ -57,7 +61,10 @@ export function executeGuestCall(
 
 const POWERCYCLE_MS = 5_000;
 
-/** noded answers first. So its success does not prove that the node is ever down. */
+/**
+ * Schedules a reboot and returns noded's answer. noded answers first, so its success does not prove that the
+ * node ever goes down.
+ */
 function schedulePowerCycle(ganeti: Ganeti, to: GanetiHost): string {
   const { boot } = to.host;
   ganeti.world.log(to.host, 'noded is asked for a power cycle');
@@ -73,7 +80,10 @@ export function powerCycleHost({ world, rebootMs }: Ganeti, { host }: GanetiHost
   world.clock.after(rebootMs, () => world.powerOn(host));
 }
 
-/** What the guests hook prints on this host. Undefined if the real program has to answer, from the host's disks. */
+/**
+ * Returns the output of the guests hook on a host, or undefined if the real program has to answer from the
+ * host's disks.
+ */
 export function answerGuestsHook(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
@@ -130,24 +140,34 @@ function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsAnswer<'rep
   };
 }
 
-/** What the script of the hook prints for a round. It has the state of each device, but not the progress of a resync. */
+/**
+ * Returns the fingerprint that the hook's script prints. It includes the state of each device, but not the
+ * progress of a resync.
+ */
 function takeFingerprint(ganeti: Ganeti, ganetiHost: GanetiHost): string {
   const guests = [...ganetiHost.guests].map(([name, qemu]) => `${name} ${pidOf(qemu)}`);
-  const devices = formatDevices(ganeti, ganetiHost).flatMap((line) => /^.* ds:\S+/.exec(line)?.[0] ?? []);
+  const devices = formatDevices(ganeti, ganetiHost)
+    .map((line) => /^.* ds:\S+/.exec(line)?.[0])
+    .filter((states) => states !== undefined);
+
   // noded escapes the end of each line.
   return [...guests, ...devices, 'complete'].join('\\n');
 }
 
 function reportMirrors(ganeti: Ganeti, ganetiHost: GanetiHost): string {
   const files = [DRBD_WITNESS, DRBD_STATE].map((path) => ganetiHost.host.disk.read(path));
-  const remembered = files.flatMap((read) => (read.kind === 'text' ? read.text.trim() : []));
-  return [...formatDevices(ganeti, ganetiHost), ...remembered, 'complete'].join('\\n');
+  const contents = files.filter((read) => read.kind === 'text').map(({ text }) => text.trim());
+  return [...formatDevices(ganeti, ganetiHost), ...contents, 'complete'].join('\\n');
 }
 
-/** The QMP socket of a guest. It answers the three commands of `askQemu`. Undefined for other paths. */
+/**
+ * Opens a guest's QMP socket, which answers the three commands of `askQemu`. Returns undefined for other
+ * paths.
+ */
 export function openQmpSocket({ guests }: GanetiHost, path: string): NetResult<Stream> | undefined {
   const qemu = guests.get(/\/ctrl\/(.+)\.qmp$/.exec(path)?.[1] ?? '');
   if (qemu === undefined) return undefined;
+
   const returns = [{}, { status: qemu.migration }, { status: qemu.status }];
   const value = returns.map((result) => `${JSON.stringify({ return: result })}\n`).join('');
   return {
@@ -160,7 +180,7 @@ const pids = new WeakMap<Qemu, number>();
 
 let lastPid = 0;
 
-/** Each process gets its number when it is first asked. No log shows it. */
+/** Returns the process id of a QEMU, which is assigned on first use. No log shows it. */
 function pidOf(qemu: Qemu): number {
   if (!pids.has(qemu)) pids.set(qemu, ++lastPid);
   return pids.get(qemu) ?? 0;

@@ -29,40 +29,46 @@ import {
   wallClockSeconds,
 } from './state.ts';
 
-/** Ganeti saves the node twice if its role changes (run, 3.0.2). */
+/** How many times Ganeti saves a node whose role changes (observed with Ganeti 3.0.2). */
 const ROLE_CHANGE_SAVES = 2;
 
-const FLAGS = ['offline', 'drained', 'master_candidate'] as const;
+const ROLE_FLAGS = ['offline', 'drained', 'master_candidate'] as const;
 
-/** OP_NODE_SET_PARAMS, in the same order as lib/cmdlib/node.py:484-893. */
+/** Executes OP_NODE_SET_PARAMS, in the order of lib/cmdlib/node.py:484-893. */
 async function setNodeParams(operation: Operation): Promise<readonly (readonly [string, string])[]> {
   const { ganeti, task, op, config } = operation;
   const node = nodeOf(config(), op.node_name);
   const target = ganeti.findHost(node.name);
   checkRequest(operation, node);
   const wanted = await resolveFlags(operation, node);
+
   // Hooks also run on the node itself. If the node does not answer, the job continues after the time limit. Offline
   // nodes are not called.
   if (!node.offline) await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
   await runSiteHook(operation, 'node-modify', 'pre', node.name);
+
   const changes = Object.entries(wanted).filter(([flag, value]) => Reflect.get(node, flag) !== value);
   if (changes.length > 0) {
     let next = withNode(config(), node, wanted, operation.now(), ROLE_CHANGE_SAVES);
     if (op.auto_promote === true) next = promoteCandidates(next, operation.now());
     await operation.save(next);
-    if (node.master_candidate && wanted.master_candidate === false && wanted.offline !== true) {
+
+    const isDemoted = node.master_candidate && wanted.master_candidate === false;
+    if (isDemoted && wanted.offline !== true) {
       await callNode(ganeti, task, target, ({ host }) => host.disk.remove(`${DATA_DIR}/config.data`));
     }
     // Ganeti removes the node's ssh keys or adds them again.
     await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
   }
+
   if (!node.offline) await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
   await runSiteHook(operation, 'node-modify', 'post', node.name);
   return changes.map(([flag, value]) => [flag, value === true ? 'True' : 'False']);
 }
 
+/** Throws OpcodeError if Ganeti would refuse the requested change of a node. */
 function checkRequest({ op, config }: Operation, node: NodeEntry): void {
-  const roles = FLAGS.filter((flag) => typeof op[flag] === 'boolean');
+  const roles = ROLE_FLAGS.filter((flag) => typeof op[flag] === 'boolean');
   if (roles.filter((flag) => op[flag] === true).length > 1) {
     throw new OpcodeError(
       'OpPrereqError',
@@ -70,6 +76,7 @@ function checkRequest({ op, config }: Operation, node: NodeEntry): void {
       'wrong_input',
     );
   }
+
   if (roles.length > 0 && node.uuid === masterOf(config())?.uuid) {
     throw new OpcodeError(
       'OpPrereqError',
@@ -77,6 +84,7 @@ function checkRequest({ op, config }: Operation, node: NodeEntry): void {
       'wrong_input',
     );
   }
+
   if (typeof op.powered === 'boolean' && node.oob_program === '') {
     throw new OpcodeError(
       'OpPrereqError',
@@ -84,6 +92,7 @@ function checkRequest({ op, config }: Operation, node: NodeEntry): void {
       'wrong_state',
     );
   }
+
   const isLeavingPool =
     node.master_candidate && (op.offline === true || op.drained === true || op.master_candidate === false);
   if (!isLeavingPool || op.auto_promote === true) return;
@@ -97,6 +106,28 @@ function checkRequest({ op, config }: Operation, node: NodeEntry): void {
   }
 }
 
+/** Returns the changes of role that an opcode asks for if it neither drains the node nor sets it offline. */
+function readRoleFlags(op: Opcode): NodeFlags {
+  const flags: { offline?: boolean; drained?: boolean; master_candidate?: boolean } = {};
+  if (op.offline === false) flags.offline = false;
+  if (op.drained === false) flags.drained = false;
+  if (typeof op.master_candidate === 'boolean') flags.master_candidate = op.master_candidate;
+  return flags;
+}
+
+/** Throws OpcodeError if a node with an out-of-band program would still be recorded as powered off. */
+function checkPowered(node: NodeEntry, flags: NodeFlags): void {
+  const isPowered = flags.powered ?? node.powered;
+  if (node.oob_program !== '' && !isPowered) {
+    throw new OpcodeError(
+      'OpPrereqError',
+      `Node ${node.name} needs to be turned on before its offline status can be reset`,
+      'wrong_state',
+    );
+  }
+}
+
+/** Returns the flags that an opcode sets or implies. Throws OpcodeError if the node cannot come online. */
 async function resolveFlags({ ganeti, task, op, config }: Operation, node: NodeEntry): Promise<NodeFlags> {
   const powered: NodeFlags = typeof op.powered === 'boolean' ? { powered: op.powered } : {};
   if (op.offline === true) {
@@ -104,20 +135,11 @@ async function resolveFlags({ ganeti, task, op, config }: Operation, node: NodeE
     return { ...powered, offline: true, drained: false, master_candidate: false };
   }
   if (op.drained === true) return { ...powered, drained: true, offline: false, master_candidate: false };
-  const flags: NodeFlags = {
-    ...powered,
-    ...(op.offline === false ? { offline: false } : {}),
-    ...(op.drained === false ? { drained: false } : {}),
-    ...(typeof op.master_candidate === 'boolean' ? { master_candidate: op.master_candidate } : {}),
-  };
-  if (node.offline && flags.offline === false) {
-    if (node.oob_program !== '' && !(flags.powered ?? node.powered)) {
-      throw new OpcodeError(
-        'OpPrereqError',
-        `Node ${node.name} needs to be turned on before its offline status can be reset`,
-        'wrong_state',
-      );
-    }
+
+  const flags = { ...powered, ...readRoleFlags(op) };
+  const isComingOnline = node.offline && flags.offline === false;
+  if (isComingOnline) {
+    checkPowered(node, flags);
     const nodeAnswer = await callNode(ganeti, task, ganeti.findHost(node.name), () => {});
     if (nodeAnswer.kind === 'failed') {
       throw new OpcodeError(
@@ -127,8 +149,9 @@ async function resolveFlags({ ganeti, task, op, config }: Operation, node: NodeE
       );
     }
   }
+
   // Ganeti promotes the node even if it is not master capable (Ganeti issue 1682).
-  const isReturning = (node.offline && flags.offline === false) || (node.drained && flags.drained === false);
+  const isReturning = isComingOnline || (node.drained && flags.drained === false);
   const { now, desired } = candidateStats({
     ...config(),
     nodes: { ...config().nodes, [node.uuid]: { ...node, ...flags } },
@@ -157,21 +180,26 @@ interface Tagged {
   with(tags: readonly string[]): Configuration;
 }
 
-/** OP_TAGS_SET and OP_TAGS_DEL. If one tag to remove is missing, Ganeti removes none (lib/cmdlib/tags.py:213). */
+/**
+ * Executes OP_TAGS_SET or OP_TAGS_DEL. If one tag to remove is missing, Ganeti removes none
+ * (lib/cmdlib/tags.py:213).
+ */
 async function changeTags(operation: Operation): Promise<null> {
   const { op, save } = operation;
   const given: readonly unknown[] = Array.isArray(op.tags) ? op.tags : [];
   const tags = given.map(String);
   const tagged = findTagged(operation);
   const isRemoval = op.OP_ID === 'OP_TAGS_DEL';
+
   const missing = tags.filter((tag) => !tagged.tags.includes(tag));
   if (isRemoval && missing.length > 0) {
     throw new OpcodeError('OpPrereqError', `Tag(s) ${missing.join(', ')} not found`, 'unknown_entity');
   }
-  const wrong = tags.find((tag) => !TAG.test(tag));
-  if (wrong !== undefined) {
-    throw new OpcodeError('OpPrereqError', `Tag '${wrong}' is not valid`, 'wrong_input');
+  const invalidTag = tags.find((tag) => !TAG.test(tag));
+  if (invalidTag !== undefined) {
+    throw new OpcodeError('OpPrereqError', `Tag '${invalidTag}' is not valid`, 'wrong_input');
   }
+
   const left = tagged.tags.filter((tag) => !tags.includes(tag));
   await save(tagged.with(isRemoval ? left : [...tagged.tags, ...new Set(missing)]));
   return null;
@@ -203,7 +231,10 @@ function findTagged(operation: Operation): Tagged {
   }
 }
 
-/** Time for Python, hooks on the master and the queue files. Waiting for other nodes is not included. */
+/**
+ * The time that each opcode spends on Python, hooks on the master and the queue files, without waiting for
+ * other nodes.
+ */
 const OPCODE_MS = 600;
 
 const OOB_MS = 800;
@@ -214,21 +245,22 @@ export async function runOpcode(
   task: Task,
   op: Opcode,
   job: number,
-  own: OwnJob,
+  callbacks: JobCallbacks,
 ): Promise<unknown> {
   const fault = ganeti.faults.job?.(op, job);
   if (fault !== undefined && 'stuck' in fault) await task.sleep(LIMIT_MS.slow);
   if (fault !== undefined && 'slowMs' in fault) await task.sleep(fault.slowMs);
+
   await task.sleep(OPCODE_MS / 2);
   if (fault !== undefined && 'error' in fault) throw new OpcodeError(fault.error[0], ...fault.error[1]);
-  const result = await executeOpcode({ ...operation(ganeti, task, op), ...own });
+  const result = await executeOpcode({ ...createOperation(ganeti, task, op), ...callbacks });
   await task.sleep(OPCODE_MS / 2);
   return result;
 }
 
-type OwnJob = Pick<Operation, 'log' | 'keepNodeLocks'>;
+type JobCallbacks = Pick<Operation, 'log' | 'keepNodeLocks'>;
 
-function operation(ganeti: Ganeti, task: Task, op: Opcode): Omit<Operation, keyof OwnJob> {
+function createOperation(ganeti: Ganeti, task: Task, op: Opcode): Omit<Operation, keyof JobCallbacks> {
   const { ganetiHost } = task;
   return {
     ganeti,
@@ -241,7 +273,7 @@ function operation(ganeti: Ganeti, task: Task, op: Opcode): Omit<Operation, keyo
       const saved = commit(ganeti, ganetiHost, config);
       if (saved.kind === 'failed') throw new OpcodeError('ConfigurationError', saved.message);
       await ganetiHost.distributing?.catch(() => {});
-      // This throws if wconfd or the host has gone down in the meantime.
+      // The sleep throws if wconfd or the host has gone down in the meantime.
       await task.sleep(0);
     },
   };
@@ -285,7 +317,7 @@ async function executeOpcode(operation: Operation): Promise<unknown> {
   }
 }
 
-/** Throws OpcodeError if the node does not exist. */
+/** Returns a node's entry in the configuration. Throws OpcodeError if it does not exist. */
 function nodeOf(config: Configuration, name: unknown): NodeEntry {
   const node = typeof name === 'string' ? findNode(config, name) : undefined;
   if (node === undefined) {
@@ -294,13 +326,8 @@ function nodeOf(config: Configuration, name: unknown): NodeEntry {
   return node;
 }
 
-/**
- * The job succeeds even if the out-of-band program fails or does not exist. The result has a status for each node.
- */
-async function runOobCommand(operation: Operation): Promise<unknown> {
-  const { ganeti, task, op, config } = operation;
-  const names: readonly unknown[] = Array.isArray(op.node_names) ? op.node_names : [];
-  const nodes = names.map((name) => nodeOf(config(), name));
+/** Throws OpcodeError if Ganeti refuses the out-of-band command for one of the nodes. */
+function checkOobCommand({ op, config }: Operation, nodes: readonly NodeEntry[]): void {
   const isPoweringDown = op.command === 'power-off' || op.command === 'power-cycle';
   for (const node of nodes) {
     if (isPoweringDown && node.uuid === masterOf(config())?.uuid) {
@@ -318,6 +345,18 @@ async function runOobCommand(operation: Operation): Promise<unknown> {
       );
     }
   }
+}
+
+/**
+ * Executes OP_OOB_COMMAND, and returns a status for each node. The job succeeds even if the out-of-band program
+ * fails or does not exist.
+ */
+async function runOobCommand(operation: Operation): Promise<unknown> {
+  const { ganeti, task, op, config } = operation;
+  const names: readonly unknown[] = Array.isArray(op.node_names) ? op.node_names : [];
+  const nodes = names.map((name) => nodeOf(config(), name));
+  checkOobCommand(operation, nodes);
+
   const results: unknown[] = [];
   for (const node of nodes) {
     const target = ganeti.findHost(node.name);
@@ -328,6 +367,7 @@ async function runOobCommand(operation: Operation): Promise<unknown> {
       ]);
       continue;
     }
+
     await task.sleep(OOB_MS);
     const isDone = ganeti.faults.oob?.(target.host) !== false;
     if (isDone) await switchPower(operation, target, node);
@@ -353,19 +393,21 @@ async function switchPower(operation: Operation, target: GanetiHost, node: NodeE
     default:
       return;
   }
+
   const isPowered = op.command === 'power-on';
   if (node.powered !== isPowered) {
     await operation.save(withNode(operation.config(), node, { powered: isPowered }, operation.now()));
   }
 }
 
-/** OP_TEST_DELAY on the given nodes. If one of them dies, the job waits for its answer until the time limit. */
+/** Executes OP_TEST_DELAY. If one of its nodes dies, the job waits for the answer until the time limit. */
 async function runTestDelay({ ganeti, task, op, config }: Operation): Promise<null> {
   const names: readonly unknown[] = Array.isArray(op.on_nodes) ? op.on_nodes : [];
   const nodes = names.map((name) => nodeOf(config(), name));
-  const targets = nodes.flatMap(({ name }) => ganeti.findHost(name) ?? []);
+  const targets = nodes.map(({ name }) => ganeti.findHost(name)).filter((host) => host !== undefined);
   const afterMs = Number(op.duration ?? 0) * 1_000;
   if (targets.length === 0) await task.sleep(afterMs);
+
   const ends = await Promise.all(
     targets.map((target) => {
       const { host } = target;
@@ -374,7 +416,10 @@ async function runTestDelay({ ganeti, task, op, config }: Operation): Promise<nu
       return waitForAnswer(ganeti, task, target, LIMIT_MS.slow, { afterMs, given });
     }),
   );
-  const bad = ends.find((callEnd) => callEnd !== 'answered');
-  if (bad !== undefined) throw new OpcodeError('OpExecError', `Error during test delay: ${bad}`);
+
+  const unanswered = ends.find((callEnd) => callEnd !== 'answered');
+  if (unanswered !== undefined) {
+    throw new OpcodeError('OpExecError', `Error during test delay: ${unanswered}`);
+  }
   return null;
 }

@@ -15,7 +15,7 @@ import { answerWithLogbook, LOGBOOK_HOOK } from '../../../src/report/logbook.ts'
 import { readPublications } from '../../../src/state/problems.ts';
 import { FENCING_REASONS_DIR } from '../world/disk.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
-import type { HttpAnswer, TcpAnswer } from '../world/world.ts';
+import type { HttpAnswer, SimHost, TcpAnswer, World } from '../world/world.ts';
 import { type Configuration, certificateOf, masterOf } from './config.ts';
 import { stopMaster } from './daemons.ts';
 import { answerEquipment } from './equipment.ts';
@@ -31,12 +31,12 @@ import {
   runInBackground,
 } from './state.ts';
 
-/** Every ConfD packet begins with this text. */
+/** The text with which every ConfD packet begins. */
 const CONFD_MAGIC = 'plj0';
 
 const CONFD_ANSWER_MS = 2;
 
-/** If the clocks differ by more than this, ConfD ignores the packet and sends no answer (Confd/Utils.hs:81). */
+/** The clock difference above which ConfD ignores a packet and sends no answer (Confd/Utils.hs:81). */
 const MAX_CLOCK_SKEW_SECONDS = 300;
 
 const SSH_PORT = 22;
@@ -50,7 +50,7 @@ const DAEMON_AT_TCP_PORT: Readonly<Record<number, Daemon>> = {
   5080: 'ganeti-rapi',
 };
 
-/** Returns how a TCP port of this host reacts. Undefined if neither Ganeti nor SSH uses this port. */
+/** Returns how a TCP port of a host reacts, or undefined if neither Ganeti nor SSH uses the port. */
 export function answerTcp(
   ganeti: Ganeti,
   to: GanetiHost,
@@ -60,14 +60,17 @@ export function answerTcp(
   const daemon = DAEMON_AT_TCP_PORT[port];
   if (daemon === undefined && port !== SSH_PORT) return undefined;
   if (daemon === undefined) return { kind: 'accepts', tls: false };
+
   // On Debian, rapi listens only on the loopback address.
   if (daemon === 'ganeti-rapi' && from !== to) return { kind: 'refuses' };
   if (daemon === 'ganeti-noded' && ganeti.world.clock.now() < (from.skipped.get(to.host.address) ?? 0)) {
     return { kind: 'refuses' };
   }
+
   const process = to.daemons.get(daemon);
   if (process === undefined) return { kind: 'refuses' };
   if (!isResponding(process)) return { kind: 'hangs' };
+
   const isRefusing = process.state === 'refusing';
   switch (daemon) {
     case 'ganeti-mond':
@@ -94,11 +97,13 @@ function answerNoded(
   if (!acceptsCallsFrom(to, from)) {
     return { status: 401, body: '' };
   }
+
   const args: readonly unknown[] = JSON.parse(body);
   const toAnswer = (payload: unknown): HttpAnswer => ({
     status: 200,
     body: JSON.stringify(payload === undefined ? [false, `no ${path} here`] : [true, payload]),
   });
+
   const [hook, , vars] = path === '/hooks_runner' ? args : [];
   const toHookAnswer = (output: unknown): HttpAnswer => toAnswer(toHookResults(String(hook), output));
   if (hook === CHECK_HOOK) return runCheckHook(ganeti, to, vars).then(toHookAnswer);
@@ -107,6 +112,7 @@ function answerNoded(
     if (text === undefined) return runRealGuestsHook(ganeti, to, vars).then(toHookAnswer);
     return toAnswer([[`${GUESTS_HOOK}-post.d/ganeti-ha`, 2, text]]);
   }
+
   return toAnswer(executeNodedCall(ganeti, path, to, args));
 }
 
@@ -114,7 +120,10 @@ function toHookResults(name: string, output: unknown): unknown {
   return output === undefined ? [] : [[`${name}-post.d/ganeti-ha`, 2, JSON.stringify(output)]];
 }
 
-/** Runs the real hook, except for the question about files: a simulated host has all but those that it lacks. */
+/**
+ * Runs the real check hook. Only the survey of files is simulated: a host has every file that a scenario has
+ * not taken away.
+ */
 function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<unknown> {
   const { world } = ganeti;
   const { host } = to;
@@ -122,6 +131,7 @@ function runCheckHook(ganeti: Ganeti, to: GanetiHost, vars: unknown): Promise<un
   const isSurvey = request.kind === 'report-equipment';
   const { surveyMs } = ganeti.faults;
   if (isSurvey && surveyMs === undefined) return Promise.resolve(answerEquipment(ganeti, to, request.paths));
+
   return new Promise((resolve) =>
     world.start(host, {
       vars: { GANETI_MAINTD_REQUEST: JSON.stringify(request) },
@@ -151,7 +161,7 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
   const [argument, , vars] = args;
   const wallMs = SCENARIO_START_MS + ganeti.world.clock.now() + to.host.skewMs;
   switch (path) {
-    // Answers at once, then does the work. The real noded also finishes it if the caller has timed out.
+    // The call returns before the work is done. The real noded also finishes it if the caller has timed out.
     case '/node_stop_master':
       runInBackground(stopMaster(ganeti, createTask(ganeti, to)));
       return null;
@@ -168,9 +178,8 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
       return null;
     case '/write_ssconf_files': {
       const name = `${Object(argument).master_node}\n`;
-      return to.host.disk.write(`${DATA_DIR}/ssconf_master_node`, name, 0o444).kind === 'done'
-        ? null
-        : undefined;
+      const written = to.host.disk.write(`${DATA_DIR}/ssconf_master_node`, name, 0o444);
+      return written.kind === 'done' ? null : undefined;
     }
     case '/master_node_name':
       return readSsconfMaster(to);
@@ -192,30 +201,51 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
   }
 }
 
-/** A simulated script is a file with the JSON object that it prints. */
+/**
+ * The directory of the diagnose scripts. A simulated script is a file with the JSON object that it prints.
+ */
 export const DIAGNOSE_DIR = '/etc/ganeti/node-diagnose-commands';
 
 const REPAIR_COMMAND_MS = 30_000;
 
-/** The hooks of ganeti-ha on a node, see src/incidents/node-hook.ts. */
+/** Returns the output of one of ganeti-ha's hooks on a node. See src/incidents/node-hook.ts. */
 function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: unknown): unknown {
   const { disk } = host;
-  if (name === 'maintd-diagnose') {
-    const reports = disk.list(DIAGNOSE_DIR).flatMap((script) => {
-      const read = disk.read(`${DIAGNOSE_DIR}/${script}`);
-      return read.kind === 'text' ? [{ script, original: JSON.parse(read.text) }] : [];
-    });
-    const healthy = reports.flatMap(({ script, original }) => (original.status === 'ok' ? [script] : []));
-    return { reports: reports.filter(({ script }) => !healthy.includes(script)), problems: [], healthy };
-  }
+  if (name === 'maintd-diagnose') return runDiagnoseHook(host);
   if (name === LOGBOOK_HOOK) return answerWithLogbook({ files: disk, vars: Object(vars) });
   if (name === PROBLEMS_HOOK) {
     const own = readPublications({ files: disk }).filter(({ source }) => source.startsWith('own-'));
     return [(uptimeMs({ files: disk }) ?? 0) / 1_000, ...own];
   }
   if (name === REPORTS_HOOK) return answerWithReports({ files: disk, vars: Object(vars) });
+  return runRepairHook(world, host, vars);
+}
+
+function runDiagnoseHook({ disk }: SimHost): unknown {
+  const reports: unknown[] = [];
+  const healthy: string[] = [];
+
+  for (const script of disk.list(DIAGNOSE_DIR)) {
+    const read = disk.read(`${DIAGNOSE_DIR}/${script}`);
+    if (read.kind !== 'text') continue;
+
+    const original = JSON.parse(read.text);
+    if (original.status === 'ok') {
+      healthy.push(script);
+    } else {
+      reports.push({ script, original });
+    }
+  }
+
+  return { reports, problems: [], healthy };
+}
+
+/** Starts the repair command of an incident, or reports its state if it has been started. */
+function runRepairHook(world: World, host: SimHost, vars: unknown): unknown {
+  const { disk } = host;
   const { event, command } = JSON.parse(Object(vars).GANETI_MAINTD_REQUEST);
   const file = `${NODE_REPAIRS_DIR}/${event}`;
+
   const begun = disk.read(file);
   if (begun.kind !== 'text') {
     if (command === undefined) return { state: 'unknown' };
@@ -223,11 +253,12 @@ function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: un
     world.log(host, `repair command ${command} started`);
     return { state: 'running' };
   }
+
   const isOver = world.clock.now() - Number(begun.text) >= REPAIR_COMMAND_MS;
   return isOver ? { state: 'ended', code: 0, output: 'simulated' } : { state: 'running' };
 }
 
-/** Returns ConfD's reply to a signed packet. Undefined if ConfD does not reply. */
+/** Returns ConfD's reply to a signed packet, or undefined if ConfD does not reply. */
 export function answerConfdPacket(
   { world }: Ganeti,
   to: GanetiHost,
@@ -237,12 +268,14 @@ export function answerConfdPacket(
   if (port !== CONFD_PORT || to.daemons.get('ganeti-confd')?.state !== 'working') return undefined;
   const key = to.host.disk.readBase64(`${DATA_DIR}/hmac.key`);
   if (key.kind !== 'text' || !payload.startsWith(CONFD_MAGIC)) return undefined;
+
   const { msg, salt, hmac }: { msg: string; salt: string; hmac: string } = JSON.parse(
     payload.slice(CONFD_MAGIC.length),
   );
   if (simulatedHmac(key.text, salt + msg) !== hmac) return undefined;
   const nowSeconds = (SCENARIO_START_MS + world.clock.now() + to.host.skewMs) / 1000;
   if (Math.abs(nowSeconds - Number(salt)) > MAX_CLOCK_SKEW_SECONDS) return undefined;
+
   const { type, query, rsalt }: { type: number; query: string | null; rsalt: string } = JSON.parse(msg);
   const config = readConfig(to);
   const answer = answerConfdQuery(config, type, query);
@@ -252,11 +285,12 @@ export function answerConfdPacket(
     answer: answer ?? 0,
     serial: config?.cluster.serial_no ?? 0,
   });
+
   const signed = { msg: reply, salt: rsalt, hmac: simulatedHmac(key.text, rsalt + reply) };
   return { afterMs: CONFD_ANSWER_MS, payload: CONFD_MAGIC + JSON.stringify(signed) };
 }
 
-/** Returns undefined for an error, for example if this node has no configuration. */
+/** Returns the answer to a ConfD query, or undefined for an error such as a missing configuration. */
 function answerConfdQuery(config: Configuration | undefined, type: number, query: string | null): unknown {
   if (config === undefined) return undefined;
   switch (type) {
@@ -282,6 +316,7 @@ function listCertificates({ nodes }: Configuration): Record<string, string> {
 function roleNumber(config: Configuration, name: string | null): number | undefined {
   const node = Object.values(config.nodes).find((entry) => entry.name === name);
   if (node === undefined) return undefined;
+
   if (masterOf(config)?.uuid === node.uuid) return 0;
   if (node.master_candidate) return 1;
   if (node.offline) return 2;
@@ -292,10 +327,8 @@ function roleNumber(config: Configuration, name: string | null): number | undefi
 function valueAt(config: Configuration, pointer: string): unknown {
   let value: unknown = config;
   for (const key of pointer.split('/').slice(1)) {
-    value =
-      typeof value === 'object' && value !== null
-        ? Reflect.get(value, key.replaceAll('~1', '/').replaceAll('~0', '~'))
-        : undefined;
+    if (typeof value !== 'object' || value === null) return undefined;
+    value = Reflect.get(value, key.replaceAll('~1', '/').replaceAll('~0', '~'));
   }
   return value;
 }

@@ -11,8 +11,8 @@ import {
 } from './state.ts';
 
 /**
- * Starting processes have their own range of process ids. Scenario logs contain names that are made from the normal
- * ids, and these must not change.
+ * The first id in the separate range for starting processes. Scenario logs contain names that are made from
+ * the normal process ids, so those must not change.
  */
 const FIRST_STARTING_PID = 50_001;
 
@@ -24,6 +24,7 @@ export function addStartingProcess(ganetiHost: GanetiHost, comm: string, cmdline
   const killed = new Promise<'killed'>((resolve) => {
     resolveKilled = resolve;
   });
+
   const process: StartingProcess = { killed, isRunning: true };
   ganetiHost.starting.set(pid, process);
   host.pids.set(pid, {
@@ -32,6 +33,7 @@ export function addStartingProcess(ganetiHost: GanetiHost, comm: string, cmdline
       resolveKilled('killed');
     },
   });
+
   host.disk.put(`/proc/${pid}/comm`, `${comm}\n`);
   host.disk.put(`/proc/${pid}/cmdline`, cmdline);
   host.disk.put(`/proc/${pid}/stat`, `${pid} (${comm}) S 1`);
@@ -42,6 +44,7 @@ export function addStartingProcess(ganetiHost: GanetiHost, comm: string, cmdline
 export function removeStartingProcess(ganetiHost: GanetiHost, pid: number): void {
   const process = ganetiHost.starting.get(pid);
   if (process === undefined) return;
+
   process.isRunning = false;
   ganetiHost.starting.delete(pid);
   ganetiHost.host.pids.delete(pid);
@@ -50,9 +53,10 @@ export function removeStartingProcess(ganetiHost: GanetiHost, pid: number): void
   }
 }
 
-/** The start time of a process in `/proc` is counted in units of 10 ms (USER_HZ). */
+/** The unit in which `/proc` counts the start time of a process (USER_HZ). */
 const MS_PER_TICK = 10;
 
+/** The time that a daemon needs to exit after SIGTERM. */
 const SIGTERM_MS = 100;
 
 const DAEMON_TCP_PORTS: Readonly<Partial<Record<Daemon, number>>> = {
@@ -71,18 +75,19 @@ export function addDaemonProcess(ganeti: Ganeti, ganetiHost: GanetiHost, daemon:
   const running: DaemonProcess = { daemon, pid, state: 'working', isRunning: true, listeners: new Set() };
   ganetiHost.daemons.set(daemon, running);
   ganetiHost.staleSockets.delete(daemon);
+
   host.pids.set(pid, {
     signal: (signal) => {
       if (signal === 'SIGKILL') {
         endDaemon(ganeti, ganetiHost, daemon, 'killed');
       } else if (isResponding(running)) {
-        world.clock.after(
-          SIGTERM_MS,
-          () => running.isRunning && endDaemon(ganeti, ganetiHost, daemon, 'terminated'),
-        );
+        world.clock.after(SIGTERM_MS, () => {
+          if (running.isRunning) endDaemon(ganeti, ganetiHost, daemon, 'terminated');
+        });
       }
     },
   });
+
   host.disk.put(`${RUN_DIR}/${daemon}.pid`, `${pid}\n`);
   host.disk.put(`/proc/${pid}/comm`, `${daemon}\n`);
   host.disk.put(`/proc/${pid}/cmdline`, `/usr/sbin/${daemon}\0`);
@@ -100,25 +105,30 @@ export function endDaemon(
 ): void {
   const running = ganetiHost.daemons.get(daemon);
   if (running === undefined) return;
+
   const { host } = ganetiHost;
   running.isRunning = false;
   ganetiHost.daemons.delete(daemon);
   host.pids.delete(running.pid);
   for (const file of ['comm', 'cmdline', 'stat']) host.disk.remove(`/proc/${running.pid}/${file}`);
+
   if (ending === 'terminated') {
     host.disk.remove(`${RUN_DIR}/${daemon}.pid`);
   } else {
     ganetiHost.staleSockets.add(daemon);
   }
+
   if (daemon === 'ganeti-wconfd') {
     ganetiHost.memory = undefined;
     ganetiHost.distributedSsconf = undefined;
   }
   if (daemon === 'ganeti-luxid') ganeti.world.log(host, 'luxid down');
+
   for (const onChange of [...running.listeners]) onChange();
   ganetiHost.daemonEnded(daemon);
 }
 
+/** Makes a running daemon hang, refuse requests or work again. */
 export function setDaemonState(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
@@ -127,21 +137,25 @@ export function setDaemonState(
 ): void {
   const running = ganetiHost.daemons.get(daemon);
   if (running === undefined) return;
+
   running.state = state;
   writeProcStat(ganeti, ganetiHost, running);
-  if (state === 'working') for (const onChange of [...running.listeners]) onChange();
+  if (state === 'working') {
+    for (const onChange of [...running.listeners]) onChange();
+  }
 }
 
 /** Ends all Ganeti processes because the host goes down. Files in `/run` are lost anyway. */
 export function endAllDaemons(ganetiHost: GanetiHost): void {
-  const gone = [...ganetiHost.daemons.values()];
+  const daemons = [...ganetiHost.daemons.values()];
   ganetiHost.daemons.clear();
   ganetiHost.staleSockets.clear();
   ganetiHost.memory = undefined;
   ganetiHost.distributedSsconf = undefined;
   ganetiHost.distributing = undefined;
+
   for (const pid of [...ganetiHost.starting.keys()]) removeStartingProcess(ganetiHost, pid);
-  for (const running of gone) {
+  for (const running of daemons) {
     running.isRunning = false;
     for (const file of ['comm', 'cmdline', 'stat']) {
       ganetiHost.host.disk.remove(`/proc/${running.pid}/${file}`);
@@ -153,13 +167,14 @@ export function endAllDaemons(ganetiHost: GanetiHost): void {
 function writeProcStat({ world }: Ganeti, { host, bootedMs }: GanetiHost, running: DaemonProcess): void {
   const path = `/proc/${running.pid}/stat`;
   const old = host.disk.read(path);
-  const begun =
+  const startTicks =
     old.kind === 'text'
       ? (old.text.split(' ').at(-1) ?? '0')
       : `${Math.floor((world.clock.now() - bootedMs) / MS_PER_TICK)}`;
+
   const state = running.state === 'suspended' ? 'T' : 'S';
   // Fields 3 to 22 of proc(5). Only the first (state) and the last (start time) have a meaning here.
-  const fields = [state, ...Array<string>(18).fill('0'), begun];
+  const fields = [state, ...Array<string>(18).fill('0'), startTicks];
   host.disk.put(path, `${running.pid} (${running.daemon}) ${fields.join(' ')}`);
 }
 
@@ -181,10 +196,13 @@ function renderSocketTable(
   ports: Readonly<Partial<Record<Daemon, number>>>,
   state: string,
 ): string {
-  const lines = [...ganetiHost.daemons.keys()].flatMap((daemon) => {
+  let table = SOCKET_TABLE_HEADER;
+  for (const daemon of ganetiHost.daemons.keys()) {
     const port = ports[daemon];
-    if (port === undefined) return [];
-    return [`   0: 00000000:${port.toString(16).toUpperCase().padStart(4, '0')} 00000000:0000 ${state}\n`];
-  });
-  return SOCKET_TABLE_HEADER + lines.join('');
+    if (port === undefined) continue;
+
+    const hexPort = port.toString(16).toUpperCase().padStart(4, '0');
+    table += `   0: 00000000:${hexPort} 00000000:0000 ${state}\n`;
+  }
+  return table;
 }

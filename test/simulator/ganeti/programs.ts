@@ -12,7 +12,7 @@ import { addJob, isUnfinished } from './queue.ts';
 import { rollingSsh } from './ssh.ts';
 import { createTask, type Ganeti, isWorking, type Task, TaskEndedError } from './state.ts';
 
-/** `gnt-*` commands are Python programs and start slowly. */
+/** The time that a `gnt-*` command needs to start Python. */
 const GNT_COMMAND_START_MS = 250;
 
 const DAEMON_UTIL_MS = 55;
@@ -35,13 +35,11 @@ export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
     async (host: SimHost, command: Command): Promise<Outcome> => {
       const beganMs = ganeti.world.clock.now();
       // At its time limit the program is killed with all its child processes.
-      const inTime = (): boolean => ganeti.world.clock.now() < beganMs + command.timeoutMs;
+      const isInTime = (): boolean => ganeti.world.clock.now() < beganMs + command.timeoutMs;
+
       try {
-        const { code, text, out } = await run(
-          ganeti,
-          createTask(ganeti, ganeti.hostState(host), inTime),
-          command,
-        );
+        const task = createTask(ganeti, ganeti.hostState(host), isInTime);
+        const { code, text, out } = await run(ganeti, task, command);
         const stderr = text === '' ? '' : `${text}\n`;
         const durationMs = ganeti.world.clock.now() - beganMs;
         return { kind: 'exited', code, stdout: out ?? '', stderr, durationMs };
@@ -51,6 +49,7 @@ export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
         return await new Promise<never>(() => {});
       }
     };
+
   return new Map([
     ['gnt-cluster', program(gntCluster)],
     ['daemon-util', program(daemonUtil)],
@@ -64,7 +63,7 @@ export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
       'hostname',
       program(async (_, { ganetiHost }) => ({ code: 0, text: '', out: ganetiHost.host.ganetiName })),
     ],
-    // They are only asked for their version.
+    // The agents run the two daemons directly only to ask for their version.
     ['ganeti-luxid', program(async () => ({ code: 0, text: '' }))],
     ['ganeti-wconfd', program(async () => ({ code: 0, text: '' }))],
     ['logger', program(async () => ({ code: 0, text: '' }))],
@@ -97,9 +96,11 @@ async function activateMasterIp(ganeti: Ganeti, task: Task): Promise<ProgramResu
     await task.sleep(LUXI_TIMEOUT_MS);
     return { code: 1, text: 'Timeout while talking to the master daemon. Jobs might have been submitted.' };
   }
+
   const id = addJob(ganeti, ganetiHost, [
     { OP_ID: 'OP_CLUSTER_ACTIVATE_MASTER_IP', reason: [['gnt:client:gnt-cluster', '', 0]] },
   ]);
+
   for (;;) {
     const job = ganetiHost.jobs.get(id);
     if (job === undefined || !isUnfinished(job)) {
@@ -116,6 +117,7 @@ async function daemonUtil(ganeti: Ganeti, task: Task, { args, env }: Command): P
   const daemon = name === undefined ? undefined : findDaemon(name);
   const given = [...words, ...Object.values(env ?? {})].join(' ');
   const start = { noVoting: given.includes('--no-voting'), forceNode: given.includes('--force-node') };
+
   await task.sleep(DAEMON_UTIL_MS);
   switch (verb) {
     case 'start-master':
@@ -144,12 +146,12 @@ const DAEMONS: readonly Daemon[] = [
   'ganeti-metad',
 ];
 
-/** Accepts `luxid` and `ganeti-luxid`. */
+/** Finds a daemon by its short or its full name, such as `luxid` or `ganeti-luxid`. */
 export function findDaemon(name: string): Daemon | undefined {
   return DAEMONS.find((daemon) => daemon === name || daemon === `ganeti-${name}`);
 }
 
-/** `ip -json address show to ADDRESS` and `ip address del ADDRESS/PREFIX dev DEVICE`. */
+/** Simulates `ip -json address show to ADDRESS` and `ip address del ADDRESS/PREFIX dev DEVICE`. */
 async function ip(ganeti: Ganeti, task: Task, { args }: Command): Promise<ProgramResult & { out?: string }> {
   const { ganetiHost } = task;
   const address = (args.includes('show') ? args.at(-1) : args[2])?.split('/')[0] ?? '';
@@ -159,6 +161,7 @@ async function ip(ganeti: Ganeti, task: Task, { args }: Command): Promise<Progra
       : [];
     return { code: 0, text: '', out: JSON.stringify(info) };
   }
+
   if (args[1] !== 'del' || !ganetiHost.host.addresses.has(address)) {
     return { code: 2, text: 'RTNETLINK answers' };
   }
@@ -166,7 +169,7 @@ async function ip(ganeti: Ganeti, task: Task, { args }: Command): Promise<Progra
   return { code: 0, text: '' };
 }
 
-/** `ss --kill … dst ADDRESS …`. Prints a line for each connection that it has closed. */
+/** Simulates `ss --kill … dst ADDRESS …`, which prints a line for each connection that it has closed. */
 async function ss(
   _: Ganeti,
   { ganetiHost }: Task,
@@ -178,10 +181,11 @@ async function ss(
   return { code: 0, text: '', out: ended.map((call) => `ESTAB 0 0 ${call.address}:1811\n`).join('') };
 }
 
-/** `nft -f -`, only for the tables of src/nodes/firewall.ts. */
+/** Simulates `nft -f -` for the tables of src/nodes/firewall.ts. */
 async function nft({ world }: Ganeti, { ganetiHost }: Task, { input = '' }: Command): Promise<ProgramResult> {
   const table = input.includes('set hung') ? ganetiHost.skipped : ganetiHost.blocked;
   table.clear();
+
   const seconds = Number(/ timeout (\d+)s$/m.exec(input)?.[1]);
   for (const [, elements = ''] of input.matchAll(/set (?:ip6?_down|hung) \{[^}]*elements = \{ ([^}]*) \}/g)) {
     for (const address of elements.split(', ')) table.set(address, world.clock.now() + seconds * 1_000);
@@ -190,14 +194,14 @@ async function nft({ world }: Ganeti, { ganetiHost }: Task, { input = '' }: Comm
 }
 
 /**
- * The simulated hbal moves an instance if two nodes differ by this much. The real one compares memory, disks and
- * load.
+ * The difference between the instance counts of two nodes at which the simulated hbal moves an instance. The
+ * real one compares memory, disks and load.
  */
 const MIN_DIFFERENCE = 2;
 
 /**
- * Ganeti's hbal, as the maintenance daemon calls it: it submits one migration from the fullest to the emptiest node.
- * Like the real one, it also empties nodes that are offline or drained, unless their instances are excluded.
+ * Simulates hbal as the maintenance daemon calls it: submits one migration from the fullest to the emptiest
+ * node. Like the real hbal, it also empties offline and drained nodes, unless their instances are excluded.
  */
 async function hbal(
   ganeti: Ganeti,
@@ -207,19 +211,24 @@ async function hbal(
   await sleep(500);
   const config = ganetiHost.memory;
   if (config === undefined) return { code: 1, text: 'Error: luxid does not answer' };
+
   const excluded = args[args.indexOf('--exclude-instances') + 1]?.split(',') ?? [];
-  const all = Object.values(config.instances).filter(({ disk_template: disks }) => disks === 'sharedfile');
+  const movable = Object.values(config.instances).filter(
+    ({ disk_template: disks }) => disks === 'sharedfile',
+  );
   const loads = Object.values(config.nodes)
     .map(({ name, offline, drained }) => {
-      const own = all.filter(({ primary_node: primary }) => primary === name);
-      return { name, own, isOnline: !offline && !drained };
+      const hosted = movable.filter(({ primary_node: primary }) => primary === name);
+      return { name, hosted, isOnline: !offline && !drained };
     })
-    .sort((left, right) => right.own.length - left.own.length);
+    .sort((left, right) => right.hosted.length - left.hosted.length);
+
   const to = loads.findLast(({ isOnline }) => isOnline);
-  const from = loads.find(({ own, isOnline }) => own.length > 0 && !isOnline) ?? loads[0];
-  const moved = from?.own.find(({ name }) => !excluded.includes(name));
+  const from = loads.find(({ hosted, isOnline }) => hosted.length > 0 && !isOnline) ?? loads[0];
+  const moved = from?.hosted.find(({ name }) => !excluded.includes(name));
   if (to === undefined || from === undefined || moved === undefined) return { code: 0, text: '' };
-  if (from.isOnline && from.own.length - to.own.length < MIN_DIFFERENCE) return { code: 0, text: '' };
+  if (from.isOnline && from.hosted.length - to.hosted.length < MIN_DIFFERENCE) return { code: 0, text: '' };
+
   const op = { OP_ID: 'OP_INSTANCE_MIGRATE', instance_name: moved.name, target_node: to.name };
   const job = { ...op, reason: [['hbal', args[args.indexOf('--reason') + 1], 0]], depends: null };
   const { result }: { readonly result?: unknown } = Object(

@@ -17,7 +17,7 @@ import { type Ganeti, type GanetiHost, isWorking, type SimJob } from './state.ts
 /** Fields for which luxid must ask the nodes. */
 const LIVE_FIELDS = ['mtotal', 'mnode', 'mfree', 'dtotal', 'dfree', 'ctotal', 'cnos'] as const;
 
-/** What a node uses itself, in MiB. */
+/** The memory that a node uses for itself, in MiB. */
 const OWN_MEMORY = 4_096;
 
 const CPUS = 16;
@@ -30,11 +30,13 @@ type LiveNode = (node: string, field: LiveField) => 'offline' | 'no-data' | numb
 /** Ganeti's time limit for an answer on an open connection. */
 const NODED_TIMEOUT_MS = 60_000;
 
+/** Returns a function that reads the live fields of a node, as the luxid on `from` would get them. */
 export function liveNode(ganeti: Ganeti, from: GanetiHost, config: Configuration): LiveNode {
   return (name, field) => {
     if (findNode(config, name)?.offline === true) return 'offline';
     const ganetiHost = ganeti.findHost(name);
     if (ganetiHost === undefined || !isNodedReachable(ganeti, from, ganetiHost)) return 'no-data';
+
     switch (field) {
       case 'mtotal':
         return ganeti.nodeMemory(ganetiHost.host) + OWN_MEMORY;
@@ -60,15 +62,16 @@ export function liveNode(ganeti: Ganeti, from: GanetiHost, config: Configuration
  */
 export function liveDelayMs(ganeti: Ganeti, from: GanetiHost, config: Configuration, frame: string): number {
   if (!LIVE_FIELDS.some((field) => frame.includes(`"${field}"`))) return 0;
+
   const asked = Object.values(config.nodes).filter(
     ({ name, offline }) => !offline && (frame.includes(`"${name}"`) || !frame.includes('"=="')),
   );
   const waits = asked.map(({ name }) => {
     const ganetiHost = ganeti.findHost(name);
     if (ganetiHost === undefined || !ganeti.world.connected(from.host, ganetiHost.host)) return CONNECT_MS;
-    return ganetiHost.daemons.has('ganeti-noded') && !isWorking(ganetiHost, 'ganeti-noded')
-      ? NODED_TIMEOUT_MS
-      : 0;
+
+    const isNodedHung = ganetiHost.daemons.has('ganeti-noded') && !isWorking(ganetiHost, 'ganeti-noded');
+    return isNodedHung ? NODED_TIMEOUT_MS : 0;
   });
   return Math.max(0, ...waits);
 }
@@ -79,7 +82,7 @@ function isNodedReachable({ world }: Ganeti, from: GanetiHost, to: GanetiHost): 
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** A lock that a job holds or waits for. Job ids are strings here (run, 3.0.2). */
+/** A lock that a job holds or waits for. Job ids are strings here (observed with Ganeti 3.0.2). */
 type LockRow = {
   readonly name: string;
   readonly mode: 'exclusive' | null;
@@ -87,7 +90,7 @@ type LockRow = {
   readonly pending: readonly (readonly ['exclusive', readonly string[]])[];
 };
 
-/** Node locks are named by uuid, instance locks by instance name. */
+/** Returns the rows of the lock table. Node locks are named by uuid, instance locks by instance name. */
 export function lockRows(
   config: Configuration,
   { locks, pendingLocks }: Pick<GanetiHost, 'locks' | 'pendingLocks'>,
@@ -95,34 +98,37 @@ export function lockRows(
   const nodes = Object.values(config.nodes).map(({ uuid, name }) => ({ key: name, name: `node/${uuid}` }));
   const instances = Object.keys(config.instances).map((name) => `${INSTANCE_LOCK}${name}`);
   const all = [...nodes, ...instances.map((name) => ({ key: name, name }))];
+
   // A job that needs all nodes owns only the lock of the set.
   const [first, ...others] = nodes.map(({ key }) => locks.get(key));
-  const ofAll = others.length > 1 && others.every((owner) => owner === first) ? first : undefined;
-  return [...all, { key: '', name: 'node/[lockset]' }].flatMap(({ key, name }) => {
-    const isCovered = ofAll !== undefined && name.startsWith('node/');
-    const owner = key === '' ? ofAll : isCovered ? undefined : locks.get(key);
+  const setOwner = others.length > 1 && others.every((owner) => owner === first) ? first : undefined;
+
+  const rows: LockRow[] = [];
+  const addRow = (key: string, name: string, owner: number | undefined): void => {
     const waiting = [...pendingLocks].filter(([, names]) => names.includes(key)).map(([id]) => String(id));
-    if (owner === undefined && waiting.length === 0) return [];
-    return [
-      {
-        name,
-        mode: owner === undefined ? null : 'exclusive',
-        owner: owner === undefined ? null : [String(owner)],
-        pending: waiting.map((id) => ['exclusive', [id]] as const),
-      },
-    ];
-  });
+    if (owner === undefined && waiting.length === 0) return;
+
+    rows.push({
+      name,
+      mode: owner === undefined ? null : 'exclusive',
+      owner: owner === undefined ? null : [String(owner)],
+      pending: waiting.map((id) => ['exclusive', [id]] as const),
+    });
+  };
+
+  for (const { key, name } of all) {
+    const isCoveredBySet = setOwner !== undefined && name.startsWith('node/');
+    addRow(key, name, isCoveredBySet ? undefined : locks.get(key));
+  }
+  addRow('', 'node/[lockset]', setOwner);
+  return rows;
 }
 
-/** Query returns each value as `[status, value]`. These are the status codes. */
+// The status codes of the `[status, value]` pairs in the answer to a query.
 const RS_NORMAL = 0;
-
 const RS_UNKNOWN = 1;
-
 const RS_NODATA = 2;
-
 const RS_UNAVAIL = 3;
-
 const RS_OFFLINE = 4;
 
 /** Data for a query that is not in the configuration. */
@@ -142,19 +148,21 @@ export function queryRows(
 ): readonly unknown[] {
   const all: readonly Fields[] = tableName === 'lock' ? locks : tableOf(tableName, config, jobs);
   const table = all.filter((row) => matches(row, filter));
-  return table.map((row) =>
-    fields.map((field) => {
-      const liveField = LIVE_FIELDS.find((name) => name === field);
-      if (liveField !== undefined && tableName === 'node' && live !== undefined) {
-        const liveValue = live(String(row.name), liveField);
-        return typeof liveValue === 'number'
-          ? [RS_NORMAL, liveValue]
-          : [liveValue === 'offline' ? RS_OFFLINE : RS_NODATA, null];
-      }
-      if (!(field in row)) return [RS_UNKNOWN, null];
-      return row[field] === undefined ? [RS_UNAVAIL, null] : [RS_NORMAL, row[field]];
-    }),
-  );
+  const liveSource = tableName === 'node' ? live : undefined;
+  return table.map((row) => fields.map((field) => readCell(row, field, liveSource)));
+}
+
+function readCell(row: Fields, field: string, live: LiveNode | undefined): [status: number, value: unknown] {
+  const liveField = LIVE_FIELDS.find((name) => name === field);
+  if (liveField !== undefined && live !== undefined) {
+    const value = live(String(row.name), liveField);
+    if (value === 'offline') return [RS_OFFLINE, null];
+    if (value === 'no-data') return [RS_NODATA, null];
+    return [RS_NORMAL, value];
+  }
+
+  if (!(field in row)) return [RS_UNKNOWN, null];
+  return row[field] === undefined ? [RS_UNAVAIL, null] : [RS_NORMAL, row[field]];
 }
 
 /** Returns rows for the older requests such as QueryNodes and QueryJobs: only the values, without status. */
@@ -179,10 +187,18 @@ function tableOf(tableName: unknown, config: Configuration, jobs: Iterable<SimJo
   }
 }
 
+function toRoleLetter(node: NodeEntry, isMaster: boolean): string {
+  if (isMaster) return 'M';
+  if (node.offline) return 'O';
+  if (node.drained) return 'D';
+  return node.master_candidate ? 'C' : 'R';
+}
+
 function nodeRow(config: Configuration, node: NodeEntry): Fields {
   const { uuid, name, offline, drained, serial_no: serial, mtime, tags, powered } = node;
   const isMaster = masterOf(config)?.uuid === uuid;
-  const role = isMaster ? 'M' : offline ? 'O' : drained ? 'D' : node.master_candidate ? 'C' : 'R';
+  const role = toRoleLetter(node, isMaster);
+
   return {
     uuid,
     name,
@@ -226,7 +242,7 @@ function jobRow(job: SimJob): Fields {
   };
 }
 
-/** Returns seconds and microseconds. */
+/** Converts milliseconds to Ganeti's timestamp: a pair of seconds and microseconds. */
 function timestamp(ms: number): readonly [number, number] {
   return [Math.floor(ms / 1000), (ms % 1000) * 1000];
 }
@@ -234,6 +250,7 @@ function timestamp(ms: number): readonly [number, number] {
 /** Returns whether a row matches a Query filter (Language.hs:205). Supports only the operators used here. */
 function matches(row: Fields, filter: unknown): boolean {
   if (filter === null || filter === undefined) return true;
+
   const [operator, ...terms]: readonly unknown[] = Array.isArray(filter) ? filter : [];
   switch (operator) {
     case '&':

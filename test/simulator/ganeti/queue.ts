@@ -12,6 +12,7 @@ import {
   DATA_DIR,
   type Ganeti,
   type GanetiHost,
+  isWorking,
   type JobStatus,
   OpcodeError,
   RUN_DIR,
@@ -21,7 +22,7 @@ import {
   TaskEndedError,
 } from './state.ts';
 
-/** luxid starts a process for each job. */
+/** The time that luxid needs to start the process of a job. */
 const JOB_START_MS = 300;
 
 const UNFINISHED: readonly JobStatus[] = ['queued', 'waiting', 'canceling', 'running'];
@@ -43,21 +44,26 @@ export function isQueueDrained({ host: { disk } }: GanetiHost): boolean {
 export function setQueueDrained(ganeti: Ganeti, ganetiHost: GanetiHost, isDrained: boolean): boolean {
   const isUnchanged = isDrained === isQueueDrained(ganetiHost);
   if (isUnchanged && !isDrained) return false;
-  for (const { host } of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
+
+  for (const { host } of [ganetiHost, ...listReachableCandidates(ganeti, ganetiHost)]) {
     const done = isDrained ? host.disk.write(DRAIN_FILE, '') : host.disk.remove(DRAIN_FILE);
     if (done.kind === 'failed' && host === ganetiHost.host) return false;
   }
+
   if (!isUnchanged) ganeti.world.log(ganetiHost.host, isDrained ? 'queue drained' : 'queue undrained');
   return true;
 }
 
-/** Changes the flag on this host only, as noded does. luxid reads only the flag of its own host. */
+/** Changes the drain flag on one host only, as noded does. luxid reads only the flag of its own host. */
 export function setLocalDrainFlag(ganeti: Ganeti, { host }: GanetiHost, isDrained: boolean): void {
   const done = isDrained ? host.disk.write(DRAIN_FILE, '') : host.disk.remove(DRAIN_FILE);
   if (done.kind === 'done') ganeti.world.log(host, isDrained ? 'queue drained' : 'queue undrained');
 }
 
-/** Only filters that pause one opcode are simulated. Without an opcode the filter is deleted. */
+/**
+ * Sets a job filter that pauses one opcode, or deletes the filter if `opId` is undefined. No other filters
+ * are simulated.
+ */
 export function setFilter(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
@@ -66,9 +72,11 @@ export function setFilter(
 ): string {
   const { memory } = ganetiHost;
   if (memory === undefined) throw new OpcodeError('GenericError', 'wconfd does not answer');
+
   const { [uuid]: _, ...others } = memory.filters ?? {};
   const filters = opId === undefined ? others : { ...others, [uuid]: opId };
   commit(ganeti, ganetiHost, { ...memory, serial_no: memory.serial_no + 1, filters });
+
   ganeti.world.log(
     ganetiHost.host,
     opId === undefined ? 'job filter deleted' : `a job filter pauses ${opId}`,
@@ -90,6 +98,7 @@ export function addJob(ganeti: Ganeti, ganetiHost: GanetiHost, ops: readonly Opc
     receivedMs: wallMs(ganeti, ganetiHost),
     endedMs: undefined,
   };
+
   storeJob(ganeti, ganetiHost, job);
   ganeti.world.log(ganetiHost.host, `job ${id} submitted: ${ops.map(describeOpcode).join(', ')}`);
   ganeti.faults.onJobAccepted?.(ganetiHost.host, ops, id);
@@ -101,26 +110,31 @@ export function addJob(ganeti: Ganeti, ganetiHost: GanetiHost, ops: readonly Opc
 export function summaryOf({ OP_ID: opId, ...op }: Opcode): string {
   const { node_name: node, node_names: nodes, instance_name: instance, name } = op;
   const subject = [node, nodes, instance, name].find((value) => value !== undefined && value !== null);
-  const object =
-    subject === undefined ? '' : `(${Array.isArray(subject) ? subject.join(',') : String(subject)})`;
-  return `${opId.replace('OP_', '')}${object}`;
+  const title = opId.replace('OP_', '');
+  if (subject === undefined) return title;
+
+  const subjectText = Array.isArray(subject) ? subject.join(',') : String(subject);
+  return `${title}(${subjectText})`;
 }
 
-/** Returns the summary and what the opcode changes. */
+/** Describes an opcode for the log: Ganeti's summary, followed by what the opcode changes. */
 function describeOpcode(op: Opcode): string {
   const { tags, command, on_nodes: onNodes } = op;
-  const nodesText = Array.isArray(onNodes) ? `(${onNodes.join(',')})` : '';
-  const flags = ['offline', 'drained', 'master_candidate']
-    .filter((flag) => typeof op[flag] === 'boolean')
-    .map((flag) => ` ${flag}=${String(op[flag])}`);
-  const detail =
-    typeof command === 'string'
-      ? ` ${command}`
-      : op.dry_run === true && op.OP_ID === 'OP_INSTANCE_FAILOVER'
-        ? ' dry run'
-        : '';
-  const tagsText = Array.isArray(tags) ? ` ${tags.join(' ')}` : '';
-  return `${summaryOf(op)}${nodesText}${flags.join('')}${detail}${tagsText}`;
+  let text = summaryOf(op);
+  if (Array.isArray(onNodes)) text += `(${onNodes.join(',')})`;
+
+  for (const flag of ['offline', 'drained', 'master_candidate']) {
+    if (typeof op[flag] === 'boolean') text += ` ${flag}=${String(op[flag])}`;
+  }
+
+  if (typeof command === 'string') {
+    text += ` ${command}`;
+  } else if (op.dry_run === true && op.OP_ID === 'OP_INSTANCE_FAILOVER') {
+    text += ' dry run';
+  }
+
+  if (Array.isArray(tags)) text += ` ${tags.join(' ')}`;
+  return text;
 }
 
 /** Cancels a job. Returns the answer of luxid's CancelJob. */
@@ -132,6 +146,7 @@ export function cancelJob(
 ): readonly [boolean, string] {
   const job = ganetiHost.jobs.get(id);
   if (job === undefined) return [false, `Job ${id} not found`];
+
   const process = ganetiHost.running.get(id);
   if (shouldKill && isUnfinished(job) && (process === undefined || job.status !== 'queued')) {
     if (process !== undefined) process.cancelled = true;
@@ -139,30 +154,36 @@ export function cancelJob(
     failDeadJob(ganeti, ganetiHost, job);
     return [true, process === undefined ? `Job ${id} has been already dead` : 'SIGKILL send to the process'];
   }
+
   // Simplified: the real luxid waits up to 44 s for the end of the job before it answers.
   if (job.status === 'waiting' && process !== undefined) {
     process.isCancelAsked = true;
     return [false, 'Job could not be canceled, status JOB_STATUS_WAITING'];
   }
+
   if (job.status === 'queued' || job.status === 'waiting') {
     if (process !== undefined) process.cancelled = true;
     releaseLocks(ganetiHost, id);
     finishJob(ganeti, ganetiHost, job, 'canceled', 'Job canceled by request');
     return [true, `Job ${id} canceled`];
   }
-  // Its process reads the signal before the next opcode (lib/jqueue/exec.py).
+
+  // A running job reads the signal before its next opcode (lib/jqueue/exec.py).
   if (process !== undefined) process.isCancelAsked = true;
   return [false, `Job ${id} is no longer waiting in the queue`];
 }
 
-/** luxid marks all opcodes as failed, also those that had succeeded (JQueue.hs, failQueuedJob). */
+/**
+ * Fails a job that has lost its process. luxid marks all opcodes as failed, even those that had succeeded
+ * (JQueue.hs, failQueuedJob).
+ */
 function failDeadJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
   const opstatus = job.ops.map(() => 'error' as const);
   const opresult = job.ops.map(() => `detected death of job ${job.id}`);
   finishJob(ganeti, ganetiHost, { ...job, opstatus, opresult }, 'error', 'Job process died');
 }
 
-/** luxid looks only this often for jobs that have lost their process (luxidJobqueuePollInterval). */
+/** The interval at which luxid looks for jobs that have lost their process (luxidJobqueuePollInterval). */
 const DEAD_JOBS_POLL_MS = 307_000;
 
 /**
@@ -173,6 +194,7 @@ export function resumeQueue(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   for (const job of ganetiHost.jobs.values()) {
     if (job.status === 'queued' && !ganetiHost.running.has(job.id)) startJob(ganeti, ganetiHost, job.id);
   }
+
   ganetiHost.inheritedJobs = listBegunJobs(ganetiHost);
   const poll = (): void => {
     if (luxid?.isRunning !== true) return;
@@ -186,7 +208,10 @@ function listBegunJobs({ jobs }: GanetiHost): readonly number[] {
   return [...jobs.values()].filter((job) => isUnfinished(job) && job.status !== 'queued').map(({ id }) => id);
 }
 
-/** luxid does this at each poll, and when a job filter has changed (JQScheduler.hs, updateStatusAndScheduleSomeJobs). */
+/**
+ * Fails the jobs without a process, and notices which inherited jobs have ended. luxid does so at each poll
+ * and when a job filter has changed (JQScheduler.hs, updateStatusAndScheduleSomeJobs).
+ */
 function rereadJobs(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   for (const job of ganetiHost.jobs.values()) {
     if (isUnfinished(job) && !ganetiHost.running.has(job.id)) failDeadJob(ganeti, ganetiHost, job);
@@ -216,7 +241,7 @@ export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: 
   }
 }
 
-/** No simulated process has this id. */
+/** The process id in the file of a killed job. No simulated process has it. */
 const KILLED_PID = 4_000_000;
 
 /** Kills the processes of all jobs. Each leaves its file, and luxid goes on showing it as running. */
@@ -234,7 +259,7 @@ function pidOf(id: number): number {
   return 3_000_000 + id;
 }
 
-/** The process of a job keeps this file locked. */
+/** Returns the path of the file that a job's process keeps locked. */
 function livelockOf(id: number): string {
   return `${RUN_DIR}/livelocks/job_${id}`;
 }
@@ -243,6 +268,7 @@ function startJob(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
   const process = { cancelled: false, isKilled: false };
   ganetiHost.running.set(id, process);
   ganetiHost.host.disk.write(livelockOf(id), '');
+
   const { pids, disk } = ganetiHost.host;
   const owner = {
     signal: (): void => {
@@ -253,6 +279,7 @@ function startJob(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
   };
   pids.set(pidOf(id), owner);
   disk.write(`/proc/${pidOf(id)}/cmdline`, ['python3', 'ganeti/jqueue/exec.py', id, ''].join('\0'));
+
   const task = createTask(ganeti, ganetiHost, () => !process.cancelled);
   const jobEnded = runJob(ganeti, task, id).finally(() => {
     if (pids.get(pidOf(id)) === owner) pids.delete(pidOf(id));
@@ -266,15 +293,20 @@ function startJob(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
 async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
   const { ganetiHost } = task;
   await task.sleep(JOB_START_MS);
-  if (!(await waitForDependencies(ganeti, task, id))) return;
+  const mayRun = await waitForDependencies(ganeti, task, id);
+  if (!mayRun) return;
+
   const ops = ganetiHost.jobs.get(id)?.ops ?? [];
   const isPaused = ({ OP_ID: opId }: Opcode): boolean =>
     Object.values(ganetiHost.memory?.filters ?? {}).includes(opId);
   while (ops.some(isPaused)) await task.sleep(LOCK_POLL_MS);
+
   for (const [index, op] of ops.entries()) {
     setOpcodeStatus(ganeti, ganetiHost, id, index, 'waiting', null);
     try {
-      if (!(await acquireLocks(ganeti, task, id, op))) return endAsCancelled(ganeti, ganetiHost, id);
+      const hasLocks = await acquireLocks(ganeti, task, id, op);
+      if (!hasLocks) return finishJobById(ganeti, ganetiHost, id, 'canceled', 'Job canceled by request');
+
       setOpcodeStatus(ganeti, ganetiHost, id, index, 'running', null);
       const result = await runOpcode(ganeti, task, op, id, {
         log: (text) => logLine(ganetiHost, id, text),
@@ -283,56 +315,76 @@ async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
       setOpcodeStatus(ganeti, ganetiHost, id, index, 'success', result);
     } catch (error) {
       if (error instanceof TaskEndedError) throw error;
-      const encoded = error instanceof OpcodeError ? error.encoded : ['OpExecError', [String(error)]];
-      setOpcodeStatus(ganeti, ganetiHost, id, index, 'error', encoded);
-      failRemainingOpcodes(ganeti, ganetiHost, id, index);
-      const job = ganetiHost.jobs.get(id);
-      const text = error instanceof OpcodeError ? describeException([...error.encoded]) : String(error);
-      if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'error', text);
+      failJobAtOpcode(ganeti, ganetiHost, id, index, error);
       return;
     } finally {
       releaseLocks(ganetiHost, id);
     }
   }
-  const job = ganetiHost.jobs.get(id);
-  if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'success');
+
+  finishJobById(ganeti, ganetiHost, id, 'success');
 }
 
-function endAsCancelled(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
+function finishJobById(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  id: number,
+  status: JobStatus,
+  text?: string,
+): void {
   const job = ganetiHost.jobs.get(id);
-  if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'canceled', 'Job canceled by request');
+  if (job !== undefined) finishJob(ganeti, ganetiHost, job, status, text);
 }
 
-/** Ganeti does not execute the opcodes after a failed opcode (run, 3.0.2). */
-function failRemainingOpcodes(ganeti: Ganeti, ganetiHost: GanetiHost, id: number, failed: number): void {
+/** Records the error of an opcode, and ends its job. */
+function failJobAtOpcode(
+  ganeti: Ganeti,
+  ganetiHost: GanetiHost,
+  id: number,
+  failedIndex: number,
+  error: unknown,
+): void {
+  const encoded = error instanceof OpcodeError ? error.encoded : ['OpExecError', [String(error)]];
+  setOpcodeStatus(ganeti, ganetiHost, id, failedIndex, 'error', encoded);
+
+  // Ganeti does not execute the opcodes after a failed opcode (observed with Ganeti 3.0.2).
   const count = ganetiHost.jobs.get(id)?.ops.length ?? 0;
-  for (let index = failed + 1; index < count; index++) {
+  for (let index = failedIndex + 1; index < count; index++) {
     setOpcodeStatus(ganeti, ganetiHost, id, index, 'error', ['OpExecError', ['Preceding opcode failed']]);
   }
+
+  const text = error instanceof OpcodeError ? describeException([...error.encoded]) : String(error);
+  finishJobById(ganeti, ganetiHost, id, 'error', text);
 }
 
+/** Waits for the jobs on which a job depends. If one ends with a wrong status, fails the job and returns false. */
 async function waitForDependencies(ganeti: Ganeti, task: Task, id: number): Promise<boolean> {
   const { ganetiHost } = task;
-  for (const op of ganetiHost.jobs.get(id)?.ops ?? []) {
-    for (const dependency of Array.isArray(op.depends) ? op.depends : []) {
-      const [requiredId, wanted]: readonly unknown[] = Array.isArray(dependency) ? dependency : [];
-      const requiredJob = (): SimJob | undefined => ganetiHost.jobs.get(Number(requiredId));
-      for (let job = requiredJob(); job !== undefined && isUnfinished(job); job = requiredJob()) {
-        await task.sleep(LOCK_POLL_MS);
-      }
-      while (ganetiHost.inheritedJobs.includes(Number(requiredId))) await task.sleep(LOCK_POLL_MS);
-      const ended = requiredJob()?.status;
-      const accepted: readonly unknown[] = Array.isArray(wanted) ? wanted : [];
-      if (ended !== undefined && !accepted.includes(ended)) {
-        const job = ganetiHost.jobs.get(id);
-        const acceptedText = accepted.map((name) => `'${String(name)}'`).join(', ');
-        const detail = `Dependency job ${String(requiredId)} finished with status '${ended}', not one of ${acceptedText} as required`;
-        if (job !== undefined) finishJob(ganeti, ganetiHost, job, 'error', detail);
-        return false;
-      }
+  const ops = ganetiHost.jobs.get(id)?.ops ?? [];
+
+  for (const dependency of ops.flatMap((op) => toList(op.depends))) {
+    const [requiredId, wanted] = toList(dependency);
+    const requiredJob = (): SimJob | undefined => ganetiHost.jobs.get(Number(requiredId));
+    for (let job = requiredJob(); job !== undefined && isUnfinished(job); job = requiredJob()) {
+      await task.sleep(LOCK_POLL_MS);
     }
+    while (ganetiHost.inheritedJobs.includes(Number(requiredId))) await task.sleep(LOCK_POLL_MS);
+
+    const status = requiredJob()?.status;
+    const accepted = toList(wanted);
+    if (status === undefined || accepted.includes(status)) continue;
+
+    const acceptedText = accepted.map((name) => `'${String(name)}'`).join(', ');
+    const detail = `Dependency job ${String(requiredId)} finished with status '${status}', not one of ${acceptedText} as required`;
+    finishJobById(ganeti, ganetiHost, id, 'error', detail);
+    return false;
   }
+
   return true;
+}
+
+function toList(value: unknown): readonly unknown[] {
+  return Array.isArray(value) ? value : [];
 }
 
 function logLine({ jobs }: GanetiHost, id: number, line: string): void {
@@ -350,9 +402,12 @@ function setOpcodeStatus(
 ): void {
   const job = ganetiHost.jobs.get(id);
   if (job === undefined) return;
+
   const opstatus = job.opstatus.with(index, status);
   const opresult = job.opresult.with(index, result);
-  const begunMs = [...(job.begunMs ?? []), ...(status === 'running' ? [wallMs(ganeti, ganetiHost)] : [])];
+  const begunMs = [...(job.begunMs ?? [])];
+  if (status === 'running') begunMs.push(wallMs(ganeti, ganetiHost));
+
   const jobStatus = status === 'waiting' || status === 'running' ? status : job.status;
   storeJob(ganeti, ganetiHost, { ...job, status: jobStatus, opstatus, opresult, begunMs, log: undefined });
 }
@@ -369,8 +424,10 @@ function finishJob(
   const opresult = job.opresult.map((opResult, index) =>
     text !== undefined && isOpen(job.opstatus[index] ?? 'success') ? ['OpExecError', [text]] : opResult,
   );
+
   storeJob(ganeti, ganetiHost, { ...job, status, opstatus, opresult, endedMs: wallMs(ganeti, ganetiHost) });
-  ganeti.world.log(ganetiHost.host, `job ${job.id} ${status}${text === undefined ? '' : `: ${text}`}`);
+  const detail = text === undefined ? '' : `: ${text}`;
+  ganeti.world.log(ganetiHost.host, `job ${job.id} ${status}${detail}`);
 }
 
 function wallMs({ world }: Ganeti, { host }: GanetiHost): number {
@@ -381,7 +438,8 @@ function wallMs({ world }: Ganeti, { host }: GanetiHost): number {
 function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
   const ops = job.opstatus.map((status, index) => ({ status, input: job.ops[index] }));
   const text = JSON.stringify({ id: job.id, ops, livelock: livelockOf(job.id), process_id: pidOf(job.id) });
-  for (const peer of [ganetiHost, ...otherCandidates(ganeti, ganetiHost)]) {
+
+  for (const peer of [ganetiHost, ...listReachableCandidates(ganeti, ganetiHost)]) {
     peer.jobs.set(job.id, job);
     peer.host.disk.write(`${DATA_DIR}/queue/job-${job.id}`, text);
     peer.lastJob = Math.max(peer.lastJob, job.id);
@@ -389,13 +447,19 @@ function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
   }
 }
 
-function otherCandidates(ganeti: Ganeti, ganetiHost: GanetiHost): readonly GanetiHost[] {
+/** Returns the other master candidates that are online and whose noded answers this host. */
+function listReachableCandidates(ganeti: Ganeti, ganetiHost: GanetiHost): readonly GanetiHost[] {
   const config = ganetiHost.memory ?? readConfig(ganetiHost);
-  return Object.values(config?.nodes ?? {}).flatMap((node) => {
+  const peers: GanetiHost[] = [];
+
+  for (const node of Object.values(config?.nodes ?? {})) {
     const peer = node.master_candidate && !node.offline ? ganeti.findHost(node.name) : undefined;
-    if (peer === undefined || peer === ganetiHost || !ganeti.world.connected(ganetiHost.host, peer.host)) {
-      return [];
+    if (peer === undefined || peer === ganetiHost) continue;
+
+    if (ganeti.world.connected(ganetiHost.host, peer.host) && isWorking(peer, 'ganeti-noded')) {
+      peers.push(peer);
     }
-    return peer.daemons.get('ganeti-noded')?.state === 'working' ? [peer] : [];
-  });
+  }
+
+  return peers;
 }

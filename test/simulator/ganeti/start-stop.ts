@@ -18,10 +18,12 @@ import {
 import { findUnnoticedMs, settleMirrors } from './mirrors.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
+/** Executes OP_INSTANCE_STARTUP. */
 export async function startInstance(operation: Operation): Promise<null> {
   const { op, config, now } = operation;
   const entry = instanceOf(operation);
   if (entry.admin_state === 'offline') throw markedOfflineError(entry.name);
+
   const isPrimaryOffline = nodeEntryOf(operation, entry.primary_node).offline;
   const started = { ...entry, admin_state: 'up' as const };
   if (!isPrimaryOffline || op.ignore_offline_nodes !== true) {
@@ -34,6 +36,7 @@ export async function startInstance(operation: Operation): Promise<null> {
     );
     if (!isRunning) await checkMemory(operation, entry.primary_node, entry, 'starting instance');
   }
+
   await passGate(operation, entry);
   if (entry.admin_state !== 'up' && op.no_remember !== true) {
     await operation.save(withInstance(config(), started, now()));
@@ -49,19 +52,23 @@ function markedOfflineError(name: string): OpcodeError {
   );
 }
 
+/** Executes OP_INSTANCE_SHUTDOWN. */
 export async function stopInstance(operation: Operation): Promise<null> {
   const { op, ganeti, config, now } = operation;
   const entry = instanceOf(operation);
   const { name, primary_node: on } = entry;
   if (entry.admin_state === 'offline') throw markedOfflineError(name);
+
   const isPrimaryOffline = nodeEntryOf(operation, on).offline;
   if (!isPrimaryOffline || op.ignore_offline_nodes !== true) checkOnline(operation, on);
   if (op.admin_state_source === 'user') {
     const errorText = `Error checking instance '${name}'`;
-    if (!(await callOrFail(operation, on, errorText, ({ userDown }) => userDown.has(name)))) {
+    const isUserDown = await callOrFail(operation, on, errorText, ({ userDown }) => userDown.has(name));
+    if (!isUserDown) {
       throw prerequisiteError(`Instance '${name}' was not shutdown by the user`, 'wrong_state');
     }
   }
+
   if (entry.admin_state === 'up' && op.no_remember !== true) {
     await operation.save(withInstance(config(), { ...entry, admin_state: 'down' }, now()));
   }
@@ -74,25 +81,29 @@ export async function stopInstance(operation: Operation): Promise<null> {
   return null;
 }
 
-/** `needsSecondary`: a secondary node that is online must answer. */
-interface Assembly {
+/** The options for activating an instance's disks. */
+interface AssemblyOptions {
+  /** Whether the activation fails if a secondary node that is online does not answer. */
   readonly needsSecondary: boolean;
 }
 
 const NOT_ACTIVATED = "Can't activate the instance's disks";
 
 /**
- * Ganeti's AssembleInstanceDisks. Returns whether all went well. Otherwise it has marked the disks as inactive, even
- * those of a running guest. Throws OpcodeError.
+ * Activates an instance's disks, as Ganeti's AssembleInstanceDisks does.
+ *
+ * @returns Whether it succeeded. After a failure, DRBD disks are marked as inactive even if the guest runs.
+ * @throws OpcodeError if the only node does not answer, or a required DRBD handshake does not complete.
  */
 export async function assembleDisks(
   operation: Operation,
   entry: InstanceEntry,
-  { needsSecondary }: Assembly,
+  { needsSecondary }: AssemblyOptions,
 ): Promise<boolean> {
   const { ganeti } = operation;
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   await markDisks(operation, name, true);
+
   if (secondary === undefined) {
     return await callOrFail(
       operation,
@@ -101,6 +112,7 @@ export async function assembleDisks(
       ({ copies }) => copies.get(name)?.state !== 'incomplete' && canAttach(ganeti, primary, entry),
     );
   }
+
   const activate = async (node: string): Promise<boolean> => {
     const answer = await callInstanceNode(operation, node, (ganetiHost) => {
       activateDrbd(ganeti, ganetiHost, name);
@@ -108,35 +120,44 @@ export async function assembleDisks(
     });
     return answer.kind === 'ok';
   };
+
   const isOffline = nodeEntryOf(operation, secondary).offline;
-  const hasSecondary = isOffline || (await activate(secondary)) || !needsSecondary;
-  const hasPrimary = await activate(primary);
-  const mustWait = ganeti.drbd.waitsForHandshake && !isOffline;
-  if (mustWait && !(await waitForHandshake(operation, secondary, name)) && needsSecondary) {
-    await markDisks(operation, name, false);
-    throw new OpcodeError('OpExecError', 'DRBD handshake did not complete on 1 secondary node(s)');
+  const isSecondaryActive = isOffline ? false : await activate(secondary);
+  const isPrimaryActive = await activate(primary);
+
+  if (ganeti.drbd.waitsForHandshake && !isOffline) {
+    const isConnected = await waitForHandshake(operation, secondary, name);
+    if (!isConnected && needsSecondary) {
+      await markDisks(operation, name, false);
+      throw new OpcodeError('OpExecError', 'DRBD handshake did not complete on 1 secondary node(s)');
+    }
   }
-  const isDone = hasPrimary && (await promoteOn(operation, primary, name)) && hasSecondary;
+
+  const isPromoted = isPrimaryActive ? await promoteOn(operation, primary, name) : false;
+  const isDone = isPromoted && (isOffline || isSecondaryActive || !needsSecondary);
   if (!isDone) await markDisks(operation, name, false);
   return isDone;
 }
 
-/** Ganeti's master branch asks once a second, for 15 s (lib/backend.py, DrbdWaitSync). */
+/** How Ganeti's master branch polls for DRBD's handshake (lib/backend.py, DrbdWaitSync). */
 const HANDSHAKE = { tries: 15, pauseMs: 1_000 };
 
 async function waitForHandshake(operation: Operation, node: string, name: string): Promise<boolean> {
   for (let tries = 0; ; tries++) {
     const answer = await callInstanceNode(operation, node, ({ drbd }) => drbd.get(name)?.link !== undefined);
-    if (answer.kind === 'failed' || answer.value || tries === HANDSHAKE.tries) {
-      return answer.kind === 'ok' && answer.value;
-    }
+    if (answer.kind === 'failed') return false;
+    if (answer.value) return true;
+    if (tries === HANDSHAKE.tries) return false;
+
     await operation.task.sleep(HANDSHAKE.pauseMs);
   }
 }
 
 const DRBD_POLL_MS = 50;
 
-/** Returns whether DRBD has made the copy on this node primary. That may wait for the handler. */
+/**
+ * Promotes the copy on a node, and returns whether DRBD allowed it. The promotion may wait for the handler.
+ */
 async function promoteOn(operation: Operation, node: string, name: string): Promise<boolean> {
   const results: boolean[] = [];
   const asked = await callInstanceNode(operation, node, (ganetiHost) => {
@@ -149,18 +170,23 @@ async function promoteOn(operation: Operation, node: string, name: string): Prom
     return end;
   });
   if (asked.kind === 'failed') return false;
+
+  // The handler never answers if the device has disappeared with its host.
   while (results.length === 0 && asked.value?.on.drbd.get(name) === asked.value?.device) {
     await operation.task.sleep(DRBD_POLL_MS);
   }
   return results[0] === true;
 }
 
-/** Ganeti records that before it calls the nodes (lib/cmdlib/instance_storage.py). */
+/**
+ * Records whether the disks are active, as Ganeti does before it calls the nodes
+ * (lib/cmdlib/instance_storage.py).
+ */
 async function markDisks(operation: Operation, name: string, isActive: boolean): Promise<void> {
   const entry = instanceOf(operation, name);
-  const isKept =
+  const isTracked =
     entry.secondary_node !== undefined || isActive || operation.op.OP_ID === 'OP_INSTANCE_SHUTDOWN';
-  if (!isKept || entry.disks_active === isActive) return;
+  if (!isTracked || entry.disks_active === isActive) return;
   await operation.save(
     withInstance(operation.config(), { ...entry, disks_active: isActive }, operation.now()),
   );
@@ -171,6 +197,7 @@ export async function shutDownDisks(operation: Operation, entry: InstanceEntry):
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   await markDisks(operation, name, false);
   if (secondary === undefined) return;
+
   const { ganeti, task } = operation;
   // Ganeti keeps the order in which the mirror was created (lib/objects.py, ComputeNodeTree).
   const hasSwapped = ganeti.mirrors.get(name)?.[0] === secondary;
@@ -182,6 +209,8 @@ export async function shutDownDisks(operation: Operation, entry: InstanceEntry):
       return unnoticedMs > 0 ? ganetiHost : undefined;
     });
     if (answer.kind === 'failed' || answer.value === undefined) continue;
+
+    // The shutdown of a device waits until it has noticed that its peer is silent.
     while (findUnnoticedMs(ganeti, answer.value, name) > 0) await task.sleep(DRBD_POLL_MS);
     takeDown(ganeti, answer.value, name);
     settleMirrors(ganeti);
@@ -192,28 +221,36 @@ export async function shutDownDisks(operation: Operation, entry: InstanceEntry):
 export async function startOnPrimary(
   operation: Operation,
   entry: InstanceEntry,
-  assembly: Assembly,
+  options: AssemblyOptions,
 ): Promise<void> {
   const { ganeti } = operation;
   const { name, primary_node: on } = entry;
-  if (!(await assembleDisks(operation, entry, assembly))) {
+
+  const isAssembled = await assembleDisks(operation, entry, options);
+  if (!isAssembled) {
     await shutDownDisks(operation, entry);
     throw new OpcodeError('OpExecError', NOT_ACTIVATED);
   }
+
   const startMs = ganeti.faults.startMs?.[name];
   if (startMs !== undefined) await operation.task.sleep(startMs);
+
   const errorText = `Could not start instance ${name} on node ${on}`;
   const hasFailed = await callOrFail(operation, on, errorText, (ganetiHost) => {
     const isNew = !ganetiHost.guests.has(name);
     if (isNew && !canRun(ganeti, ganetiHost, entry)) return true;
+
     const isHalf = isNew && ganeti.faults.startHalfFails?.(ganetiHost.host) === true;
-    const how = isHalf ? 'half' : operation.op.startup_paused === true ? 'paused' : 'run';
-    // hv_base.py, _InstanceStartupMemory.
+    const requested = operation.op.startup_paused === true ? 'paused' : 'run';
+    const how = isHalf ? 'half' : requested;
+
+    // The guest gets the free memory, between its minimum and maximum (hv_base.py, _InstanceStartupMemory).
     const free = Math.min(entry.memory, freeMemory(ganeti, operation.config(), ganetiHost));
     startGuest(ganeti, ganetiHost, name, Math.max(entry.min_memory ?? entry.memory, free), how);
     return isHalf;
   });
   if (!hasFailed) return;
+
   await shutDownDisks(operation, entry);
   throw new OpcodeError('OpExecError', `${errorText}: Hypervisor error: simulated`);
 }

@@ -8,13 +8,18 @@ import type { Configuration } from './config.ts';
 
 export const DATA_DIR = '/var/lib/ganeti';
 
-/** Ganeti itself uses `/var/run/ganeti`. On Debian `/var/run` is a link to `/run`. */
+/**
+ * Ganeti's runtime directory. Ganeti itself uses `/var/run/ganeti`, but on Debian `/var/run` links to `/run`.
+ */
 export const RUN_DIR = '/run/ganeti';
 
 export interface DaemonProcess {
   readonly daemon: Daemon;
   readonly pid: number;
-  /** `refusing`: answers with errors. `stuck`: runs but does not answer. `suspended`: stopped by SIGSTOP. */
+  /**
+   * How the daemon behaves. A `refusing` daemon answers with errors, a `stuck` one runs but does not answer,
+   * and a `suspended` one was stopped by SIGSTOP.
+   */
   state: 'working' | 'refusing' | 'stuck' | 'suspended';
   isRunning: boolean;
   /** Callbacks, called when the daemon works again and when it ends. Each callback removes itself. */
@@ -32,7 +37,7 @@ export type JobStatus = 'queued' | 'waiting' | 'canceling' | 'running' | 'cancel
 
 /** A job as it is stored in the queue directory. Each change replaces the whole object. */
 export interface SimJob {
-  /** When its opcodes have begun to run. */
+  /** The times at which the job's opcodes began to run. */
   readonly begunMs?: readonly number[];
   readonly id: number;
   readonly ops: readonly Opcode[];
@@ -41,23 +46,29 @@ export interface SimJob {
   readonly opresult: readonly unknown[];
   /** The lines that the running opcode has logged. */
   readonly log?: readonly string[] | undefined;
-  /** In milliseconds since the epoch, by the clock of the master at that time. */
+  /** The time of the submission, in milliseconds since the epoch on the master's clock. */
   readonly receivedMs: number;
   readonly endedMs: number | undefined;
 }
 
 /** The data of an instance in one place: on the disks of one node, or on shared storage. */
 export interface DiskCopy {
-  /** Increases by one when the instance is reinstalled, because this deletes the old data. */
+  /**
+   * The number of the installation. A reinstallation deletes the old data, and increases the number by one.
+   */
   readonly installation: number;
   /**
-   * `behind`: outdated, because the instance ran without this copy. `incomplete`: its synchronisation has
-   * not ended. DRBD starts no instance on it. `diverged`: it has writes that were given up. `blank`: empty.
+   * The condition of the data.
+   *
+   * - `behind`: outdated, because the instance ran without this copy.
+   * - `incomplete`: not yet synchronised. DRBD starts no instance on such a copy.
+   * - `diverged`: has writes that were given up.
+   * - `blank`: empty.
    */
   readonly state: 'good' | 'behind' | 'incomplete' | 'diverged' | 'blank';
-  /** It misses writes that a client has seen acknowledged. */
+  /** Whether the copy misses writes that a client has seen acknowledged. */
   readonly lacksWrites?: boolean;
-  /** In MiB. */
+  /** The size of the copy, in MiB. */
   readonly disk: number;
 }
 
@@ -65,26 +76,26 @@ export interface DiskCopy {
 export interface Qemu {
   /** QEMU's `RunState`. `inmigrate`: the target of a transfer. `postmigrate`: the source after the transfer. */
   status: 'running' | 'inmigrate' | 'postmigrate' | 'paused' | 'prelaunch' | 'io-error';
-  /** Its command line has `-S`, which the target of a migration inherits. */
+  /** Whether QEMU's command line has `-S`, which the target of a migration inherits. */
   startsPaused?: boolean;
   /** QEMU's `MigrationStatus`. */
   migration?: 'active' | 'completed' | 'failed';
-  /** Only while it sends its memory. */
+  /** The outgoing migration, while the process sends its memory. */
   transfer?: { readonly to: GanetiHost; readonly beganMs: number } | undefined;
-  /** MiB, if that is less than its `maxmem`. */
+  /** The guest's current memory, in MiB. Default: its `maxmem`. */
   memory?: number | undefined;
-  /** The guest has run in another process since this one was paused. */
+  /** Whether the guest has run in another process since this one was paused. */
   hasOldMemory?: boolean;
 }
 
-/** A connection as one end sees it. The states are those that it has last heard, in DRBD's words. */
+/** A DRBD connection as one end sees it, with the states that this end last received. */
 export interface DrbdLink {
   readonly peer: GanetiHost;
   readonly peerDevice: DrbdDevice;
   connection: string;
   peerRole: string;
   peerDisk: string;
-  /** Only while the peer is silent: when this end gives it up, in simulated ms. */
+  /** The timer that runs while the peer is silent, and the simulated time at which it ends the connection. */
   timeout?: { readonly timer: Timer; readonly endMs: number } | undefined;
 }
 
@@ -92,15 +103,15 @@ export interface DrbdLink {
 export interface DrbdDevice {
   role: 'Primary' | 'Secondary';
   link: DrbdLink | undefined;
-  /** Counts its connections. By it the answer of an old call of the handler is recognised. */
+  /** The number of connections so far, by which the answer to an old call of the handler is recognised. */
   connections: number;
-  /** It has the fencing policy `resource-and-stonith`. */
+  /** Whether the device has the fencing policy `resource-and-stonith`. */
   hasPolicy: boolean;
-  /** It was attached with that policy, and does not know yet whether its peer is newer. */
+  /** Whether the device was attached with the fencing policy, and does not know yet if its peer is newer. */
   isOnlyConsistent: boolean;
   isStandAlone: boolean;
   isSuspended: boolean;
-  /** A promotion waits for the handler. */
+  /** Whether a promotion is waiting for the handler. */
   isPromoting: boolean;
   allowsTwoPrimaries: boolean;
 }
@@ -112,21 +123,21 @@ export type Damage = 'old-memory' | 'old-copy' | 'two-writers';
 export interface GanetiHost {
   readonly host: SimHost;
   readonly daemons: Map<Daemon, DaemonProcess>;
-  /** Daemons that are still starting, and the init script. Key: process id. None of them has a pid file. */
+  /** The daemons that are still starting and the init script, by process id. None of them has a pid file. */
   readonly starting: Map<number, StartingProcess>;
   /** How many starting processes there have been. New process ids are made from this number. */
   startingCount: number;
   /** Sockets that killed daemons left behind. Connections to them are refused. */
   readonly staleSockets: Set<Daemon>;
-  /** The configuration in wconfd's memory. Undefined if wconfd does not run. */
+  /** The configuration in wconfd's memory, or undefined if wconfd does not run. */
   memory: Configuration | undefined;
   /** The ssconf files that last reached all nodes. If undefined, wconfd sends them with the next change. */
   distributedSsconf: string | undefined;
   /** Settles when wconfd has finished the current distribution of the configuration. */
   distributing: Promise<void> | undefined;
-  /** Key: a node name or `instance/NAME`. Value: the job that holds the lock. */
+  /** The job that holds each lock. The key is a node name or `instance/NAME`. */
   readonly locks: Map<string, number>;
-  /** Key: a job that waits for locks. Value: these locks. */
+  /** The locks for which each job waits, by job id. */
   readonly pendingLocks: Map<number, readonly string[]>;
   /**
    * The job queue on this host's disk. On the master it is the original. On other master candidates it is the copy
@@ -146,9 +157,9 @@ export interface GanetiHost {
   readonly userDown: Set<string>;
   /** The instances whose QEMU has ended after the power button. */
   readonly poweredOff: Set<string>;
-  /** Those of them whose QEMU had `-no-reboot`. */
+  /** The instances in `poweredOff` whose QEMU had `-no-reboot`. */
   readonly exitsAtReboot: Set<string>;
-  /** Its kernel does nothing when noded asks for a reboot. */
+  /** Whether the kernel does nothing when noded asks for a reboot. */
   ignoresPowerCycle?: boolean;
   /** The instances whose backup this host receives now. */
   readonly backups: Set<string>;
@@ -156,8 +167,9 @@ export interface GanetiHost {
   readonly drbd: Map<string, DrbdDevice>;
   /** The usermode helper that the kernel calls. */
   drbdHelper: string;
-  /** Two flags in DRBD's metadata, by instance name: this copy is outdated, or its peer is. They survive a boot. */
+  /** The instances whose local copy is marked as outdated in DRBD's metadata. The mark survives a boot. */
   readonly outdated: Set<string>;
+  /** The instances whose peer is marked as outdated in DRBD's metadata. The mark survives a boot. */
   readonly peerOutdated: Set<string>;
   /** Instances whose volume here has had an error. DRBD has detached it. */
   readonly failedDisks: Set<string>;
@@ -167,7 +179,10 @@ export interface GanetiHost {
   readonly calls: Set<OpenCall>;
   /** Addresses to which nftables rejects TCP. Value: when the kernel removes the address, in simulated ms. */
   readonly blocked: Map<string, number>;
-  /** The same for nodes whose noded hangs. Only the time ends this. */
+  /**
+   * Addresses that nftables rejects because their noded hangs, with the simulated time at which each expires.
+   * Nothing else ends such a block.
+   */
   readonly skipped: Map<string, number>;
   bootedMs: number;
   /** Called when a daemon has ended but the host is still on. */
@@ -182,6 +197,7 @@ export interface OpenCall {
 
 /** Faults that a scenario or a test can cause. Each function is called when the fault would take effect. */
 export interface GanetiFaults {
+  /** Decides whether an opcode fails, is slow or is stuck. */
   job?: (
     op: Opcode,
     job: number,
@@ -190,47 +206,50 @@ export interface GanetiFaults {
     | { readonly slowMs: number }
     | { readonly stuck: true }
     | undefined;
-  /** While this is true, the job keeps its node locks and waits for one more lock. */
+  /** Whether the job of an opcode keeps its node locks and waits for one more lock. */
   waitsForLock?: (op: Opcode) => boolean;
-  /** These two cause no fault. They are called when luxid receives a submission, and when it accepts a job. */
+  /** An observer that is called when luxid receives a submission. It causes no fault. */
   onSubmission?: (host: SimHost, request: unknown) => void;
+  /** An observer that is called when luxid accepts a job. It causes no fault. */
   onJobAccepted?: (host: SimHost, ops: readonly Opcode[], job: number) => void;
+  /** Decides how `gnt-cluster master-failover` fails on a host. */
   failover?: (host: SimHost) => 'exit-1-after' | 'dies' | 'refused' | undefined;
-  /** If true, no instance starts on this host. */
+  /** Whether every start of an instance fails on a host. */
   startFails?: (host: SimHost) => boolean;
-  /** If true, this start fails, and leaves a process in `prelaunch`. */
+  /** Whether the current start fails and leaves a process in `prelaunch`. */
   startHalfFails?: (host: SimHost) => boolean;
-  /** What each node lacks. Key: its name in Ganeti. */
+  /** The parts that each node lacks, by its Ganeti name. */
   lacking?: Map<string, Set<Part>>;
   hail?: 'works' | 'hangs' | 'refuses';
-  /** How long the transfers of live migrations take that begin from now on. */
+  /** The duration of the memory transfer in new live migrations. */
   transferMs?: number;
-  /** How long the resyncs take that begin from now on. */
+  /** The duration of new resyncs. */
   resyncMs?: number;
-  /** How long an end with this role needs to notice that its peer is silent. */
+  /** The time that a DRBD end needs to notice a silent peer, by its role. */
   drbdNoticeMs?: Readonly<Record<DrbdDevice['role'], number>>;
   /** Pacemaker names of the hosts whose network for DRBD is cut. */
   cutMirrors?: readonly string[];
-  /** How long the post hooks of a failover need on this node. */
+  /** The duration of the post hooks of a failover, by the Ganeti name of the target node. */
   postHookMs?: Readonly<Record<string, number>>;
-  /** How long noded needs for the start of an instance. Key: its full name. */
+  /** The time that noded needs to start an instance, by the instance's full name. */
   startMs?: Readonly<Record<string, number>>;
   /** How long each node needs to say which files it has. */
   surveyMs?: number;
-  /** How long the hooks of the site take on the master. Key: their folder, such as `node-modify-post`. */
+  /** The duration of site-specific hooks on the master, by their directory, such as `node-modify-post`. */
   siteHookMs?: Readonly<Record<string, number>>;
-  /** If false, the out-of-band program fails. */
+  /** Whether the out-of-band program succeeds for a host. */
   oob?: (target: SimHost) => boolean;
 }
 
 interface Resync {
   readonly target: GanetiHost;
   readonly timer: Timer;
-  /** In simulated ms. */
+  /** The simulated time at which the resync began. */
   readonly beganMs: number;
   readonly endMs: number;
 }
 
+/** The state of the whole simulated Ganeti cluster. */
 export interface Ganeti {
   readonly world: World;
   readonly hosts: readonly GanetiHost[];
@@ -242,26 +261,27 @@ export interface Ganeti {
   /** The nodes between which DRBD replicates an instance, as last configured. Key: instance name. */
   readonly mirrors: Map<string, readonly string[]>;
   readonly drbd: {
-    /** Key: instance name. Both ends have the same minor. */
+    /** The minor number of each instance's device, by instance name. Both ends have the same minor. */
     readonly minors: ReadonlyMap<string, number>;
-    /** Ganeti gives each new device the fencing policy. */
+    /** Whether Ganeti gives each new device the fencing policy. */
     hasPolicy: boolean;
     /** The protocol that all devices show. The simulator always replicates as with C. */
     protocol: string;
-    /** As in Ganeti's master branch: an activation waits for the handshake of the secondary. */
+    /** Whether an activation waits for the handshake of the secondary, as in Ganeti's master branch. */
     readonly waitsForHandshake: boolean;
   };
   /** The synchronisations that DRBD runs now. Key: instance name. */
   readonly resyncs: Map<string, Resync>;
-  /** Key: instance name. */
+  /** The damage that each instance has suffered, by instance name. */
   readonly damages: Map<string, ReadonlySet<Damage>>;
-  /** Memory and disk space of each node, in MiB. */
+  /** Returns the memory that a node has for instances, in MiB. */
   nodeMemory(host: SimHost): number;
+  /** The disk space of each node, in MiB. */
   readonly nodeDisk: number;
   readonly startAtBoot: boolean;
   /** How long a host is off during a power cycle, in milliseconds. */
   readonly rebootMs: number;
-  /** See mirrors.ts. The devices call it when they change by themselves. */
+  /** Updates all mirrors (see mirrors.ts). The devices call it when they change by themselves. */
   settleMirrors(): void;
   hostState(host: SimHost): GanetiHost;
   /** Finds a host by its Ganeti name. */
@@ -272,10 +292,11 @@ export interface Ganeti {
 export interface Task {
   readonly ganetiHost: GanetiHost;
   isRunning(): boolean;
-  /** Throws TaskEndedError if the work has ended in the meantime. */
+  /** Waits in simulated time. Throws TaskEndedError if the work has ended in the meantime. */
   sleep(ms: number): Promise<void>;
 }
 
+/** The error that unwinds a task after its host has gone down or its process has ended. */
 export class TaskEndedError extends Error {
   constructor() {
     super('what was under way here has ended');
@@ -283,6 +304,7 @@ export class TaskEndedError extends Error {
   }
 }
 
+/** Creates a task that ends when its host goes down or `canContinue` returns false. */
 export function createTask(
   { world }: Ganeti,
   ganetiHost: GanetiHost,
@@ -290,6 +312,7 @@ export function createTask(
 ): Task {
   const { boot } = ganetiHost.host;
   const isRunning = (): boolean => ganetiHost.host.on && ganetiHost.host.boot === boot && canContinue();
+
   return {
     ganetiHost,
     isRunning,
@@ -317,6 +340,7 @@ export function isResponding({ state }: DaemonProcess): boolean {
   return state === 'working' || state === 'refusing';
 }
 
+/** Whether a daemon runs on a host and answers normally. */
 export function isWorking(ganetiHost: GanetiHost, daemon: Daemon): boolean {
   return ganetiHost.daemons.get(daemon)?.state === 'working';
 }
@@ -348,7 +372,7 @@ export interface Operation {
   readonly op: Opcode;
   /** Adds a line to the log of the job. */
   log(text: string): void;
-  /** Gives up the locks of all nodes but these. */
+  /** Releases the job's node locks, except for those of `nodes`. */
   keepNodeLocks(nodes: readonly string[]): void;
   /** Returns the master's clock in seconds since the epoch. */
   now(): number;
@@ -358,7 +382,10 @@ export interface Operation {
   save(config: Configuration): Promise<void>;
 }
 
-/** What a node can lack. No question shows the last two. `ext-volumes`: the provider does not reach the volumes. */
+/**
+ * The parts that a node can lack. No query detects the lack of the last two. Without `ext-volumes`, the
+ * storage provider does not reach the volumes.
+ */
 export const PARTS = ['bridge', 'iso', 'storage', 'volume-group', 'ext-volumes', 'working-lvm'] as const;
 
 export type Part = (typeof PARTS)[number];

@@ -3,16 +3,18 @@
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
-import { findNode } from './config.ts';
+import { findNode, type InstanceEntry } from './config.ts';
 import { startDaemon } from './daemons.ts';
-import { listRealInstances } from './instances.ts';
 import { readSsconfMaster } from './network.ts';
 import { endDaemon } from './processes.ts';
 import { createTask, DATA_DIR, type Ganeti, type GanetiHost, isWorking, wallClockSeconds } from './state.ts';
 
 const PAUSE_FILE = `${DATA_DIR}/watcher.pause`;
 
-/** `gnt-cluster watcher pause`. The file on each host has the end of the pause, in seconds since the epoch. */
+/**
+ * Simulates `gnt-cluster watcher pause`. The file on each host holds the end of the pause, in seconds since
+ * the epoch.
+ */
 export function pauseWatcher({ world }: Ganeti, ms: number): void {
   for (const host of world.hosts) {
     host.disk.put(PAUSE_FILE, `${wallClockSeconds(host, world.clock.now() + ms, SCENARIO_START_MS)}\n`);
@@ -26,50 +28,70 @@ function isPaused({ world }: Ganeti, { host }: GanetiHost): boolean {
   );
 }
 
-/** ganeti-watcher starts daemons that do not run. It treats a daemon that hangs as running. */
+/**
+ * Runs ganeti-watcher once, which starts missing daemons and, on the master, submits jobs for instances. A
+ * daemon that hangs counts as running.
+ */
 export async function runWatcher(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
   submit: (op: Opcode) => void,
 ): Promise<void> {
   if (isPaused(ganeti, ganetiHost)) return;
+
   const task = createTask(ganeti, ganetiHost);
-  const master: readonly Daemon[] = ['ganeti-luxid', 'ganeti-rapi', 'ganeti-wconfd'];
-  const wanted: readonly Daemon[] = ['ganeti-noded', 'ganeti-confd', 'ganeti-mond'];
+  const masterDaemons: readonly Daemon[] = ['ganeti-luxid', 'ganeti-rapi', 'ganeti-wconfd'];
+  const nodeDaemons: readonly Daemon[] = ['ganeti-noded', 'ganeti-confd', 'ganeti-mond'];
   const isMaster = readSsconfMaster(ganetiHost) === ganetiHost.host.ganetiName;
-  // rapi is the only daemon that it asks for an answer (lib/watcher/__init__.py, IsRapiResponding).
+
+  // rapi is the only daemon from which the watcher expects an answer (lib/watcher/__init__.py,
+  // IsRapiResponding).
   const rapi = ganetiHost.daemons.get('ganeti-rapi');
   if (isMaster && rapi !== undefined && rapi.state !== 'working') {
     endDaemon(ganeti, ganetiHost, 'ganeti-rapi', rapi.state === 'refusing' ? 'terminated' : 'killed');
   }
-  for (const daemon of isMaster ? [...wanted, ...master] : wanted) {
+
+  for (const daemon of isMaster ? [...nodeDaemons, ...masterDaemons] : nodeDaemons) {
     if (ganetiHost.daemons.has(daemon)) continue;
     const started = await startDaemon(ganeti, task, daemon, { noVoting: false, forceNode: false });
     ganeti.world.log(ganetiHost.host, `watcher: start ${daemon}: exit ${started.code}`);
   }
-  if (isMaster) for (const op of planInstanceJobs(ganeti, ganetiHost)) submit(op);
+
+  if (!isMaster) return;
+  for (const op of planInstanceJobs(ganeti, ganetiHost)) submit(op);
 }
 
-/** Starts instances that luxid lists as down, records shutdowns by users, and reconnects DRBD mirrors. */
+/**
+ * Returns the opcodes that start instances that are down, record shutdowns by users and reconnect mirrors.
+ */
 function planInstanceJobs(ganeti: Ganeti, ganetiHost: GanetiHost): readonly Opcode[] {
   const config = ganetiHost.memory;
   if (config === undefined) return [];
-  const answers = (to: GanetiHost | undefined): to is GanetiHost =>
+
+  const isAnswering = (to: GanetiHost | undefined): to is GanetiHost =>
     to !== undefined &&
     findNode(config, to.host.ganetiName)?.offline !== true &&
     isWorking(to, 'ganeti-noded') &&
     ganeti.world.connected(ganetiHost.host, to.host);
-  return listRealInstances(ganeti, config).flatMap(({ entry }): readonly Opcode[] => {
+
+  const planJob = (entry: InstanceEntry): Opcode | undefined => {
     const { name } = entry;
     const primary = ganeti.findHost(entry.primary_node);
     const secondary = ganeti.findHost(entry.secondary_node ?? '');
-    if (entry.admin_state !== 'up' || !answers(primary)) return [];
-    if (primary.userDown.has(name)) return [{ OP_ID: 'OP_INSTANCE_SHUTDOWN', instance_name: name }];
-    // luxid does not list a process without a runtime file (run, 3.0.2).
+    if (entry.admin_state !== 'up' || !isAnswering(primary)) return undefined;
+    if (primary.userDown.has(name)) return { OP_ID: 'OP_INSTANCE_SHUTDOWN', instance_name: name };
+
+    // luxid does not list a process without a runtime file (observed with Ganeti 3.0.2).
     const isListed = primary.guests.has(name) && primary.runtimes.has(name);
-    if (!isListed) return [{ OP_ID: 'OP_INSTANCE_STARTUP', instance_name: name }];
+    if (!isListed) return { OP_ID: 'OP_INSTANCE_STARTUP', instance_name: name };
+
     const isSeparated =
-      answers(secondary) && [primary, secondary].some(({ drbd }) => drbd.get(name)?.isStandAlone !== false);
-    return isSeparated ? [{ OP_ID: 'OP_INSTANCE_ACTIVATE_DISKS', instance_name: name }] : [];
-  });
+      isAnswering(secondary) &&
+      [primary, secondary].some(({ drbd }) => drbd.get(name)?.isStandAlone !== false);
+    return isSeparated ? { OP_ID: 'OP_INSTANCE_ACTIVATE_DISKS', instance_name: name } : undefined;
+  };
+
+  return Object.values(config.instances)
+    .map(planJob)
+    .filter((op) => op !== undefined);
 }

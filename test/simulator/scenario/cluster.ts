@@ -1,4 +1,4 @@
-// Parses the sections `cluster` and `commands` of a scenario, and has the parts of which its commands are made.
+// Parses the `cluster` and `commands` sections of a scenario, and provides the helpers that define its verbs.
 
 import * as v from 'valibot';
 import type { SimGaneti } from '../ganeti/administrator.ts';
@@ -11,8 +11,9 @@ export interface ScenarioCommand {
   readonly atMs: number;
   readonly verb: string;
   readonly words: readonly string[];
-  /** Line number and text, for messages. */
+  /** The line number, for error messages. */
   readonly line: number;
+  /** The command without its time, for the log. */
   readonly text: string;
 }
 
@@ -22,16 +23,20 @@ export class ScenarioError extends Error {
   readonly line: number | undefined;
 
   constructor(file: string, line: number | undefined, problem: string) {
-    super(`${file}${line === undefined ? '' : `, line ${line}`}: ${problem}; nothing was simulated`);
+    const place = line === undefined ? file : `${file}, line ${line}`;
+    super(`${place}: ${problem}; nothing was simulated`);
     this.name = 'ScenarioError';
     this.file = file;
     this.line = line;
   }
 }
 
-const UNITS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
+const MS_PER_UNIT = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
 
-/** Returns a duration such as `90s`, `1m30s`, `250ms` or `2h` in milliseconds. Undefined if the text is wrong. */
+/**
+ * Converts a duration such as `90s`, `1m30s`, `250ms` or `2h` to milliseconds. Returns undefined if it is
+ * invalid.
+ */
 export function parseDuration(text: string): number | undefined {
   if (!/^(\d+(\.\d+)?(ms|s|m|h))+$/.test(text)) return undefined;
   const parts = text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g);
@@ -39,7 +44,7 @@ export function parseDuration(text: string): number | undefined {
 }
 
 function unitOf(unit: string | undefined): number {
-  return unit === 'ms' || unit === 's' || unit === 'm' || unit === 'h' ? UNITS[unit] : Number.NaN;
+  return unit === 'ms' || unit === 's' || unit === 'm' || unit === 'h' ? MS_PER_UNIT[unit] : Number.NaN;
 }
 
 /**
@@ -48,13 +53,14 @@ function unitOf(unit: string | undefined): number {
  */
 export function parseCommands(text: string, file: string): readonly ScenarioCommand[] {
   const commands: ScenarioCommand[] = [];
-  for (const [index, whole] of text.split('\n').entries()) {
+  for (const [index, rawLine] of text.split('\n').entries()) {
     const line = index + 1;
-    const [time = '', verb, ...words] = whole
+    const [time = '', verb, ...words] = rawLine
       .replace(/(^|\s)#.*$/, '')
       .split(/\s+/)
       .filter((word) => word !== '');
     if (time === '') continue;
+
     const previousMs = commands.at(-1)?.atMs ?? 0;
     const duration = parseDuration(time.replace(/^\+/, ''));
     if (duration === undefined) {
@@ -63,6 +69,7 @@ export function parseCommands(text: string, file: string): readonly ScenarioComm
     const atMs = time.startsWith('+') ? previousMs + duration : duration;
     if (atMs < previousMs) throw new ScenarioError(file, line, `${time} is before the line above it`);
     if (verb === undefined) throw new ScenarioError(file, line, 'a time without a command');
+
     commands.push({ atMs, verb, words, line, text: [verb, ...words].join(' ') });
   }
   return commands;
@@ -76,7 +83,7 @@ const INSTANCE = v.strictObject({
   name: hostName,
   template: v.picklist(DISK_TEMPLATES),
   primary: hostName,
-  /** Required for DRBD, not allowed otherwise. */
+  /** The secondary node, which DRBD requires and no other template allows. */
   secondary: v.optional(hostName),
   admin: v.optional(v.picklist(ADMIN_STATES), 'up'),
   memory: v.optional(mebibytes, 1_024),
@@ -89,21 +96,21 @@ const INSTANCE = v.strictObject({
 
 /** The fields of the section `cluster`. Only `hosts` is required, so a file shows only what matters for its scenario. */
 export const CLUSTER_JSON = v.strictObject({
-  /** Names, or a number: 3 means h1, h2 and h3. */
+  /** The names of the hosts, or their number: 3 means h1, h2 and h3. */
   hosts: v.union([v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(180)), v.array(hostName)]),
-  /** These hosts are Pacemaker Remote nodes. */
+  /** The hosts that are Pacemaker Remote nodes. */
   remote: v.optional(v.array(hostName), []),
   /** Domain of the Ganeti node names. If empty, they are the same as the Pacemaker names. */
   domain: v.optional(v.string(), 'lab.test'),
   /** The Ganeti master. Default: the first host. */
   master: v.optional(hostName),
-  /** Default: the first hosts that can be candidates, up to `candidate_pool_size`. */
+  /** The master candidates. Default: the first hosts that can be candidates, up to `candidate_pool_size`. */
   candidates: v.optional(v.array(hostName)),
   drained: v.optional(v.array(hostName), []),
   offline: v.optional(v.array(hostName), []),
-  /** These nodes cannot be master candidates. */
+  /** The nodes that cannot be master candidates. */
   not_master_capable: v.optional(v.array(hostName), []),
-  /** These nodes cannot have instances. */
+  /** The nodes that cannot have instances. */
   not_vm_capable: v.optional(v.array(hostName), []),
   /** How many master candidates Ganeti wants. */
   candidate_pool_size: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1)), 10),
@@ -111,12 +118,14 @@ export const CLUSTER_JSON = v.strictObject({
   tags: v.optional(v.array(v.string()), []),
   /** Tags of the only node group, `default`. */
   group_tags: v.optional(v.array(v.string()), []),
-  /** Key: name of the host. */
+  /** The tags of each node, by host name. */
   node_tags: v.optional(v.record(hostName, v.array(v.string())), {}),
   instances: v.optional(v.array(INSTANCE), []),
-  /** Memory and disk space of each node, in MiB. */
+  /** The memory of each node, in MiB. */
   node_memory: v.optional(mebibytes, 16_384),
+  /** The memory of the hosts that differ from `node_memory`, by host name. */
   memory_of: v.optional(v.record(hostName, mebibytes), {}),
+  /** The disk space of each node, in MiB. */
   node_disk: v.optional(mebibytes, 1_048_576),
   /** Ganeti's default iallocator. Empty for none. */
   iallocator: v.optional(v.string(), 'hail'),
@@ -143,6 +152,7 @@ export const CLUSTER_JSON = v.strictObject({
   handshake_wait: v.optional(v.boolean(), false),
 });
 
+/** The `cluster` section of a scenario, with all defaults filled in. */
 export type ScenarioCluster = Omit<v.InferOutput<typeof CLUSTER_JSON>, 'hosts' | 'master' | 'candidates'> & {
   readonly hosts: readonly string[];
   readonly master: string;
@@ -155,17 +165,16 @@ export function parseCluster(text: string, file: string): ScenarioCluster {
   try {
     json = JSON.parse(text);
   } catch (error) {
-    throw new ScenarioError(
-      file,
-      undefined,
-      `not JSON (${error instanceof Error ? error.message : String(error)})`,
-    );
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new ScenarioError(file, undefined, `not JSON (${reason})`);
   }
+
   const parsed = v.safeParse(CLUSTER_JSON, json);
   if (!parsed.success) {
     const [issue] = parsed.issues;
     throw new ScenarioError(file, undefined, `${v.getDotPath(issue) ?? 'the file'}: ${issue.message}`);
   }
+
   const given = parsed.output;
   const hosts =
     typeof given.hosts === 'number'
@@ -173,23 +182,19 @@ export function parseCluster(text: string, file: string): ScenarioCluster {
       : given.hosts;
   const [first] = hosts;
   if (first === undefined) throw new ScenarioError(file, undefined, 'hosts: a cluster needs at least one');
-  const cluster = {
-    ...given,
-    hosts,
-    master: given.master ?? first,
-    candidates:
-      given.candidates ??
-      hosts
-        .filter((host) => ![...given.offline, ...given.not_master_capable, ...given.remote].includes(host))
-        .slice(0, given.candidate_pool_size),
-  };
-  const [problem] = contradictionsIn(cluster);
+
+  const ineligible = [...given.offline, ...given.not_master_capable, ...given.remote];
+  const eligible = hosts.filter((host) => !ineligible.includes(host));
+  const candidates = given.candidates ?? eligible.slice(0, given.candidate_pool_size);
+  const cluster = { ...given, hosts, master: given.master ?? first, candidates };
+
+  const [problem] = findContradictions(cluster);
   if (problem !== undefined) throw new ScenarioError(file, undefined, problem);
   return cluster;
 }
 
 /** Describes each field that does not fit the hosts or another field. */
-function* contradictionsIn(cluster: ScenarioCluster): Generator<string> {
+function* findContradictions(cluster: ScenarioCluster): Generator<string> {
   const { hosts } = cluster;
   const named = {
     master: [cluster.master],
@@ -204,9 +209,11 @@ function* contradictionsIn(cluster: ScenarioCluster): Generator<string> {
     const unknownHost = names.find((name) => !hosts.includes(name));
     if (unknownHost !== undefined) yield `${field}: ${unknownHost} is not one of the hosts`;
   }
+
   for (const instance of cluster.instances) {
-    for (const problem of problemsOf(instance, hosts)) yield `instances: ${problem}`;
+    for (const problem of findInstanceProblems(instance, hosts)) yield `instances: ${problem}`;
   }
+
   const unable = cluster.candidates.find((host) => cluster.not_master_capable.includes(host));
   if (unable !== undefined) yield `candidates: ${unable} is not master capable`;
   if (!cluster.candidates.includes(cluster.master)) {
@@ -214,7 +221,7 @@ function* contradictionsIn(cluster: ScenarioCluster): Generator<string> {
   }
 }
 
-function* problemsOf(
+function* findInstanceProblems(
   { name, template, primary, secondary }: v.InferOutput<typeof INSTANCE>,
   hosts: readonly string[],
 ): Generator<string> {
@@ -229,7 +236,7 @@ function* problemsOf(
 
 interface Crash {
   readonly step: number;
-  /** The action that crashes, for example `start`. Undefined: any action. */
+  /** The action that crashes, such as `start`, or undefined for any action. */
   readonly action: string | undefined;
 }
 
@@ -242,7 +249,7 @@ export interface ScenarioFaults {
   /** How long a host's fence device needs, in milliseconds. For other hosts `fencing_seconds` applies. */
   readonly fencingTakes: Map<string, number>;
   notifies: 'delivered' | 'lost' | 'twice';
-  /** On these hosts, the next action of an agent crashes at the given step. */
+  /** The step at which the next action of an agent crashes, by host name. */
   readonly crash: Map<string, Crash>;
   /** Hosts on which crm_mon and the other Pacemaker commands hang. */
   readonly hangingPacemaker: Set<string>;
@@ -272,7 +279,7 @@ export interface SimCluster {
   readonly gntHa: (host: SimHost, args: readonly string[]) => void;
 }
 
-/** Wrong words after the name of a command. The caller adds the correct usage. */
+/** An error in the arguments of a scenario command. The caller adds the correct usage. */
 export class VerbError extends Error {
   constructor(problem: string) {
     super(problem);
@@ -280,6 +287,7 @@ export class VerbError extends Error {
   }
 }
 
+/** The definition of a scenario command. */
 export interface Verb {
   readonly usage: string;
   readonly description: string;
@@ -288,6 +296,7 @@ export interface Verb {
 
 export type Verbs = Readonly<Record<string, Verb>>;
 
+/** Defines a verb that takes a list of hosts and acts on each in turn. */
 export function forEachHost(
   usage: string,
   description: string,
@@ -298,6 +307,7 @@ export function forEachHost(
   });
 }
 
+/** Defines a verb that takes a list of hosts and acts on all of them together. */
 export function forHosts(
   usage: string,
   description: string,
@@ -308,14 +318,14 @@ export function forHosts(
     description,
     act: (simCluster, words) => {
       if (words.length === 0) throw new VerbError('no host was given');
-      act(
-        simCluster,
-        words.map((word) => hostOf(simCluster.world, word)),
-      );
+
+      const hosts = words.map((word) => hostOf(simCluster.world, word));
+      act(simCluster, hosts);
     },
   };
 }
 
+/** Defines a verb that takes `on` or `off`. */
 export function onOff(description: string, act: (simCluster: SimCluster, isOn: boolean) => void): Verb {
   return {
     usage: 'on|off',
@@ -327,18 +337,28 @@ export function onOff(description: string, act: (simCluster: SimCluster, isOn: b
   };
 }
 
+/** Returns the host that an argument names. Throws VerbError if there is none. */
 export function hostOf(world: World, name: string | undefined): SimHost {
   const host = world.hosts.find((known) => known.name === name);
   if (host === undefined) throw new VerbError(`"${name ?? ''}" is not one of the hosts`);
   return host;
 }
 
+/** Converts an argument to milliseconds. Throws VerbError if it is not a duration. */
 export function durationOf(text: string): number {
   const ms = parseDuration(text);
   if (ms === undefined) throw new VerbError(`"${text}" is not a duration such as 90s`);
   return ms;
 }
 
+/** Returns an argument if it is one of the allowed values. Throws VerbError otherwise. */
+export function parseChoice<const T extends string>(word: string | undefined, allowed: readonly T[]): T {
+  const choice = allowed.find((value) => value === word);
+  if (choice === undefined) throw new VerbError(`"${word ?? ''}" is not an allowed value`);
+  return choice;
+}
+
+/** Returns an argument if it has only letters, digits, `_`, `.` and `-`. Throws VerbError otherwise. */
 export function checkName(word: string): string {
   if (!/^[\w.-]+$/.test(word)) throw new VerbError(`"${word}" is not a valid name`);
   return word;

@@ -2,7 +2,15 @@
 
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import type { SimPacemaker } from '../pacemaker/administrator.ts';
-import { durationOf, forEachHost, hostOf, type ScenarioFaults, VerbError, type Verbs } from './cluster.ts';
+import {
+  durationOf,
+  forEachHost,
+  hostOf,
+  parseChoice,
+  type ScenarioFaults,
+  VerbError,
+  type Verbs,
+} from './cluster.ts';
 
 const DELIVERY = { delivered: 'deliver', lost: 'lose', twice: 'twice' } as const;
 
@@ -22,7 +30,11 @@ const JOB_FAULTS = {
 
 const FENCING_FAILURE_MS = 1_000;
 
-/** Connects the faults to the simulated Pacemaker and Ganeti. `fenceMs`: how long a working fence device needs. */
+/**
+ * Returns the faults of a scenario, all switched off, and makes the simulated Pacemaker and Ganeti obey them.
+ *
+ * @param fenceMs The time that a working fence device needs.
+ */
 export function connectFaults(pacemaker: SimPacemaker, ganeti: SimGaneti, fenceMs: number): ScenarioFaults {
   const scenario: ScenarioFaults = {
     fencingFails: new Set(),
@@ -38,35 +50,48 @@ export function connectFaults(pacemaker: SimPacemaker, ganeti: SimGaneti, fenceM
     instanceJobs: 'normal',
     failover: 'normal',
   };
-  const { faults } = pacemaker;
+
+  connectPacemakerFaults(scenario, pacemaker, fenceMs);
+  connectGanetiFaults(scenario, ganeti);
+  return scenario;
+}
+
+function connectPacemakerFaults(scenario: ScenarioFaults, { faults }: SimPacemaker, fenceMs: number): void {
   faults.notify = () => DELIVERY[scenario.notifies];
+
   faults.dieAtStep = ({ node, action }) => {
     const crash = scenario.crash.get(node);
     if (crash === undefined || (crash.action ?? action) !== action) return undefined;
     scenario.crash.delete(node);
     return crash.step;
   };
+
   faults.program = ({ name }, program) => {
     const isHanging =
       scenario.hangingPacemaker.has(name) || (program === 'cibadmin' && scenario.hangingCibadmin.has(name));
     return isHanging ? 'hang' : undefined;
   };
+
   faults.fence = (target) => {
     const ms = scenario.fencingTakes.get(target);
     if (scenario.fencingFails.has(target)) return { ok: false, ms: ms ?? FENCING_FAILURE_MS };
     const hasEffect = !scenario.fencingLies.has(target);
     return { ok: true, effect: hasEffect, ms: Math.max(ms ?? fenceMs, fenceMs) };
   };
-  ganeti.faults.job = ({ OP_ID: opId }) =>
-    JOB_FAULTS[
-      opId.startsWith('OP_INSTANCE_') && scenario.jobs === 'normal' ? scenario.instanceJobs : scenario.jobs
-    ];
+}
+
+function connectGanetiFaults(scenario: ScenarioFaults, ganeti: SimGaneti): void {
+  ganeti.faults.job = ({ OP_ID: opId }) => {
+    // A fault of all jobs takes precedence over a fault of instance jobs.
+    const usesInstanceFault = opId.startsWith('OP_INSTANCE_') && scenario.jobs === 'normal';
+    return JOB_FAULTS[usesInstanceFault ? scenario.instanceJobs : scenario.jobs];
+  };
+
   ganeti.faults.waitsForLock = ({ OP_ID: opId }) =>
     opId.startsWith('OP_INSTANCE_') && scenario.instanceJobs === 'waiting';
   ganeti.faults.startFails = ({ name }) => scenario.startsFail.has(name);
   ganeti.faults.startHalfFails = ({ name }) => scenario.nextStartHalfFails.delete(name);
   ganeti.faults.failover = () => (scenario.failover === 'normal' ? undefined : scenario.failover);
-  return scenario;
 }
 
 /** Commands that cause faults or end them. */
@@ -95,10 +120,7 @@ export const faultVerbs: Verbs = {
     usage: 'delivered|lost|twice',
     description: 'what happens to notifications of the clone',
     act: ({ faults }, [mode]) => {
-      if (mode !== 'delivered' && mode !== 'lost' && mode !== 'twice') {
-        throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
-      }
-      faults.notifies = mode;
+      faults.notifies = parseChoice(mode, ['delivered', 'lost', 'twice']);
     },
   },
   'crash-agent': {
@@ -126,20 +148,14 @@ export const faultVerbs: Verbs = {
     usage: 'normal|slow|failing|stuck',
     description: 'how jobs behave from now on',
     act: ({ faults }, [mode]) => {
-      if (mode !== 'normal' && mode !== 'slow' && mode !== 'failing' && mode !== 'stuck') {
-        throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
-      }
-      faults.jobs = mode;
+      faults.jobs = parseChoice(mode, ['normal', 'slow', 'failing', 'stuck']);
     },
   },
   failovers: {
     usage: 'normal|exit-1-after|dies',
     description: 'how gnt-cluster master-failover ends from now on',
     act: ({ faults }, [mode]) => {
-      if (mode !== 'normal' && mode !== 'exit-1-after' && mode !== 'dies') {
-        throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
-      }
-      faults.failover = mode;
+      faults.failover = parseChoice(mode, ['normal', 'exit-1-after', 'dies']);
     },
   },
 };

@@ -3,8 +3,9 @@
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { DAMAGE_TEXTS } from '../ganeti/guests.ts';
+import { listNodeNames, type RealInstance } from '../ganeti/instances.ts';
 import { PARTS } from '../ganeti/state.ts';
-import { durationOf, forEachHost, hostOf, type Verb, VerbError, type Verbs } from './cluster.ts';
+import { durationOf, forEachHost, hostOf, parseChoice, type Verb, VerbError, type Verbs } from './cluster.ts';
 
 const RESULT_TAG_PREFIX = 'ganeti:watcher:autorepair:result:';
 
@@ -18,10 +19,10 @@ export const instanceVerbs: Verbs = {
     usage: 'INSTANCE',
     description: 'gnt-instance remove-tags for all result tags of autorepair',
     act: ({ ganeti }, [name]) => {
-      const full = findInstance(ganeti, name);
-      const tags = ganeti.instances().find(({ entry }) => entry.name === full)?.entry.tags ?? [];
+      const fullName = findInstance(ganeti, name);
+      const tags = ganeti.instances().find(({ entry }) => entry.name === fullName)?.entry.tags ?? [];
       const results = tags.filter((tag) => tag.startsWith(RESULT_TAG_PREFIX));
-      if (results.length > 0) ganeti.changeTags('instance', full, 'OP_TAGS_DEL', results);
+      if (results.length > 0) ganeti.changeTags('instance', fullName, 'OP_TAGS_DEL', results);
     },
   },
   'start-instance': instanceVerb('gnt-instance startup', { OP_ID: 'OP_INSTANCE_STARTUP' }),
@@ -94,9 +95,9 @@ export const instanceVerbs: Verbs = {
     usage: 'INSTANCE DURATION',
     description: 'each start of this instance takes DURATION from now on',
     act: ({ ganeti }, [name = '', duration = '']) => {
-      const full =
+      const fullName =
         ganeti.instances().find(({ entry }) => entry.name.split('.')[0] === name)?.entry.name ?? name;
-      ganeti.faults.startMs = { ...ganeti.faults.startMs, [full]: durationOf(duration) };
+      ganeti.faults.startMs = { ...ganeti.faults.startMs, [fullName]: durationOf(duration) };
     },
   },
   'surveys-take': {
@@ -215,20 +216,15 @@ export const instanceVerbs: Verbs = {
     description:
       'how jobs that change instances behave from now on (tag changes still succeed); with waiting, they hold their node locks and wait for a job that builds a mirror',
     act: ({ faults }, [mode]) => {
-      const known = ['normal', 'slow', 'failing', 'stuck', 'waiting', 'without-resources'] as const;
-      const chosen = known.find((word) => word === mode);
-      if (chosen === undefined) throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
-      faults.instanceJobs = chosen;
+      const modes = ['normal', 'slow', 'failing', 'stuck', 'waiting', 'without-resources'] as const;
+      faults.instanceJobs = parseChoice(mode, modes);
     },
   },
   hail: {
     usage: 'works|hangs|refuses',
     description: 'what hail does from now on, when ganeti-ha asks it',
     act: ({ ganeti }, [mode]) => {
-      if (mode !== 'works' && mode !== 'hangs' && mode !== 'refuses') {
-        throw new VerbError(`"${mode ?? ''}" is not an allowed value`);
-      }
-      ganeti.faults.hail = mode;
+      ganeti.faults.hail = parseChoice(mode, ['works', 'hangs', 'refuses']);
     },
   },
   instances: {
@@ -251,8 +247,8 @@ function tagVerb(
     description,
     act: ({ ganeti }, [name, ...tags]) => {
       if (tags.length === 0) throw new VerbError('no tag was given');
-      const full = kind === 'instance' ? findInstance(ganeti, name) : (name ?? '');
-      ganeti.changeTags(kind, full, opId, tags);
+      const fullName = kind === 'instance' ? findInstance(ganeti, name) : (name ?? '');
+      ganeti.changeTags(kind, fullName, opId, tags);
     },
   };
 }
@@ -283,31 +279,38 @@ function moveVerb(description: string, op: Opcode): Verb {
 /** Finds an instance by its full or short name. Throws VerbError. */
 function findInstance(ganeti: SimGaneti, name: string | undefined): string {
   const names = ganeti.instances().map(({ entry }) => entry.name);
-  const found = names.find((full) => full === name) ?? names.find((full) => full.split('.')[0] === name);
+  const found =
+    names.find((fullName) => fullName === name) ?? names.find((fullName) => fullName.split('.')[0] === name);
   if (found === undefined) throw new VerbError(`"${name ?? ''}" is not one of the instances`);
   return found;
 }
 
 /** Returns one line for each instance: its configuration, where it really runs, its data and its tags. */
 export function instanceLines(ganeti: SimGaneti): readonly string[] {
-  return ganeti.instances().map(({ entry, runsOn, processes, copies, damages, suspendedOn }) => {
-    const nodes = [entry.primary_node, ...(entry.secondary_node === undefined ? [] : [entry.secondary_node])];
-    const runs = runsOn.length === 0 ? 'runs nowhere' : `runs on ${runsOn.join(' and ')}`;
-    const data = copies.map(({ on, copy: { state, installation } }) => {
-      const words = [state, ...(installation > 1 && state !== 'blank' ? ['reinstalled'] : [])];
-      return `${on} ${words.join(', ')}`;
-    });
-    return [
-      `${entry.name}: ${entry.disk_template} on ${nodes.map((node) => node.split('.')[0]).join(' ')}, ${entry.admin_state}, ${runs}`,
-      ...processes.flatMap(({ on, qemu: { status } }) =>
-        status === 'running' ? [] : [`${status} on ${on}`],
-      ),
-      ...suspendedOn.map((on) => `I/O suspended on ${on}`),
-      `data: ${data.join('; ')}`,
-      ...damages.map((damage) => `DAMAGE: ${DAMAGE_TEXTS[damage]}`),
-      ...(entry.tags.length === 0 ? [] : [`tags: ${entry.tags.join(' ')}`]),
-    ].join('; ');
+  return ganeti.instances().map(describeInstance);
+}
+
+function describeInstance({ entry, runsOn, processes, copies, damages, suspendedOn }: RealInstance): string {
+  const nodes = listNodeNames(entry).map((node) => node.split('.')[0]);
+  const runs = runsOn.length === 0 ? 'runs nowhere' : `runs on ${runsOn.join(' and ')}`;
+  const parts = [
+    `${entry.name}: ${entry.disk_template} on ${nodes.join(' ')}, ${entry.admin_state}, ${runs}`,
+  ];
+
+  for (const { on, qemu } of processes) {
+    if (qemu.status !== 'running') parts.push(`${qemu.status} on ${on}`);
+  }
+  for (const on of suspendedOn) parts.push(`I/O suspended on ${on}`);
+
+  const data = copies.map(({ on, copy }) => {
+    const isReinstalled = copy.installation > 1 && copy.state !== 'blank';
+    return isReinstalled ? `${on} ${copy.state}, reinstalled` : `${on} ${copy.state}`;
   });
+  parts.push(`data: ${data.join('; ')}`);
+
+  for (const damage of damages) parts.push(`DAMAGE: ${DAMAGE_TEXTS[damage]}`);
+  if (entry.tags.length > 0) parts.push(`tags: ${entry.tags.join(' ')}`);
+  return parts.join('; ');
 }
 
 function partVerb(description: string, change: 'add' | 'delete'): Verb {
@@ -315,8 +318,8 @@ function partVerb(description: string, change: 'add' | 'delete'): Verb {
     usage: `${PARTS.join('|')} HOST…`,
     description,
     act: ({ world, ganeti: { faults } }, [word, ...hosts]) => {
-      const part = PARTS.find((known) => known === word);
-      if (part === undefined) throw new VerbError(`"${word ?? ''}" is not an allowed value`);
+      const part = parseChoice(word, PARTS);
+
       faults.lacking ??= new Map();
       for (const { ganetiName } of hosts.map((host) => hostOf(world, host))) {
         const parts = faults.lacking.get(ganetiName) ?? new Set();

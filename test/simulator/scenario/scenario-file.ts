@@ -12,7 +12,7 @@ export interface ScenarioFile {
   readonly expected: readonly string[];
   /** The reviewed log. Empty if there is none yet. */
   readonly log: string;
-  /** The heading of the log is `--- log with times`, because they are the point of the scenario. */
+  /** Whether the log has the heading `--- log with times`, which means that the scenario is about timing. */
   readonly hasTimes: boolean;
   /** The whole text before the heading of the log. */
   readonly source: string;
@@ -21,7 +21,7 @@ export interface ScenarioFile {
 const SECTIONS =
   /^(?<source>(?<prose>Given .*?)^--- cluster\n(?<cluster>.*?)^--- commands\n(?<commands>.*?)^--- expected\n(?<expected>.*?))(?:^--- log(?<times> with times)?\n(?<log>.*))?(?!.)/ms;
 
-/** Throws ScenarioError if the file is missing or wrong. */
+/** Reads and parses a scenario file. Throws ScenarioError if it is missing or invalid. */
 export function readScenarioFile(file: string): ScenarioFile {
   const read = realFiles('').read(file);
   if (read.kind !== 'text') {
@@ -29,20 +29,18 @@ export function readScenarioFile(file: string): ScenarioFile {
       read.kind === 'missing' ? 'this file does not exist' : `it cannot be read (${read.message})`;
     throw new ScenarioError(file, undefined, reason);
   }
+
   const found = SECTIONS.exec(read.text);
-  const {
-    source = '',
-    prose = '',
-    cluster = '',
-    commands = '',
-    expected = '',
-    ...rest
-  } = found?.groups ?? {};
   if (found?.index !== 0) {
     const form = 'a text that starts with "Given", and then "--- cluster", "--- commands" and "--- expected"';
     throw new ScenarioError(file, undefined, `it must have ${form}`);
   }
-  // The empty lines let an error name the line of the file.
+
+  const sections = found.groups ?? {};
+  const { source = '', prose = '', cluster = '', commands = '', expected = '' } = sections;
+  const expectedLines = expected.split('\n').map((line) => line.replace(/#.*/, '').trim());
+
+  // Empty lines stand in for the earlier sections, so that an error names the right line of the file.
   const linesBefore = `${prose}\n${cluster}\n`.replaceAll(/[^\n]/g, '');
   return {
     scenario: {
@@ -51,9 +49,9 @@ export function readScenarioFile(file: string): ScenarioFile {
       commands: parseCommands(linesBefore + commands, file),
     },
     prose,
-    expected: expected.split('\n').flatMap((line) => line.replace(/#.*/, '').trim() || []),
-    log: rest.log ?? '',
-    hasTimes: rest.times !== undefined,
+    expected: expectedLines.filter((line) => line !== ''),
+    log: sections.log ?? '',
+    hasTimes: sections.times !== undefined,
     source,
   };
 }

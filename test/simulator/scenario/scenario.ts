@@ -30,7 +30,10 @@ export function logEventLogs(world: World): void {
   for (const host of world.hosts) {
     host.disk.appended = (path, text) => {
       if (path !== EVENT_LOG_FILE) return;
-      for (const line of text.split('\n')) if (line !== '') world.log(host, `event: ${formatEntry(line)}`);
+
+      for (const line of text.split('\n')) {
+        if (line !== '') world.log(host, `event: ${formatEntry(line)}`);
+      }
     };
   }
 }
@@ -44,6 +47,7 @@ function formatEntry(line: string): string {
     return line;
   }
   if (typeof entry !== 'object' || entry === null) return line;
+
   const {
     at: _at,
     trigger,
@@ -54,6 +58,7 @@ function formatEntry(line: string): string {
     text,
     ...facts
   } = entry as Readonly<Record<string, unknown>>;
+
   const details = Object.entries(facts).map(([key, value]) => `${key}=${String(value)}`);
   const head = [trigger, event, node, ...details].filter((word) => word !== undefined).join(' ');
   return [head, because, text].filter((part) => part !== undefined).join(' -- ');
@@ -69,19 +74,18 @@ export function formatLog(lines: readonly LogLine[], beganMs: number): string {
     lastTexts.set(host, text);
     return true;
   };
+
   return lines
     .filter(({ ms }) => ms >= beganMs)
     .filter(isNew)
-    .map(
-      ({ ms, host, text }) =>
-        `${((ms - beganMs) / 1000).toFixed(1).padStart(7)}  ${(host ?? '-').padEnd(4)}  ${text}\n`,
-    )
+    .map(({ ms, host = '-', text }) => {
+      const seconds = ((ms - beganMs) / 1000).toFixed(1);
+      return `${seconds.padStart(7)}  ${host.padEnd(4)}  ${text}\n`;
+    })
     .join('');
 }
 
-/**
- * Repair ids are long and random. The log shows them as `id-1`, `id-2` and so on, in the order in which they appear.
- */
+/** Replaces the long, random repair ids with `id-1`, `id-2` and so on, in the order in which they appear. */
 function withShortIds(text: string): string {
   const short = new Map<string, string>();
   return text.replace(/[0-9a-f]{8}-0000-4000-8000-[0-9a-f]{12}/g, (id) => {
@@ -91,8 +95,9 @@ function withShortIds(text: string): string {
   });
 }
 
+/** A cluster, and the timed commands that are run against it. */
 export interface Scenario {
-  /** For messages. Undefined if the scenario does not come from a file. */
+  /** The file from which the scenario was read, if any. Error messages name it. */
   readonly file?: string;
   readonly cluster: ScenarioCluster;
   readonly commands: readonly ScenarioCommand[];
@@ -118,7 +123,9 @@ interface ScenarioResult {
   readonly text: string;
 }
 
-/** Within this time even 40 hosts have started. A cluster that needs longer will never start. */
+/**
+ * The time limit for the start of a cluster. Even 40 hosts start within it, so a slower cluster never will.
+ */
 const MAX_START_MS = 180_000;
 
 /**
@@ -146,6 +153,7 @@ export function bootCluster(
       address: `192.0.2.${11 + index}`,
     })),
   );
+
   const pacemaker = addPacemaker(world, { ...pacemakerOptions(cluster), ...options });
   const ganeti = addGaneti(world, ganetiOptions(cluster, ganetiName));
   const simCluster: SimCluster = {
@@ -155,6 +163,7 @@ export function bootCluster(
     faults: connectFaults(pacemaker, ganeti, cluster.fencing_seconds * 1_000),
     gntHa: (host, args) => runGntHa(world, host.name, args, gntHa),
   };
+
   for (const host of world.hosts) world.powerOn(host);
   return simCluster;
 }
@@ -169,25 +178,22 @@ export async function startCluster(
   const { world, pacemaker } = simCluster;
   await waitForStart(simCluster, cluster);
   if (pacemaker.masterOn().join() !== cluster.master) {
-    throw new ScenarioError(
-      file,
-      undefined,
-      `the cluster does not come up: the master role runs on [${pacemaker.masterOn().join(' ')}]\n${formatLog(world.lines, 0)}`,
-    );
+    const masters = pacemaker.masterOn().join(' ');
+    const problem = `the cluster does not come up: the master role runs on [${masters}]`;
+    throw new ScenarioError(file, undefined, `${problem}\n${formatLog(world.lines, 0)}`);
   }
   return simCluster;
 }
 
-/** An armed `gnt-ha setup` enables the handler. The monitors install it on the hosts while the cluster starts. */
-function hasDrbdHandler({
-  drbd_handler: given,
-  stonith_enabled: hasFencing,
-  tags,
-  instances,
-}: ScenarioCluster): boolean {
-  return (
-    given ?? (hasFencing && !isObserveOnly(tags) && instances.some(({ template }) => template === 'drbd'))
-  );
+/**
+ * Whether DRBD's fence-peer handler is enabled, as it is after an armed `gnt-ha setup`. The monitors install
+ * it on the hosts while the cluster starts.
+ */
+function hasDrbdHandler(cluster: ScenarioCluster): boolean {
+  if (cluster.drbd_handler !== undefined) return cluster.drbd_handler;
+
+  const isArmed = cluster.stonith_enabled && !isObserveOnly(cluster.tags);
+  return isArmed && cluster.instances.some(({ template }) => template === 'drbd');
 }
 
 function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
@@ -243,6 +249,7 @@ async function waitForStart(
     pacemaker.masterOn().join() === cluster.master &&
     pacemaker.cloneOn().length === world.hosts.length &&
     ganeti.hostsWithLuxid().some(({ name }) => name === cluster.master);
+
   let readyMs = MAX_START_MS;
   for (let atMs = START_CHECK_MS; atMs <= readyMs; atMs += START_CHECK_MS) {
     await world.runUntil(atMs);
@@ -265,6 +272,7 @@ export async function runScenario(
   const beganMs = world.clock.now();
   logEventLogs(world);
   onStarted(simCluster);
+
   let endMs: number | undefined;
   for (const command of scenario.commands) {
     await world.runUntil(beganMs + command.atMs);
@@ -274,39 +282,47 @@ export async function runScenario(
     }
     runCommand(simCluster, command, scenario.file ?? 'commands');
   }
-  const last = scenario.commands.at(-1)?.atMs ?? 0;
-  await world.runUntil(beganMs + (endMs ?? last + AFTER_LAST_COMMAND_MS));
+
+  const lastCommandMs = scenario.commands.at(-1)?.atMs ?? 0;
+  await world.runUntil(beganMs + (endMs ?? lastCommandMs + AFTER_LAST_COMMAND_MS));
+
   const text = formatLog(world.lines, beganMs) + describeEnd(simCluster);
-  // To ask takes simulated time. The checks of a random scenario ask by themselves.
+  // Reading the health takes simulated time. A random scenario has no file, and its checks read the health
+  // themselves.
   const health = scenario.file === undefined ? '' : await describeHealth(simCluster);
   return { simCluster, beganMs, text: withShortIds(text + health) };
 }
 
-/** What a person is told at the end: on the master, or else on the first host that is on. */
+/** Returns the health that an administrator sees on the master, or else on the first host that is on. */
 async function describeHealth({ world, pacemaker }: SimCluster): Promise<string> {
-  const host = [...pacemaker.masterOn().flatMap((name) => world.host(name) ?? []), ...world.hosts].find(
-    ({ on }) => on,
-  );
+  const masters = pacemaker.masterOn().map((name) => world.host(name));
+  const host = [...masters, ...world.hosts].find((candidate) => candidate?.on);
   if (host === undefined) return 'health: no host is on\n';
-  let told = 'no answer';
-  const asking = world.start(host, {
+
+  let summary = 'no answer';
+  const reader = world.start(host, {
     vars: {},
     timeoutMs: 60_000,
     run: async (env) => {
-      const view = await observeStatus(env);
-      if (view.kind !== 'seen') return;
-      const { state, problems, instances } = view.health;
+      const status = await observeStatus(env);
+      if (status.kind !== 'seen') return;
+
+      const { state, problems, instances } = status.health;
       const codes = problems.map(({ code, node }) =>
         node === undefined ? ` ${code}` : ` ${code}(${node.split('.')[0]})`,
       );
-      told = [`${state}${codes.join('')}`, ...countInstances(instances ?? [])].join('; ');
+      summary = [`${state}${codes.join('')}`, ...countInstances(instances ?? [])].join('; ');
     },
   });
-  while (asking.isRunning) await world.runUntil(world.clock.now() + 100);
-  return `health on ${host.name}: ${told}\n`;
+
+  while (reader.isRunning) await world.runUntil(world.clock.now() + 100);
+  return `health on ${host.name}: ${summary}\n`;
 }
 
-/** Counts by the values of the JSON output, so that the wording of `gnt-ha status` stays out of the logs. */
+/**
+ * Counts the instances by state and protection. The values are those of the JSON output, so that the wording
+ * of `gnt-ha status` stays out of the logs.
+ */
 function countInstances(instances: readonly InstanceHealth[]): readonly string[] {
   const groups = Map.groupBy(instances, ({ state, protection }) => `${state} (${protection})`);
   return [...groups.keys()].sort().map((key) => `${groups.get(key)?.length} ${key}`);
@@ -321,6 +337,7 @@ export function runCommand(
   simCluster.world.log(undefined, `> ${text}`);
   const known = Object.hasOwn(VERBS, verb) ? VERBS[verb] : undefined;
   if (known === undefined) throw new ScenarioError(file, line, `"${verb}" is not known`);
+
   try {
     known.act(simCluster, words);
   } catch (error) {
@@ -329,18 +346,24 @@ export function runCommand(
   }
 }
 
-/** Returns the final state. So the golden log shows it even if nothing happened. */
+/** Describes the final state of the cluster, which the golden log shows even if nothing happened. */
 export function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
-  const names = (hosts: readonly string[]): string => (hosts.length === 0 ? 'none' : hosts.join(' '));
+  const formatHosts = (hosts: readonly string[]): string => (hosts.length === 0 ? 'none' : hosts.join(' '));
   const hostsOn = world.hosts.filter((host) => host.on).map(({ name }) => name);
   const nodes = Object.values(ganeti.validConfig().nodes);
-  const named = (isSelected: (node: (typeof nodes)[number]) => boolean): string =>
-    names(nodes.filter(isSelected).map(({ name }) => world.host(name)?.name ?? name));
+  const formatNodes = (isSelected: (node: (typeof nodes)[number]) => boolean): string =>
+    formatHosts(nodes.filter(isSelected).map(({ name }) => world.host(name)?.name ?? name));
+
+  const masters = formatHosts(pacemaker.masterOn());
+  const luxidHosts = formatHosts(ganeti.hostsWithLuxid().map(({ name }) => name));
+  const offline = formatNodes((node) => node.offline);
+  const drained = formatNodes((node) => node.drained);
+
   return [
     '',
-    `on: ${names(hostsOn)}`,
-    `master role: ${names(pacemaker.masterOn())}; luxid: ${names(ganeti.hostsWithLuxid().map(({ name }) => name))}; by configuration: ${ganeti.masterByConfig()}`,
-    `offline: ${named(({ offline }) => offline)}; drained: ${named(({ drained }) => drained)}`,
+    `on: ${formatHosts(hostsOn)}`,
+    `master role: ${masters}; luxid: ${luxidHosts}; by configuration: ${ganeti.masterByConfig()}`,
+    `offline: ${offline}; drained: ${drained}`,
     ...instanceLines(ganeti),
     '',
   ].join('\n');
@@ -349,6 +372,7 @@ export function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
 function runGntHa(world: World, name: string, args: readonly string[], gntHa: GntHa): void {
   const host = world.host(name);
   if (host === undefined) return;
+
   world.start(host, {
     vars: {},
     command: args,

@@ -30,6 +30,14 @@ function killMaintd({ disk, pids }: SimHost): void {
   if (owner.kind === 'text') pids.get(Number.parseInt(owner.text, 10))?.signal('SIGKILL');
 }
 
+/** Returns the object that a diagnose script prints for an argument of the verb `report`. */
+function createDiagnoseReport(status: string | undefined): object {
+  const details = 'simulated';
+  if (status === 'fence') return { status: 'evacuate-failover', fence: true, details };
+  if (status === 'live-repair') return { status, command: 'mend', details };
+  return { status, details };
+}
+
 /** Commands for hosts: power, network, disks, clocks and `gnt-ha`. */
 const hostVerbs: Verbs = {
   'power-off': forEachHost('HOST…', 'the power fails', ({ world }, host) => world.powerOff(host)),
@@ -84,12 +92,7 @@ const hostVerbs: Verbs = {
     act: ({ world }, [name, script, status]) => {
       const { disk } = hostOf(world, name);
       const file = `${DIAGNOSE_DIR}/${checkName(script ?? '')}`;
-      const report = {
-        ...(status === 'fence' ? { status: 'evacuate-failover', fence: true } : { status }),
-        ...(status === 'live-repair' ? { command: 'mend' } : {}),
-        details: 'simulated',
-      };
-      disk.put(file, JSON.stringify(report));
+      disk.put(file, JSON.stringify(createDiagnoseReport(status)));
     },
   },
   'gnt-ha': {
@@ -381,7 +384,10 @@ function daemonVerb(
   };
 }
 
-/** For events that depend on an earlier step. A fixed time would be wrong when that step becomes faster or slower. */
+/**
+ * The verb that runs a command after a line of the log. A fixed time would become wrong when an earlier step
+ * gets faster or slower.
+ */
 const when: Verb = {
   usage: 'DURATION TEXT… then COMMAND WORD…',
   description: 'runs the command once, DURATION after the next log line that contains TEXT',
@@ -389,21 +395,25 @@ const when: Verb = {
     const { world } = simCluster;
     const thenIndex = words.indexOf('then');
     const [verb = '', ...rest] = words.slice(thenIndex + 1);
-    const known = thenIndex > 0 && Object.hasOwn(VERBS, verb) ? VERBS[verb] : undefined;
-    if (known === undefined) {
+    const definition = thenIndex > 0 && Object.hasOwn(VERBS, verb) ? VERBS[verb] : undefined;
+    if (definition === undefined) {
       throw new VerbError(`"${words.join(' ')}" has no text, or no command after "then"`);
     }
+
     const ms = durationOf(delay);
     const wanted = words.slice(0, thenIndex).join(' ');
+
+    // Wrap the log to watch for the text. The echo of a `when` command does not count.
     const { log } = world;
     let isWaiting = true;
     world.log = (host, text) => {
       log(host, text);
       if (!isWaiting || !text.includes(wanted) || text.startsWith('> when ')) return;
+
       isWaiting = false;
       world.clock.after(ms, () => {
         world.log(undefined, `> ${verb} ${rest.join(' ')}`);
-        known.act(simCluster, rest);
+        definition.act(simCluster, rest);
       });
     };
   },
