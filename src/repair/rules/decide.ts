@@ -301,7 +301,7 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string |
     return `${describeJobOutcome(last)}, and its disks may be empty`;
   }
 
-  // Without a reinstallation, the instance is down because the administrator stopped it.
+  // A stopped instance is suspect only after a reinstallation. In other cases an administrator stopped it.
   const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
   const isStopped = wasReinstallTried && instance.adminState !== 'up' && records.starts.has(pending.id);
   return isStopped ? 'it was up before its reinstallation, but it is down now' : undefined;

@@ -120,7 +120,7 @@ export function decideRestart(
   const isGeneralFailure = findFailingNode(last, primary) === undefined && !isWithdrawn(failures);
   if (isGeneralFailure && hasEndedWithin(last, backoffMs, facts.nowMs)) return { kind: 'wait', ...wait };
 
-  // Only a start has an escape. A failover tries another node, and waits if only resting nodes are left.
+  // A failover has no fallback move. It tries another node, and waits if all of them are in their backoff.
   const retry = planRetry(failures, diagnosis.step, backoffMs, facts);
   const move = diagnosis.escape;
   if (move === undefined) {

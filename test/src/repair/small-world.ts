@@ -89,7 +89,9 @@ export function runToEnd(
     const begun: Running[] = [];
     // Starts and failovers are tried for ever. That counts as rest once they are reported as failed.
     const others = plan.instances.filter(({ state, ended }) => state !== 'failed' || ended !== undefined);
-    const failed = plan.instances.filter((line) => !others.includes(line)).map(({ instance }) => instance);
+    const failed = plan.instances
+      .filter((instancePlan) => !others.includes(instancePlan))
+      .map(({ instance }) => instance);
     const isBusy = facts.jobs.some(
       ({ status, instances }) => status === 'unfinished' && !instances.some((name) => failed.includes(name)),
     );

@@ -44,7 +44,7 @@ describe('the diagnosis of an instance', () => {
   });
 
   it('names the command to set a node online that is marked offline but running', () => {
-    assert.match(JSON.stringify(found({}, 'offline-running')), /gnt-ha readmit --bring-back h1\.lab\.test /);
+    assert.match(JSON.stringify(found({}, 'offline-running')), /gnt-ha readmit --bring-back h1\.lab\.test"/);
     assert.match(
       JSON.stringify(found({ template: 'drbd' }, 'dead', 'offline-running')),
       /gnt-ha readmit --bring-back h2\.lab\.test /,
