@@ -47,7 +47,7 @@ describe('the diagnosis of an instance', () => {
     assert.match(JSON.stringify(found({}, 'offline-running')), /gnt-ha readmit --bring-back h1\.lab\.test"/);
     assert.match(
       JSON.stringify(found({ template: 'drbd' }, 'dead', 'offline-running')),
-      /gnt-ha readmit --bring-back h2\.lab\.test /,
+      /gnt-ha readmit --bring-back h2\.lab\.test"/,
     );
   });
 
