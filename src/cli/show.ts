@@ -7,8 +7,9 @@ import type { CommandIo, Env } from '../env/env.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import { HEALTH_STATES } from '../health/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
+import type { Severity } from '../problems/meanings/meaning.ts';
 import { type Problem, remedyOf } from '../problems/problem.ts';
-import { REASONS, type Severity } from '../problems/reasons.ts';
+import { REASONS } from '../problems/reasons.ts';
 import type { Remedy } from '../problems/remedy.ts';
 import { askMaster } from './shared.ts';
 

@@ -3,7 +3,7 @@
 import type { NodeStateName } from '../cluster/rules/node-state.ts';
 import { isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
 import { formatCount, listSome } from '../env/format.ts';
-import { isAgentSource } from '../ganeti/jobs.ts';
+import { isAgentSource, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import { isInstanceDown } from '../health/rules/instances.ts';
@@ -46,7 +46,9 @@ export interface Status extends Pick<ClusterStatus, 'mayFail' | 'successors' | '
     readonly massFailure: 'none' | 'on' | 'over';
   };
   readonly pauses: readonly Pause[] | null;
-  readonly jobs: readonly { readonly id: number; readonly status: string; readonly summary: string }[] | null;
+  readonly jobs:
+    | readonly { readonly id: number; readonly status: UnfinishedJob['status']; readonly summary: string }[]
+    | null;
   readonly repairs: NonNullable<RepairState['counts']> | null;
   readonly repairPlan: RepairView | undefined;
   readonly incidents: NonNullable<RepairState['incidents']> | null;

@@ -103,7 +103,8 @@ describe('outside src/permissions and the changes folders', () => {
 
 it('only these files test the mode themselves, to describe it or to choose what counts as proof', () => {
   const found = [...CODE].flatMap(([file, code]) => (/\bisObserveOnly\(/.test(code) ? [file] : []));
-  const allowed = `check/rules/drbd check/rules/fencing cli/setup cluster/changes cluster/rules/forks
+  const allowed =
+    `check/rules/drbd check/rules/fencing cli/setup cli/setup-undo cluster/changes cluster/rules/forks
     cluster/rules/pass-settings cluster/rules/protection cluster/rules/successors instances/observe
     maintenance/online nodes/rules/problems setup/rules/mode`.split(/\s+/);
   assert.deepEqual(

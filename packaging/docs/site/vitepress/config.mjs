@@ -13,6 +13,7 @@ const SECTIONS = {
   'how-to': 'How-to guides',
   explanation: 'Explanation',
   reference: 'Reference',
+  internals: 'For maintainers',
 };
 
 /** Lists the pages with the order and the names that the index gives them. A page's last link counts. */
