@@ -59,18 +59,18 @@ describe('the documentation', () => {
     );
   });
 
-  it('keeps each page but the index in one of four folders', () => {
-    const inFolder = /^docs\/(tutorials|how-to|explanation|reference(\/reasons)?)\/[^/]+$/;
+  it('keeps each page but the index in one of five folders', () => {
+    const inFolder = /^docs\/(tutorials|how-to|explanation|internals|reference(\/reasons)?)\/[^/]+$/;
     assert.deepEqual(
       filesOf('docs/**/*.md').filter((page) => !inFolder.test(page)),
       ['docs/README.md'],
     );
   });
 
-  it('has at most 26 pages and 32,000 words, without the generated reference', () => {
+  it('has at most 26 pages and 32,000 words for administrators, without the generated reference', () => {
     const written = [
       'docs/README.md',
-      ...PAGES.filter((page) => !page.startsWith('docs/reference/')),
+      ...PAGES.filter((page) => !/^docs\/(reference|internals)\//.test(page)),
       ...WRITTEN_REFERENCE,
     ];
     const words = written.flatMap((page) => readText(page).trim().split(/\s+/)).length;
