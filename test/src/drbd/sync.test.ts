@@ -1,49 +1,28 @@
 // The order in which a node stores records, answers DRBD, and sets or releases its guard.
 
 import assert from 'node:assert/strict';
-import { mkdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { disconnectFenced } from '../../../src/drbd/devices.ts';
 import { runDrbdTask } from '../../../src/drbd/program.ts';
 import { syncDrbd } from '../../../src/drbd/sync.ts';
-import {
-  DRBD_CALLS_DIR,
-  DRBD_HELPER,
-  DRBD_STATE,
-  DRBD_WITNESS,
-  PACEMAKER_STOPPING,
-} from '../../../src/env/paths.ts';
+import { DRBD_HELPER, DRBD_STATE, DRBD_WITNESS, PACEMAKER_STOPPING } from '../../../src/env/paths.ts';
 import { formatProblem } from '../../../src/problems/problem.ts';
 import { readPublications } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
-import { answerQmp, KVM_DIR, startQmp } from '../instances/qmp-server.ts';
-import { VOLUME } from './devices.ts';
-import { DrbdHost, KERNEL_HELPER } from './host.ts';
-
-const HANDLER = { 'drbd-handler': '/bin/true' };
-const GUARDED = { ...HANDLER, 'drbd-guard-a': 'guarded' };
-const OWN = `drbd-ahead-${VOLUME}-a`;
-const PEER_RECORD = `drbd-ahead-${VOLUME}-b`;
-const recordOf = (node: string): string => `ahead 2023-11-14T22:13:20Z ${VOLUME} ${node}`;
-
-const SET_OWN = `set ${OWN} ahead`;
-const RAISE = 'raise admin_epoch';
-
-/** Returns a node that has done one round with a mirror in sync. */
-async function settled(properties: Readonly<Record<string, string>> = HANDLER): Promise<DrbdHost> {
-  const host = new DrbdHost('primary', properties);
-  assert.deepEqual(await syncDrbd(host.env, 'all'), { kind: 'done' });
-  host.changes.length = 0;
-  return host;
-}
-
-/** The primary loses its peer. Returns the answer to its call after one round. */
-async function losePeer(host: DrbdHost): Promise<string> {
-  host.setState('suspended');
-  host.call();
-  await syncDrbd(host.env, 'handler');
-  return host.verdict;
-}
+import { KVM_DIR } from '../instances/qmp-server.ts';
+import {
+  DrbdHost,
+  GUARDED,
+  HANDLER,
+  KERNEL_HELPER,
+  losePeer,
+  OWN,
+  PEER_RECORD,
+  RAISE,
+  recordOf,
+  SET_OWN,
+  settled,
+} from './host.ts';
 
 const listProblems = ({ env }: DrbdHost): readonly string[] =>
   readPublications(env).flatMap(({ problems }) => problems.map(formatProblem));
@@ -85,7 +64,7 @@ describe('a primary that has lost its peer', () => {
     const host = Object.assign(await settled(), { pacemaker: 'stopped' });
     assert.equal(await losePeer(host), 'call');
     for (const text of ['{', '{"duty":{"kind":"later"},"unrecorded":{}}']) {
-      host.machine.put(DRBD_STATE, text);
+      host.disk.put(DRBD_STATE, text);
       assert.equal(await losePeer(host), 'call', text);
     }
   });
@@ -96,7 +75,7 @@ describe('a primary that has lost its peer', () => {
     host.pacemaker = 'stopped';
     assert.equal(await losePeer(host), 'allow');
     // The guest is stopped before Pacemaker is back, so only the node's local state knows of its writes.
-    host.machine.put('/proc/drbd', '');
+    host.disk.put('/proc/drbd', '');
     host.env.files.remove(PACEMAKER_STOPPING);
     host.changes.length = 0;
     await syncDrbd(Object.assign(host, { pacemaker: 'quorum' }).env, 'all');
@@ -127,7 +106,7 @@ describe('a primary that has lost its peer', () => {
   it('stores its record again, before its guard, if a CIB without both has replaced its own', async () => {
     const host = await settled();
     await losePeer(host);
-    host.machine.put('/proc/drbd', '');
+    host.disk.put('/proc/drbd', '');
     for (const name of [OWN, 'drbd-guard-a']) host.properties.delete(name);
     host.changes.length = 0;
     await syncDrbd(host.env, 'all');
@@ -148,31 +127,26 @@ describe('a mirror that breaks during a live migration', () => {
 
   /** `status`: of its QEMU, which does not answer without it. Returns the answer to a call of that age. */
   async function migrate(host: DrbdHost, status: string | undefined, ageSeconds: number): Promise<string> {
-    const { machine } = host;
     host.allowsTwoPrimaries = true;
     host.sockets = [
       'ESTAB 0 0 192.0.2.12:40000 192.0.2.13:8102 users:(("qemu-system-x86",pid=500,fd=30))',
       'ESTAB 0 0 192.0.2.12:40002 192.0.2.14:8102 users:(("qemu-system-x86",pid=5001,fd=30))',
     ].join('\n');
-    machine.put(`${KVM_DIR}/pid/web`, '500\n');
-    mkdirSync(`${machine.root}/var/run/ganeti/instance-disks`);
-    symlinkSync('/dev/drbd0', `${machine.root}/var/run/ganeti/instance-disks/web:0`);
-    if (status !== undefined) {
-      await startQmp(machine, 'web', (command, socket) => socket.write(answerQmp(command, status)));
-    }
+    host.disk.put(`${KVM_DIR}/pid/web`, '500\n');
+    host.disk.link('/var/run/ganeti/instance-disks/web:0', '/dev/drbd0');
+    host.qemu = status;
     host.setState('suspended');
     host.call();
-    const called = statSync(`${machine.root}${DRBD_CALLS_DIR}/0.77.call`).mtimeMs;
-    const clock = { ...host.env.clock, now: () => called + ageSeconds * 1_000 };
-    await syncDrbd({ ...host.env, clock }, 'handler');
+    host.elapsedMs += ageSeconds * 1_000;
+    await syncDrbd(host.env, 'handler');
     return host.verdict;
   }
 
   for (const [title, status, ageSeconds] of [
     ['the end with the running guest', 'running', 0],
     ['the end with the paused guest', 'paused', 0],
-    ['after 15 s an end whose QEMU does not answer', undefined, 16],
-    ['after 30 s the end without the guest', 'inmigrate', 31],
+    ['after 15 s an end whose QEMU does not answer', undefined, 15],
+    ['after 30 s the end without the guest', 'inmigrate', 30],
   ] as const) {
     it(`${title} ends its own transfer, and only then writes alone`, async () => {
       const host = await settled();
@@ -263,9 +237,9 @@ describe('the guard of a node', () => {
     ['during a pause', (host: DrbdHost) => host.properties.set('pause-1', 'unreadable')],
     [
       'in observe-only',
-      (host: DrbdHost) => host.machine.put(`${DATA}/ssconf_cluster_tags`, 'ocf:observe-only\n'),
+      (host: DrbdHost) => host.disk.put(`${DATA}/ssconf_cluster_tags`, 'ocf:observe-only\n'),
     ],
-    ['before Pacemaker stops', (host: DrbdHost) => host.machine.put(PACEMAKER_STOPPING, '')],
+    ['before Pacemaker stops', (host: DrbdHost) => host.disk.put(PACEMAKER_STOPPING, '')],
   ] as const) {
     it(`is released ${why}: first the others stop relying on it, and then the node is free`, async () => {
       const host = await settled();
@@ -278,7 +252,9 @@ describe('the guard of a node', () => {
   }
 
   it('is released for the remaining nodes, after its own, when its stop ends the majority', async () => {
-    const host = Object.assign(await settled({ ...HANDLER, 'drbd-guard-b': 'guarded' }), { stopped: ['c'] });
+    const host = Object.assign(await settled({ ...HANDLER, 'drbd-guard-b': 'guarded' }), {
+      nodes: { a: {}, b: {}, c: { online: false } },
+    });
     await runDrbdTask(host.env, 'pacemaker-stops');
     const withdrawal = (node: string) => [
       `set drbd-guard-${node} releasing`,
@@ -328,7 +304,7 @@ describe('a crash between two writes', () => {
 
   it('leaves a node bound by a guard that is being released', async () => {
     const host = await settled();
-    host.machine.put(PACEMAKER_STOPPING, '');
+    host.disk.put(PACEMAKER_STOPPING, '');
     await crashAfterWrite(host);
     assert.equal(host.properties.get('drbd-guard-a'), 'releasing');
 
@@ -342,20 +318,19 @@ describe('the removal of the handler', () => {
     const host = Object.assign(await settled({ 'drbd-handler': '/sbin/own' }), { pacemaker: 'stopped' });
     await runDrbdTask(host.env, 'off');
     assert.deepEqual(host.changes, ['disk-options 0 --fencing=dont-care', 'resume-io 0', 'helper /sbin/own']);
-    assert.equal(host.machine.read(DRBD_HELPER), undefined);
+    assert.equal(host.disk.read(DRBD_HELPER).text, undefined);
   });
 
   it("leaves the site's own policy alone", async () => {
     const host = new DrbdHost('primary', {});
     await syncDrbd(host.env, 'all');
-    assert.deepEqual([host.changes, host.machine.read(KERNEL_HELPER)], [[], '/bin/true\n']);
+    assert.deepEqual([host.changes, host.disk.read(KERNEL_HELPER).text], [[], '/bin/true\n']);
   });
 });
 
 it('a node whose Pacemaker stops marks its connections as lost', async () => {
   const host = await settled();
-  const readEnd = (): unknown =>
-    JSON.parse(readFileSync(host.machine.root + DRBD_WITNESS, 'utf8')).minors[0].end;
+  const readEnd = (): unknown => JSON.parse(host.disk.read(DRBD_WITNESS).text ?? '').minors[0].end;
   assert.equal(readEnd(), undefined);
   await runDrbdTask(host.env, 'pacemaker-stops');
   assert.equal(readEnd(), 'lost');
@@ -366,7 +341,7 @@ describe('after a fencing', () => {
     const host = new DrbdHost('secondary', {});
     await disconnectFenced(host.env, ['192.0.2.13']);
     assert.deepEqual(host.changes, ['disconnect ipv4:192.0.2.12:11000 ipv4:192.0.2.13:11000 --force']);
-    assert.match(host.machine.read(DRBD_WITNESS) ?? '', /"end":"fenced"/);
+    assert.match(host.disk.read(DRBD_WITNESS).text ?? '', /"end":"fenced"/);
   });
 
   it('the connection to another node stays', async () => {

@@ -1,0 +1,115 @@
+// When a write to the CIB counts as committed, and whose guards are removed.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { noteConnections } from '../../../src/drbd/devices.ts';
+import { checkAuthority, commit, releaseGuards } from '../../../src/drbd/store.ts';
+import { DONE, failure } from '../../../src/env/attempt.ts';
+import { deviceOf } from './devices.ts';
+import { DrbdHost, GUARDED, OWN, RAISE, recordOf, SET_OWN } from './host.ts';
+
+const RECORD = [`ganeti-ha-${OWN}`, recordOf('a')] as const;
+const TWO_GUARDS = { ...GUARDED, 'drbd-guard-b': 'guarded' };
+
+const listGuarded = ({ properties }: DrbdHost) =>
+  ['a', 'b', 'c'].filter((node) => properties.has(`drbd-guard-${node}`));
+
+for (const command of ['crm_node -q', 'crm_node --list', 'crm_mon']) {
+  it(`a node has no write quorum if ${command} fails`, async () => {
+    const host = new DrbdHost('primary');
+    host.failing = new RegExp(command);
+    assert.deepEqual(await checkAuthority(host.env), failure('Pacemaker does not answer on this node'));
+  });
+}
+
+describe('a commit', () => {
+  for (const [step, failing] of [
+    ['the write', /--xml-pipe/],
+    ['reading it back', /--query .*crm_config/],
+    ['raising admin_epoch', /--xml-text/],
+  ] as const) {
+    it(`fails if ${step} fails, even if the local CIB has the record`, async () => {
+      const host = new DrbdHost('primary', { [OWN]: recordOf('a') });
+      host.failing = failing;
+      assert.equal((await commit(host.env, [RECORD])).kind, 'failed');
+      assert.ok(!host.changes.includes(RAISE));
+    });
+  }
+
+  it('fails if only one of its properties has been replaced', async () => {
+    const host = new DrbdHost('primary');
+    host.afterWrite = () => host.properties.delete(OWN);
+    assert.equal((await commit(host.env, [RECORD, ['ganeti-ha-other', 'value']])).kind, 'failed');
+  });
+
+  it('of a majority keeps the guard of an absent node', async () => {
+    const host = new DrbdHost('waiting', TWO_GUARDS);
+    host.nodes.b = { online: false };
+    await commit(host.env, [RECORD]);
+    assert.deepEqual(host.changes, [SET_OWN, RAISE]);
+  });
+});
+
+describe('one of two nodes that commits alone', () => {
+  function loneHost(): DrbdHost {
+    const host = new DrbdHost('waiting', TWO_GUARDS);
+    host.nodes = { a: {}, b: { online: false } };
+    return host;
+  }
+
+  it("removes the other's guard before its CIB wins, because it may have missed records before its boot", async () => {
+    const host = loneHost();
+    await commit(host.env, [RECORD]);
+    assert.deepEqual(host.changes, [SET_OWN, 'delete drbd-guard-b', RAISE]);
+  });
+
+  it('fails if it cannot remove that guard', async () => {
+    const host = loneHost();
+    host.failing = /--delete-all/;
+    assert.deepEqual([(await commit(host.env, [RECORD])).kind, host.changes], ['failed', [SET_OWN]]);
+  });
+
+  it('keeps that guard if it has met the other node since its boot', async () => {
+    const host = loneHost();
+    noteConnections(host.env, [deviceOf('secondary')]);
+    await commit(host.env, [RECORD]);
+    assert.deepEqual(host.changes, [SET_OWN, RAISE]);
+  });
+});
+
+describe('the release of guards', () => {
+  for (const [state, others] of [
+    ['offline', { b: { online: false } }],
+    ['unclean', { b: { unclean: true } }],
+    ['unknown to Pacemaker', {}],
+  ] as const) {
+    it(`leaves out a node that is ${state}`, async () => {
+      const host = new DrbdHost('primary', { ...TWO_GUARDS, 'drbd-guard-c': 'guarded' });
+      host.nodes = { a: {}, c: {}, ...others };
+      assert.deepEqual([await releaseGuards(host.env), listGuarded(host)], [DONE, ['b']]);
+    });
+  }
+
+  it('writes nothing for a node that has no guard', async () => {
+    const host = new DrbdHost('primary', TWO_GUARDS);
+    assert.deepEqual([await releaseGuards(host.env, 'c'), host.changes], [DONE, []]);
+  });
+
+  it('writes nothing without quorum', async () => {
+    const host = new DrbdHost('primary', TWO_GUARDS);
+    host.pacemaker = 'no quorum';
+    assert.deepEqual([(await releaseGuards(host.env, 'a')).kind, host.changes], ['failed', []]);
+  });
+
+  it('frees no node while the others may still rely on its guard', async () => {
+    const host = new DrbdHost('primary', TWO_GUARDS);
+    host.failing = /--xml-text/;
+    assert.deepEqual([(await releaseGuards(host.env)).kind, listGuarded(host)], ['failed', ['a', 'b']]);
+  });
+
+  it('has nothing to do without Pacemaker', async () => {
+    const host = new DrbdHost('primary');
+    host.pacemaker = 'stopped';
+    assert.deepEqual(await releaseGuards(host.env), DONE);
+  });
+});
