@@ -1,4 +1,4 @@
-// The commands and views with which scenarios and tests act as Pacemaker's administrator.
+// The commands and queries with which scenarios and tests act as Pacemaker's administrator.
 
 import type { SimHost } from '../world/world.ts';
 import { setProperty, writeCib } from './cib.ts';
@@ -12,6 +12,7 @@ import {
   type Configuration,
   type Faults,
   getRecord,
+  listPartitions,
   type Member,
   markChanged,
   type Partition,
@@ -20,9 +21,9 @@ import {
 } from './model.ts';
 
 /** Controls the simulated Pacemaker and shows its state. Node names are Pacemaker's. */
-export interface SimPacemaker extends ConfigurationCommands, NodeCommands, StatusCommands, PacemakerViews {
+export interface SimPacemaker extends ConfigurationCommands, NodeCommands, StatusCommands, PacemakerQueries {
   readonly faults: Faults;
-  /** Corosync forms a new ring with the same members. */
+  /** Makes corosync form a new ring with the same members. */
   formRingAgain(): void;
   setExpectedVotes(host: SimHost, votes: number): void;
 }
@@ -40,7 +41,7 @@ interface ConfigurationCommands {
   ban(resource: ResourceId, node: string): void;
   /** Removes the constraints that `move` and `ban` have added. */
   clear(resource: ResourceId): void;
-  /** Makes so many changes in the copy of the CIB that this node shares with its partition. */
+  /** Makes `count` changes in the copy of the CIB that this node shares with its partition. */
   editCib(node: string, count: number): void;
   setPermanentAttribute(node: string, name: string, value: string | undefined): void;
 }
@@ -54,7 +55,7 @@ interface NodeCommands {
   kill(node: string): void;
   /** Kills corosync, and Pacemaker ends with it. The host continues to run. */
   killWithCorosync(node: string): void;
-  /** Like `killWithCorosync`, and no later boot starts them. */
+  /** Kills corosync and Pacemaker, and prevents later boots from starting them. */
   breakCorosync(node: string): void;
   /** Shuts down Pacemaker, then corosync, then the host. */
   shutdownHost(node: string): void;
@@ -68,14 +69,15 @@ interface NodeCommands {
 interface StatusCommands {
   /** Forgets failures on all nodes and probes failed resources again. Default: all resources. */
   cleanup(resource?: ResourceId): void;
-  /** Like `cleanup`, but probes all resources again, also healthy ones. */
+  /** Forgets failures on all nodes and probes the resources again, including healthy ones. */
   refresh(resource?: ResourceId): void;
   setAttribute(node: string, name: string, value: string | undefined): void;
 }
 
-interface PacemakerViews {
-  /** Where the master role and the clone run, according to the nodes that run them. */
+interface PacemakerQueries {
+  /** Returns the nodes that run the master role, according to their own history. */
   masterOn(): readonly string[];
+  /** Returns the nodes that run the clone, according to their own history. */
   cloneOn(): readonly string[];
   /** Whether `node` is in the same partition as `seenBy`. */
   isMember(node: string, seenBy: string): boolean;
@@ -92,10 +94,10 @@ export function makeSimPacemaker(
 ): Omit<SimPacemaker, 'formRingAgain' | 'setExpectedVotes'> {
   return {
     faults: cluster.faults,
-    ...configurationCommands(cluster, changed),
-    ...nodeCommands(cluster, daemons, changed),
-    ...statusCommands(cluster, changed),
-    ...views(cluster),
+    ...createConfigurationCommands(cluster, changed),
+    ...createNodeCommands(cluster, daemons, changed),
+    ...createStatusCommands(cluster, changed),
+    ...createQueries(cluster),
   };
 }
 
@@ -105,15 +107,12 @@ function findMember({ members }: Cluster, node: string): Member {
   return member;
 }
 
-function partitionsOf({ members }: Cluster): readonly Partition[] {
-  return [...new Set(members.flatMap(({ partition }) => partition ?? []))];
-}
-
-function configurationCommands(
+function createConfigurationCommands(
   cluster: Cluster,
   changed: (partition: Partition) => void,
 ): ConfigurationCommands {
   const { configuration } = cluster;
+
   const edit = (change: () => void): void => {
     change();
     publishConfiguration(cluster, changed);
@@ -125,6 +124,7 @@ function configurationCommands(
   };
   const addRule = (resource: ResourceId, node: string, score: 'prefer' | 'ban'): void =>
     set({ rules: [...configuration.rules, { resource, node: findMember(cluster, node).name, score }] });
+
   return {
     setStandby: (node, isOn) => setPermanent(node, 'standby', isOn ? 'on' : undefined),
     setNodeMaintenance: (node, isOn) => setPermanent(node, 'maintenance', isOn ? 'on' : undefined),
@@ -151,25 +151,28 @@ function publishConfiguration(cluster: Cluster, changed: (partition: Partition) 
   for (const member of members) {
     if (member.pacemaker === 'running' && member.host.on) writeCib(cluster, member);
   }
-  for (const partition of partitionsOf(cluster)) {
+
+  for (const partition of listPartitions(cluster.members)) {
     markChanged(partition);
     // If resources become managed or unmanaged, their monitors start or end at once.
     for (const member of runningMembers(partition, members)) updateMonitors(cluster, member, changed);
   }
-  for (const partition of partitionsOf(cluster)) changed(partition);
+
+  for (const partition of listPartitions(cluster.members)) changed(partition);
 }
 
-function nodeCommands(
+function createNodeCommands(
   cluster: Cluster,
   daemons: Daemons,
   changed: (partition: Partition) => void,
 ): NodeCommands {
   const watcher = { changed, fencedButRunning: (member: Member) => daemons.kill(member) };
+
   return {
-    stop: (node, { corosync: both = true } = {}) => {
+    stop: (node, options) => {
       const member = findMember(cluster, node);
       daemons.stop(member, () => {
-        if (both) daemons.leaveCorosync(member);
+        if (options?.corosync !== false) daemons.leaveCorosync(member);
       });
     },
     start: (node) => daemons.start(findMember(cluster, node)),
@@ -190,10 +193,12 @@ function nodeCommands(
     fence: (node, requester, action = 'off') => {
       const origin = findMember(cluster, requester);
       const client = `stonith_admin.${origin.host.nextPid()}`;
+
       // `stonith_admin` finds no daemon to talk to.
       if (origin.partition === undefined) {
         return cluster.world.log(origin.host, `fencing: ${action} ${node} not requested: no Pacemaker here`);
       }
+
       void fence(cluster, { origin, target: findMember(cluster, node), action, client }, watcher);
     },
     confirm: (node, requester, typed = node) => {
@@ -204,15 +209,15 @@ function nodeCommands(
   };
 }
 
-function statusCommands(cluster: Cluster, changed: (partition: Partition) => void): StatusCommands {
+function createStatusCommands(cluster: Cluster, changed: (partition: Partition) => void): StatusCommands {
   return {
     cleanup: (resource) => {
-      for (const partition of partitionsOf(cluster)) resetFailures(partition, resource, false);
-      for (const partition of partitionsOf(cluster)) changed(partition);
+      for (const partition of listPartitions(cluster.members)) resetFailures(partition, resource, false);
+      for (const partition of listPartitions(cluster.members)) changed(partition);
     },
     refresh: (resource) => {
-      for (const partition of partitionsOf(cluster)) resetFailures(partition, resource, true);
-      for (const partition of partitionsOf(cluster)) changed(partition);
+      for (const partition of listPartitions(cluster.members)) resetFailures(partition, resource, true);
+      for (const partition of listPartitions(cluster.members)) changed(partition);
     },
     setAttribute: (node, name, value) => {
       const member = findMember(cluster, node);
@@ -221,12 +226,13 @@ function statusCommands(cluster: Cluster, changed: (partition: Partition) => voi
       } else {
         member.attributes.set(name, value);
       }
+
       if (member.partition !== undefined) changed(member.partition);
     },
   };
 }
 
-function views(cluster: Cluster): PacemakerViews {
+function createQueries(cluster: Cluster): PacemakerQueries {
   const { configuration, members } = cluster;
   const activeOn = (resource: ResourceId): readonly string[] =>
     members
@@ -251,6 +257,7 @@ function views(cluster: Cluster): PacemakerViews {
       const member = findMember(cluster, node);
       const { partition, pacemaker } = member;
       if (partition === undefined || pacemaker !== 'running') return undefined;
+
       return crmMonText(cluster, partition, member);
     },
   };

@@ -6,15 +6,17 @@ import { type Cluster, type Member, type Partition, runningMembers } from './mod
 
 const POLL_MS = 50;
 
-/** Corosync delivers a message only while the token passes all hosts of the ring. */
+/** Whether the token passes all hosts of the member's ring. Corosync delivers messages only then. */
 function isSettled({ world, members }: Cluster, { host, partition }: Member): boolean {
   const ring = members.filter((peer) => partition?.hosts.includes(peer.host));
   return ring.every((peer) => peer.partition === partition && world.connected(host, peer.host));
 }
 
 /**
- * Applies a change to all members of the partition, also without quorum. `request`: the arguments and the input of
- * cibadmin. Returns false if Pacemaker has ended before Corosync delivered the change.
+ * Applies a change to all members of the partition, even without quorum.
+ *
+ * @param request The arguments and the input of cibadmin.
+ * @returns False if Pacemaker ended before Corosync delivered the change.
  */
 export async function changeCib(
   cluster: Cluster,
@@ -25,23 +27,26 @@ export async function changeCib(
   const { run } = member;
   while (member.run === run && !isSettled(cluster, member)) await cluster.world.clock.sleep(POLL_MS);
   if (member.run !== run || member.partition === undefined) return false;
+
   const sharing = runningMembers(member.partition, cluster.members);
   const before = member.properties;
   for (const [, name = '', value] of request.matchAll(/name=['"]([^'"]+)['"](?: value="([^"]*)")?/g)) {
     if (before.sets.get(PROPERTY_SET_ID)?.get(name) === value) continue;
     setProperty(sharing, PROPERTY_SET_ID, name, value);
-    const short = name.replace(/^ganeti-ha-/, '');
-    cluster.world.log(
-      member.host,
-      `cib: ${short}${value === undefined ? ' is deleted' : `: ${value.split(' ')[0]}`}`,
-    );
+
+    const shortName = name.replace(/^ganeti-ha-/, '');
+    const change = value === undefined ? ' is deleted' : `: ${value.split(' ')[0]}`;
+    cluster.world.log(member.host, `cib: ${shortName}${change}`);
   }
+
   changeConstraint(cluster, member, sharing, request);
   const adminEpoch = /admin_epoch="(\d+)"/.exec(request)?.[1];
   if (adminEpoch !== undefined) {
     for (const peer of sharing) peer.properties = { ...peer.properties, adminEpoch: Number(adminEpoch) };
   }
+
   if (member.properties === before) return true;
+
   for (const peer of sharing) writeCib(cluster, peer);
   changed(member.partition);
   return true;

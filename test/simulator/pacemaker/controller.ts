@@ -23,7 +23,7 @@ const SCHEDULE_MS = 100;
 /** Pause after a failed fencing (measured: one attempt every 2.2 s with a device that takes 1 s). */
 const RETRY_MS = 1_200;
 
-/** Default of stonith-max-attempts. After so many failures Pacemaker does not retry on its own. */
+/** The default of stonith-max-attempts: the number of failures after which Pacemaker stops retrying. */
 const MAX_FENCING_ATTEMPTS = 10;
 
 /** Default of cluster-recheck-interval. */
@@ -42,66 +42,73 @@ export class Controller {
     this.#daemons = daemons;
   }
 
-  /** Call this after each change of a partition. */
+  /** Schedules a new transition. Must be called after each change of a partition. */
   readonly changed = (partition: Partition): void => {
     if (partition.over) return;
     markChanged(partition);
     partition.stale = true;
-    if (!partition.planning) this.#plan(partition, SCHEDULE_MS);
+    if (!partition.planning) this.#scheduleTransition(partition, SCHEDULE_MS);
   };
 
-  #plan(partition: Partition, ms: number): void {
+  #scheduleTransition(partition: Partition, ms: number): void {
     partition.timer?.cancel();
+
     const { clock, polling } = this.#cluster.world;
     // With a dead BMC, the retries of the fencing never end.
     const timers = ms === RETRY_MS ? polling : clock;
     partition.timer = timers.after(ms, () => {
       if (partition.planning || partition.over) return;
+
       partition.planning = true;
       void this.#runTransition(partition).then((nextMs) => {
         partition.planning = false;
-        if (nextMs !== undefined && !partition.over) this.#plan(partition, nextMs);
+        if (nextMs !== undefined && !partition.over) this.#scheduleTransition(partition, nextMs);
       });
     });
   }
 
-  /** Returns the delay until the next transition, in milliseconds. Undefined: wait for a change. */
+  /** Runs one transition. Returns the milliseconds until the next one, or undefined to wait for a change. */
   async #runTransition(partition: Partition): Promise<number | undefined> {
     const changed = this.changed;
     if (!hasLivingDc(partition) || isJoining(partition)) return undefined;
-    await this.#underWay(partition);
+    await this.#waitForRunningActions(partition);
     if (partition.over || !hasLivingDc(partition) || isJoining(partition)) return undefined;
+
     partition.stale = false;
     this.#forgetOldFailures(partition);
     const attempts = new Map(partition.attempts);
-    const wanted = computePlan(partition, this.#cluster.configuration);
-    partition.devices = wanted.devices;
-    if (isEmpty(wanted)) {
+    const plan = computePlan(partition, this.#cluster.configuration);
+    partition.devices = plan.devices;
+    if (isEmpty(plan)) {
       this.#startMonitoring(partition);
       return undefined;
     }
-    await new Transition(this.#cluster, partition, wanted, { changed, ...this.#daemons }).execute();
+
+    await new Transition(this.#cluster, partition, plan, { changed, ...this.#daemons }).execute();
     if (partition.over) return undefined;
     this.#startMonitoring(partition);
+
     const failed = [...partition.attempts].filter(([name, count]) => count > (attempts.get(name) ?? 0));
     if (failed.length === 0) return SCHEDULE_MS;
-    const most = this.#cluster.configuration.fencingWaits ? MAX_ATTEMPTS.value : MAX_FENCING_ATTEMPTS;
-    const givenUp = failed.filter(([, count]) => count >= most);
+    const maxAttempts = this.#cluster.configuration.fencingWaits ? MAX_ATTEMPTS.value : MAX_FENCING_ATTEMPTS;
+    const givenUp = failed.filter(([, count]) => count >= maxAttempts);
     for (const [name, count] of givenUp) {
       this.#cluster.world.log(partition.dc?.host, `fencing: ${name} given up after ${count} attempts`);
     }
+
     if (givenUp.length < failed.length || partition.stale) return RETRY_MS;
     // The next change starts a new attempt, or the periodic recheck if nothing changes.
     this.#scheduleRecheck(partition, RECHECK_MS);
     return undefined;
   }
 
-  /** A transition starts only after the actions of earlier transitions have ended. */
-  async #underWay(partition: Partition): Promise<void> {
+  /** Waits until the actions of earlier transitions have ended. */
+  async #waitForRunningActions(partition: Partition): Promise<void> {
     for (;;) {
       const calls = runningMembers(partition, this.#cluster.members).flatMap((member) => [...member.calls]);
       const waits = [...calls, ...partition.fencingNow.values()];
       if (waits.length === 0 || partition.over) return;
+
       // Actions on a node that has left meanwhile are not waited for.
       const left = new Promise<void>((resolve) => this.#cluster.world.clock.after(LOSS_CHECK_MS, resolve));
       await Promise.race([Promise.all(waits), left]);
@@ -128,15 +135,17 @@ export class Controller {
   #scheduleRecheck(partition: Partition, withinMs?: number): void {
     const { world } = this.#cluster;
     partition.recheck?.cancel();
+
     const nowMs = world.clock.now();
-    const dues = listFailed(partition).map(({ lastFailureMs }) => lastFailureMs + FAILURE_TIMEOUT_MS);
-    if (withinMs !== undefined) dues.push(nowMs + withinMs);
-    if (dues.length === 0) return;
-    partition.recheck = world.clock.after(Math.min(...dues) - nowMs, () => this.changed(partition));
+    const dueTimesMs = listFailed(partition).map(({ lastFailureMs }) => lastFailureMs + FAILURE_TIMEOUT_MS);
+    if (withinMs !== undefined) dueTimesMs.push(nowMs + withinMs);
+    if (dueTimesMs.length === 0) return;
+
+    partition.recheck = world.clock.after(Math.min(...dueTimesMs) - nowMs, () => this.changed(partition));
   }
 }
 
-/** The records with a fail count. Both resources have a `failure-timeout`. */
+/** Returns the records with a fail count. Both resources have a `failure-timeout`. */
 function listFailed({ nodes }: Partition): readonly ResourceRecord[] {
   return [...nodes.values()]
     .flatMap(({ history }) => RESOURCES.map((resource) => getRecord(history, resource)))
@@ -156,7 +165,9 @@ export function resetFailures(
     for (const resource of selected === undefined ? RESOURCES : [selected]) {
       const recorded = getRecord(history, resource);
       const { failed, failCount, banned, fatal, stopFailed } = recorded;
-      if (!isRefresh && !failed && failCount === 0 && !banned && !fatal && !stopFailed) continue;
+      const hasFailure = failed || failCount !== 0 || banned || fatal || stopFailed;
+      if (!isRefresh && !hasFailure) continue;
+
       const noFailures = {
         probed: false,
         failCount: 0,
@@ -171,7 +182,7 @@ export function resetFailures(
   partition.attempts.clear();
 }
 
-/** The DC computes no transition while a node is joining. The end of the join is a change, and triggers one. */
+/** Whether a node is joining. The DC computes no transition until the end of the join triggers one. */
 function isJoining({ nodes }: Partition): boolean {
   return [...nodes.values()].some(({ join, crmd }) => join === 'pending' && crmd);
 }

@@ -11,7 +11,10 @@ interface VoteOptions {
   readonly lastManStanding: boolean;
 }
 
-/** Whether these votes are a quorum. `hasSeenAll`: `wait_for_all` is satisfied, all nodes were members together once. */
+/**
+ * Whether these votes are a quorum. `hasSeenAll` says that all nodes were once members together, which
+ * satisfies `wait_for_all`.
+ */
 export function hasQuorum(
   options: VoteOptions,
   votes: number,
@@ -61,9 +64,9 @@ export interface CorosyncMembership {
 
 export interface Corosync {
   start(host: SimHost): void;
-  /** A clean stop: the other hosts know of it at once. */
+  /** Stops corosync cleanly. The other hosts notice at once. */
   stop(host: SimHost): void;
-  /** A sudden death: the other hosts notice it only after the token timeout. */
+  /** Kills corosync. The other hosts notice only after the token timeout. */
   kill(host: SimHost): void;
 }
 
@@ -75,16 +78,19 @@ interface CorosyncOptions extends VoteOptions {
 }
 
 interface MembershipListener {
-  /** `restarted`: hosts whose corosync was restarted since the previous membership was formed. */
+  /** Called for each new membership, with the hosts whose corosync has restarted since the previous one. */
   formed(membership: CorosyncMembership, restarted: readonly SimHost[]): void;
 }
 
-/** The default of corosync.conf(5): 3000 ms, and 650 ms more (`token_coefficient`) for each node beyond two. */
+/**
+ * Returns the default token timeout of corosync.conf(5): 3000 ms, plus 650 ms (`token_coefficient`) for each
+ * node beyond two.
+ */
 export function defaultTokenMs(hosts: number): number {
   return 3_000 + 650 * Math.max(0, hosts - 2);
 }
 
-/** Hosts that join or stop cleanly change the membership this fast. Only an unreachable host costs the two timeouts. */
+/** The time to form a membership after a join or a clean stop, neither of which waits for a timeout. */
 const AGREEMENT_MS = 150;
 
 /** The default of `last_man_standing_window` in votequorum(5). */
@@ -98,7 +104,8 @@ interface Daemon {
   membership: CorosyncMembership | undefined;
   /** The `run` of each member when the membership was formed. */
   runs: ReadonlyMap<SimHost, number>;
-  due: number | undefined;
+  /** The time at which the next membership forms, if one is pending. */
+  dueMs: number | undefined;
   allSeen: boolean;
   expectedVotes: number;
   lastSequence: number;
@@ -119,9 +126,11 @@ export class SimCorosync implements Corosync {
     this.#world = world;
     this.#options = options;
     this.#listener = listener;
+
     const listed = options.hosts ?? world.hosts;
-    this.#daemons = listed.map((host) => newDaemon(host, listed.length));
+    this.#daemons = listed.map((host) => createDaemon(host, listed.length));
     this.#byHost = new Map(this.#daemons.map((daemon) => [daemon.host, daemon]));
+
     const conf = buildCorosyncConf(
       options,
       options.tokenMs,
@@ -135,36 +144,42 @@ export class SimCorosync implements Corosync {
     });
   }
 
-  /** `quorum.cancel_wait_for_all`. The real one keeps its ring, and only recounts the votes. */
+  /** Simulates `quorum.cancel_wait_for_all` with a new ring. The real corosync only recounts the votes. */
   cancelWaitForAll(host: SimHost): void {
-    const component = this.#componentOf(host);
+    const component = this.#findComponent(host);
     if (component === undefined || component.some(({ allSeen }) => allSeen)) return;
+
     for (const daemon of component) daemon.allSeen = true;
     this.#form(component);
   }
 
-  /** `corosync-quorumtool -e`. The real one keeps its ring, and only recounts the votes. */
+  /** Simulates `corosync-quorumtool -e` with a new ring. The real corosync only recounts the votes. */
   setExpectedVotes(host: SimHost, votes: number): void {
-    const component = this.#componentOf(host);
+    const component = this.#findComponent(host);
     if (component === undefined) return;
+
     for (const daemon of component) daemon.expectedVotes = votes;
     this.#form(component);
   }
 
-  #componentOf(host: SimHost): readonly Daemon[] | undefined {
-    return this.#components().find((daemons) => daemons.some((daemon) => daemon.host === host));
+  #findComponent(host: SimHost): readonly Daemon[] | undefined {
+    return this.#listComponents().find((daemons) => daemons.some((daemon) => daemon.host === host));
   }
 
   /** Forms each membership again with the same hosts, as corosync does while a link works in one direction only. */
   formAgain(): void {
-    for (const component of this.#components().filter(isSettled)) this.#form(component);
+    for (const component of this.#listComponents().filter(isSettled)) this.#form(component);
   }
 
-  #runningOf(hosts: readonly SimHost[]): readonly Daemon[] {
-    return hosts.flatMap((host) => this.#byHost.get(host) ?? []).filter(isUp);
+  #listRunning(hosts: readonly SimHost[]): readonly Daemon[] {
+    return hosts
+      .map((host) => this.#byHost.get(host))
+      .filter((daemon) => daemon !== undefined)
+      .filter(isUp);
   }
 
-  #components(): readonly (readonly Daemon[])[] {
+  /** Groups the running daemons into sets that can reach each other. */
+  #listComponents(): readonly (readonly Daemon[])[] {
     const open = new Set(this.#daemons.filter(isUp));
     const found: Daemon[][] = [];
     for (const first of open) {
@@ -176,11 +191,12 @@ export class SimCorosync implements Corosync {
   }
 
   /**
-   * When these hosts form a new membership. If a host is unreachable, they wait for the token timeout and then the
-   * consensus timeout. A host that joins meanwhile ends the first wait.
+   * Returns the time at which these hosts form a new membership. If a host is unreachable, they wait for the
+   * token timeout and then the consensus timeout. A host that joins meanwhile ends the first wait.
    */
-  #dueOf(component: readonly Daemon[]): number | undefined {
+  #computeDueMs(component: readonly Daemon[]): number | undefined {
     if (isSettled(component)) return undefined;
+
     const nowMs = this.#world.clock.now();
     const hasUnresponsive = component.some(({ membership }) =>
       membership?.hosts.some(
@@ -188,33 +204,37 @@ export class SimCorosync implements Corosync {
       ),
     );
     if (!hasUnresponsive) return nowMs + AGREEMENT_MS;
-    const known = component.flatMap(({ due }) => due ?? []);
-    if (known.length === 0) return nowMs + Math.round(2.2 * this.#options.tokenMs);
-    const hasNewcomer = component.some(({ due }) => due === undefined);
-    return Math.min(...known, ...(hasNewcomer ? [nowMs + Math.round(1.2 * this.#options.tokenMs)] : []));
+
+    const dueTimesMs = listDueTimes(component);
+    if (dueTimesMs.length === 0) return nowMs + Math.round(2.2 * this.#options.tokenMs);
+
+    const hasNewcomer = component.some(({ dueMs }) => dueMs === undefined);
+    if (hasNewcomer) dueTimesMs.push(nowMs + Math.round(1.2 * this.#options.tokenMs));
+    return Math.min(...dueTimesMs);
   }
 
   #updateDueTimes(): void {
-    for (const component of this.#components()) {
-      const due = this.#dueOf(component);
-      for (const daemon of component) daemon.due = due;
+    for (const component of this.#listComponents()) {
+      const dueMs = this.#computeDueMs(component);
+      for (const daemon of component) daemon.dueMs = dueMs;
     }
     this.#setTimer();
   }
 
   #setTimer(): void {
     this.#timer?.cancel();
-    const dues = this.#daemons.filter(isUp).flatMap(({ due }) => due ?? []);
-    if (dues.length === 0) return;
-    this.#timer = this.#world.clock.after(Math.min(...dues) - this.#world.clock.now(), () =>
+    const dueTimesMs = listDueTimes(this.#daemons.filter(isUp));
+    if (dueTimesMs.length === 0) return;
+
+    this.#timer = this.#world.clock.after(Math.min(...dueTimesMs) - this.#world.clock.now(), () =>
       this.#formDueMemberships(),
     );
   }
 
   #formDueMemberships(): void {
     const nowMs = this.#world.clock.now();
-    for (const component of this.#components()) {
-      if (component.some(({ due }) => due !== undefined && due <= nowMs)) this.#form(component);
+    for (const component of this.#listComponents()) {
+      if (component.some(({ dueMs }) => dueMs !== undefined && dueMs <= nowMs)) this.#form(component);
     }
     this.#setTimer();
   }
@@ -225,6 +245,7 @@ export class SimCorosync implements Corosync {
       .map(({ host }) => host);
     const sequence = Math.max(...component.map(({ lastSequence }) => lastSequence)) + 4;
     const runs = new Map(component.map(({ host, run }) => [host, run]));
+
     const hasSeenAll =
       component.length === this.#daemons.length || component.some((daemon) => daemon.allSeen);
     const expectedVotes = Math.max(component.length, ...component.map((daemon) => daemon.expectedVotes));
@@ -235,17 +256,19 @@ export class SimCorosync implements Corosync {
       quorate: isQuorate,
       neededVotes: countNeededVotes(this.#options, expectedVotes),
     };
+
     for (const daemon of component) {
       update(daemon, {
         membership,
         runs,
-        due: undefined,
+        dueMs: undefined,
         allSeen: hasSeenAll,
         expectedVotes,
         lastSequence: sequence,
       });
       storeSequence(daemon, this.#world.hosts.indexOf(daemon.host) + 1);
     }
+
     this.#listener.formed(membership, restarted);
     if (this.#options.lastManStanding) {
       this.#world.clock.after(LAST_MAN_STANDING_MS, () => this.#lowerExpectedVotes(membership));
@@ -253,7 +276,9 @@ export class SimCorosync implements Corosync {
   }
 
   #lowerExpectedVotes(membership: CorosyncMembership): void {
-    const remaining = this.#runningOf(membership.hosts).filter((daemon) => daemon.membership === membership);
+    const remaining = this.#listRunning(membership.hosts).filter(
+      (daemon) => daemon.membership === membership,
+    );
     if (!membership.quorate || remaining.length !== membership.hosts.length || remaining.length < 2) return;
     for (const daemon of remaining) daemon.expectedVotes = remaining.length;
   }
@@ -262,12 +287,13 @@ export class SimCorosync implements Corosync {
     const daemon = this.#byHost.get(host);
     if (daemon === undefined) return;
     // `lastSequence` stays, because corosync keeps it on disk: each new ring id must be higher than all earlier ones.
-    update(daemon, { running: false, membership: undefined, runs: new Map(), due: undefined });
+    update(daemon, { running: false, membership: undefined, runs: new Map(), dueMs: undefined });
   }
 
   start(host: SimHost): void {
     const daemon = this.#byHost.get(host);
     if (daemon === undefined || daemon.running || !host.on) return;
+
     const expectedVotes = this.#daemons.length;
     update(daemon, { running: true, run: daemon.run + 1, allSeen: false, expectedVotes });
     this.#cleanlyStopped.delete(host);
@@ -286,18 +312,22 @@ export class SimCorosync implements Corosync {
   }
 }
 
-function newDaemon(host: SimHost, expectedVotes: number): Daemon {
+function createDaemon(host: SimHost, expectedVotes: number): Daemon {
   return {
     host,
     running: false,
     run: 0,
     membership: undefined,
     runs: new Map(),
-    due: undefined,
+    dueMs: undefined,
     allSeen: false,
     expectedVotes,
     lastSequence: 0,
   };
+}
+
+function listDueTimes(daemons: readonly Daemon[]): number[] {
+  return daemons.map(({ dueMs }) => dueMs).filter((dueMs) => dueMs !== undefined);
 }
 
 function isUp({ running, host }: Daemon): boolean {

@@ -23,8 +23,8 @@ import { formatQuorumStatus, formatTimeouts } from './quorumtool.ts';
 import { nodeStatesXml } from './remote.ts';
 import { countDevices } from './scheduler.ts';
 
-/** The output of `crm_mon --exclude=all --include=resources,bans,failcounts` (2.1.5) in this partition. */
-function crmMonResourcesXml({ nodes }: Partition, configuration: Configuration): string {
+/** Returns the output of `crm_mon --exclude=all --include=resources,bans,failcounts` (Pacemaker 2.1.5). */
+function formatResourceStatus({ nodes }: Partition, configuration: Configuration): string {
   const isPromotable = configuration.masterForm === 'promotable';
   const active = (resource: ResourceId): readonly NodeStatus[] =>
     // Without fencing, Pacemaker takes the resources of a lost node for stopped (unpack.c, unpack_node_history).
@@ -37,28 +37,33 @@ function crmMonResourcesXml({ nodes }: Partition, configuration: Configuration):
     if (!isPromotable) return 'Started';
     return getRecord(history, 'ganeti-master').promoted ? 'Promoted' : 'Unpromoted';
   };
+
   const clones = active('ganeti-node').map((nodeStatus) =>
-    instance('ganeti-node', 'ganeti-node', 'Started', nodeStatus),
+    formatInstance('ganeti-node', 'ganeti-node', 'Started', nodeStatus),
   );
   const agent = isPromotable ? 'ganeti-master-promotable' : 'ganeti-master';
   const disabled = configuration.disabled.has('ganeti-master') ? '" target_role="Stopped' : '';
-  const stopped = instance('ganeti-master', agent, `Stopped${disabled}`, undefined);
+  const stopped = formatInstance('ganeti-master', agent, `Stopped${disabled}`, undefined);
   const found = active('ganeti-master').map((nodeStatus) =>
-    instance('ganeti-master', agent, roleOf(nodeStatus), nodeStatus),
+    formatInstance('ganeti-master', agent, roleOf(nodeStatus), nodeStatus),
   );
   const masters = found.length === 0 ? [stopped] : found;
+
   return `<pacemaker-result api-version="2.25" request="crm_mon --one-shot --output-as=xml --exclude=all --include=resources,bans,failcounts">
   <resources>
-${clone('ganeti-node-clone', false, clones)}
-${isPromotable ? clone('ganeti-master-clone', true, masters) : masters.join('\n')}
+${formatClone('ganeti-node-clone', false, clones)}
+${isPromotable ? formatClone('ganeti-master-clone', true, masters) : masters.join('\n')}
   </resources>
-${failuresXml([...nodes.values()], configuration)}${bansXml([...nodes.values()], configuration)}  <status code="0" message="OK"/>
+${formatFailures([...nodes.values()], configuration)}${formatBans([...nodes.values()], configuration)}  <status code="0" message="OK"/>
 </pacemaker-result>
 `;
 }
 
-/** The ban of the location rule on `ganeti-master-candidate` has the id of that rule (seen with 3.0.0). */
-function bansXml(nodes: readonly NodeStatus[], { rules }: Configuration): string {
+/**
+ * Returns the bans section. The ban from the location rule on `ganeti-master-candidate` has the id of that
+ * rule (observed with Pacemaker 3.0.0).
+ */
+function formatBans(nodes: readonly NodeStatus[], { rules }: Configuration): string {
   const banXml = (id: string, resource: string, node: string): string =>
     `    <ban id="${id}" resource="${resource}" node="${node}" weight="-1000000" promoted-only="false"/>\n`;
   const byHand = rules
@@ -67,35 +72,44 @@ function bansXml(nodes: readonly NodeStatus[], { rules }: Configuration): string
   const byRule = nodes
     .filter(({ member }) => member.attributes.get('ganeti-master-candidate') === 'false')
     .map(({ member }) => banXml('location-ganeti-master-rule', 'ganeti-master', member.name));
+
   return `  <bans>\n${[...byHand, ...byRule].join('')}  </bans>\n`;
 }
 
-function failuresXml(nodes: readonly NodeStatus[], { migrationThreshold }: Configuration): string {
+function formatFailures(nodes: readonly NodeStatus[], { migrationThreshold }: Configuration): string {
   const lines = nodes.map(({ member, history }) => {
     const { failCount } = getRecord(history, 'ganeti-master');
     const failed = `<resource_history id="ganeti-master" migration-threshold="${migrationThreshold}" fail-count="${failCount}"/>`;
     return failCount === 0 ? '' : `    <node name="${member.name}">${failed}</node>\n`;
   });
+
   const reasons = nodes.map(({ member, history }) => {
     const { failCount, lastFailure } = getRecord(history, 'ganeti-master');
     if (failCount === 0 || lastFailure === undefined) return '';
     return `    <failure op_key="ganeti-master_${lastFailure.action}_0" node="${member.name}" exitreason="${escapeXml(lastFailure.reason)}"/>\n`;
   });
+
   return `  <node_history>\n${lines.join('')}  </node_history>\n  <failures>\n${reasons.join('')}  </failures>\n`;
 }
 
-function clone(id: string, isMultiState: boolean, instances: readonly string[]): string {
+function formatClone(id: string, isMultiState: boolean, instances: readonly string[]): string {
   return `    <clone id="${id}" multi_state="${isMultiState}" unique="false" managed="true" disabled="false" failed="false" failure_ignored="false">
 ${instances.join('\n')}
     </clone>`;
 }
 
-function instance(id: ResourceId, agent: string, role: string, location: NodeStatus | undefined): string {
+function formatInstance(
+  id: ResourceId,
+  agent: string,
+  role: string,
+  location: NodeStatus | undefined,
+): string {
   const head = `<resource id="${id}" resource_agent="ocf:ganeti:${agent}" role="${role}" active="${location !== undefined}"`;
   const isBlocked = location !== undefined && getRecord(location.history, id).stopFailed;
   const hasFailed = isBlocked || (location !== undefined && getRecord(location.history, id).failed);
   const flags = `orphaned="false" blocked="${isBlocked}" managed="true" failed="${hasFailed}" failure_ignored="false" nodes_running_on`;
   if (location === undefined) return `    ${head} ${flags}="0"/>`;
+
   const { name, id: number } = location.member;
   return `    ${head} ${flags}="1">
       <node name="${name}" id="${number}" cached="true"/>
@@ -118,10 +132,10 @@ const DISCONNECTED = `<pacemaker-result api-version="2.25" request="${REQUEST}">
 `;
 
 /**
- * The output of crm_mon on this member (2.1.5). Nodes come from the partition's status section, fencing events from
- * the member's own history.
+ * Returns the output of crm_mon on this member (Pacemaker 2.1.5). Nodes come from the partition's status
+ * section, fencing events from the member's own history.
  */
-function crmMonXml(
+function formatNodeStatus(
   partition: Partition,
   configuration: Configuration,
   member: Member,
@@ -133,66 +147,76 @@ function crmMonXml(
     dc === undefined
       ? '<current_dc present="false"/>'
       : `<current_dc present="true" version="${VERSION}" name="${dc.name}" id="${dc.id}" with_quorum="${quorate}" mixed_version="false"/>`;
+
   return `<pacemaker-result api-version="2.25" request="${REQUEST}">
-  <pacemakerd sys_from="pacemakerd" state="running" last_updated="${timeText(SCENARIO_START_MS + nowMs)}"/>
+  <pacemakerd sys_from="pacemakerd" state="running" last_updated="${formatTime(SCENARIO_START_MS + nowMs)}"/>
   <summary>
     ${currentDc}
     <cluster_options stonith-enabled="${configuration.stonithEnabled}" symmetric-cluster="true" no-quorum-policy="stop" maintenance-mode="${configuration.maintenanceMode}" stop-all-resources="false" stonith-timeout-ms="60000" priority-fencing-delay-ms="0"/>
   </summary>
   <nodes>
-${nodes.map((status) => nodeLine(status, configuration, partition)).join('\n')}
+${nodes.map((status) => formatNode(status, configuration, partition)).join('\n')}
   </nodes>
-${attributesXml(nodes, configuration)}${historyXml(member.fencings)}  <status code="0" message="OK"/>
+${formatAttributes(nodes, configuration)}${formatFencingHistory(member.fencings)}  <status code="0" message="OK"/>
 </pacemaker-result>
 `;
 }
 
-function nodeLine(status: NodeStatus, configuration: Configuration, { dc, devices }: Partition): string {
+function formatNode(status: NodeStatus, configuration: Configuration, { dc, devices }: Partition): string {
   const { member, history, crmd, inCcm } = status;
   const flags = flagsOf(status, configuration);
   const agents = RESOURCES.filter((resource) => getRecord(history, resource).active).length;
   const active = flags.counts ? agents + countDevices(devices, member.name) : 0;
-  const featureSet = crmd ? ' feature_set="3.16.1"' : inCcm ? ' feature_set="&lt;3.15.1"' : '';
+  const version = crmd ? '3.16.1' : '&lt;3.15.1';
+  const featureSet = crmd || inCcm ? ` feature_set="${version}"` : '';
+
   return `    <node name="${member.name}" id="${member.id}" online="${flags.online || status.connecting === true}" standby="${flags.standby}" standby_onfail="false" maintenance="${flags.maintenance}" pending="${flags.pending}" unclean="${flags.unclean}" health="green"${featureSet} shutdown="${flags.shutdown}" expected_up="${flags.expectedUp}" is_dc="${member === dc}" resources_running="${active}" type="${member.isRemote ? 'remote' : 'member'}"/>`;
 }
 
-/** crm_mon lists attributes of online nodes only, and never `standby` (pe_output.c, node_attribute_list). */
-function attributesXml(nodes: readonly NodeStatus[], configuration: Configuration): string {
-  const shown = nodes.flatMap((status) => {
-    if (!flagsOf(status, configuration).online || !status.crmd) return [];
+/**
+ * Returns the node attributes section. crm_mon lists attributes of online nodes only, and never `standby`
+ * (pe_output.c, node_attribute_list).
+ */
+function formatAttributes(nodes: readonly NodeStatus[], configuration: Configuration): string {
+  const shown: string[] = [];
+  for (const status of nodes) {
+    if (!flagsOf(status, configuration).online || !status.crmd) continue;
+
     const { member } = status;
     const permanent = configuration.permanent.get(member.name) ?? new Map<string, string>();
     const all = [...permanent, ...member.attributes].filter(([name]) => name !== 'standby').toSorted();
-    if (all.length === 0) return [];
+    if (all.length === 0) continue;
+
     const lines = all.map(
       ([name, value]) => `      <attribute name="${escapeXml(name)}" value="${escapeXml(value)}"/>`,
     );
-    return [`    <node name="${member.name}">\n${lines.join('\n')}\n    </node>`];
-  });
+    shown.push(`    <node name="${member.name}">\n${lines.join('\n')}\n    </node>`);
+  }
+
   return shown.length === 0 ? '' : `  <node_attributes>\n${shown.join('\n')}\n  </node_attributes>\n`;
 }
 
-/** Pending fencing events come first, then the newest. */
-function historyXml(fencings: readonly FencingEvent[]): string {
+/** Returns the fencing history section, with pending events first and then the newest. */
+function formatFencingHistory(fencings: readonly FencingEvent[]): string {
   if (fencings.length === 0) return '';
   const sorted = fencings.toReversed();
   const ordered = [
     ...sorted.filter(({ status }) => status === 'pending'),
     ...sorted.filter(({ status }) => status !== 'pending'),
   ];
-  return `  <fence_history>\n${ordered.map(eventLine).join('\n')}\n  </fence_history>\n`;
+  return `  <fence_history>\n${ordered.map(formatFencingEvent).join('\n')}\n  </fence_history>\n`;
 }
 
-function eventLine(event: FencingEvent): string {
+function formatFencingEvent(event: FencingEvent): string {
   const { action, target, client, origin, status, delegate, completedMs } = event;
   const end =
     completedMs === undefined
       ? ' extended-status="0"'
-      : ` delegate="${delegate}" completed="${timeText(completedMs)}"`;
+      : ` delegate="${delegate}" completed="${formatTime(completedMs)}"`;
   return `    <fence_event action="${action}" target="${target}" client="${client}" origin="${origin}" status="${status}"${end}/>`;
 }
 
-function timeText(ms: number): string {
+function formatTime(ms: number): string {
   return `${new Date(ms).toISOString().slice(0, 19).replace('T', ' ')}Z`;
 }
 
@@ -203,7 +227,7 @@ const EXIT_NO_QUORUM = 106;
 
 const EXIT_USAGE = 64;
 
-/** How long these programs take on an idle machine. */
+/** How long crm_mon takes on an idle machine. */
 const CRM_MON_MS = 25;
 
 const SMALL_PROGRAM_MS = 10;
@@ -222,7 +246,7 @@ export function addCrmPrograms(
   const memberOf = (host: SimHost): Member | undefined =>
     members.find((peer) => peer.host === host && peer.pacemaker === 'running');
 
-  const program = (
+  const addProgram = (
     name: string,
     takesMs: number,
     answer: (call: ProgramCall) => Outcome | Promise<Outcome>,
@@ -233,6 +257,7 @@ export function addCrmPrograms(
       if (fault === 'hang') return await new Promise<never>(() => {});
       await world.clock.sleep(takesMs);
       if (fault === 'fail') return exited(1, '', `${name}: Connection timed out`);
+
       const member = memberOf(host);
       if (member?.partition === undefined) {
         return exited(EXIT_DISCONNECTED, disconnected, `error: ${name}: Not connected`);
@@ -242,27 +267,27 @@ export function addCrmPrograms(
     });
   };
 
-  program('crm_mon', CRM_MON_MS, runCrmMon, DISCONNECTED);
-  program('crm_node', SMALL_PROGRAM_MS, runCrmNode);
-  program('corosync-quorumtool', SMALL_PROGRAM_MS, ({ partition }) =>
+  addProgram('crm_mon', CRM_MON_MS, runCrmMon, DISCONNECTED);
+  addProgram('crm_node', SMALL_PROGRAM_MS, runCrmNode);
+  addProgram('corosync-quorumtool', SMALL_PROGRAM_MS, ({ partition }) =>
     exited(0, formatQuorumStatus(cluster, partition)),
   );
-  program('corosync-cmapctl', SMALL_PROGRAM_MS, ({ member, args }) => {
+  addProgram('corosync-cmapctl', SMALL_PROGRAM_MS, ({ member, args }) => {
     if (args.includes('quorum.cancel_wait_for_all')) cancelWaitForAll(member.host);
     return exited(0, formatTimeouts(cluster));
   });
-  program('attrd_updater', SMALL_PROGRAM_MS, runAttrdUpdater);
-  program('crm_attribute', SMALL_PROGRAM_MS, runCrmAttribute);
-  program('cibadmin', SMALL_PROGRAM_MS, runCibadmin);
-  program('pkill', SMALL_PROGRAM_MS, ({ member, args }) => {
+  addProgram('attrd_updater', SMALL_PROGRAM_MS, runAttrdUpdater);
+  addProgram('crm_attribute', SMALL_PROGRAM_MS, runCrmAttribute);
+  addProgram('cibadmin', SMALL_PROGRAM_MS, runCibadmin);
+  addProgram('pkill', SMALL_PROGRAM_MS, ({ member, args }) => {
     if (args.includes('-PIPE') && args.includes('pacemaker-based')) member.unwrittenRun = undefined;
     return exited(0, '');
   });
-  program('crm_simulate', CRM_MON_MS, ({ partition, args }) =>
+  addProgram('crm_simulate', CRM_MON_MS, ({ partition, args }) =>
     exited(0, simulateFailure(cluster, partition, args)),
   );
-  program('crm_resource', SMALL_PROGRAM_MS, (call) => runCrmResource(call, cleanUp));
-  program('crmadmin', SMALL_PROGRAM_MS, runCrmadmin);
+  addProgram('crm_resource', SMALL_PROGRAM_MS, (call) => runCrmResource(call, cleanUp));
+  addProgram('crmadmin', SMALL_PROGRAM_MS, runCrmadmin);
 }
 
 /** One run of a program on a member. */
@@ -278,7 +303,7 @@ interface ProgramCall {
 
 function runCrmMon({ cluster, member, partition, args }: ProgramCall): Outcome {
   return args.some((word) => /^--include=.*\bresources/.test(word))
-    ? exited(0, crmMonResourcesXml(partition, cluster.configuration))
+    ? exited(0, formatResourceStatus(partition, cluster.configuration))
     : exited(0, crmMonText(cluster, partition, member));
 }
 
@@ -288,7 +313,7 @@ function runCrmNode({ cluster, member, partition, args }: ProgramCall): Outcome 
     case '-l':
       return exited(
         0,
-        cluster.members.map((peer) => (peer.isRemote ? '' : crmNodeLine(partition, peer))).join(''),
+        cluster.members.map((peer) => (peer.isRemote ? '' : formatCrmNodeLine(partition, peer))).join(''),
       );
     case '--quorum':
     case '-q':
@@ -303,31 +328,33 @@ function runCrmNode({ cluster, member, partition, args }: ProgramCall): Outcome 
 
 function runAttrdUpdater(call: ProgramCall): Outcome {
   const { member, args } = call;
-  const options = optionsOf(args);
+  const options = parseOptions(args);
   const name = options.get('--name') ?? options.get('-n');
   const node = options.get('--node') ?? options.get('-N') ?? member.name;
   const value = options.get('--update') ?? options.get('-U');
   const isDeleting = args.includes('--delete') || args.includes('-D');
   if (name === undefined || (value === undefined && !isDeleting)) return exited(EXIT_USAGE, '', 'usage');
+
   setAttribute(call, node, name, isDeleting ? undefined : value);
   return exited(0, '');
 }
 
 function runCrmAttribute(call: ProgramCall): Outcome {
   const { cluster, member, partition, args, changed, setPermanent } = call;
-  const options = optionsOf(args);
+  const options = parseOptions(args);
   const promotion = options.get('--promotion');
   const name = promotion === undefined ? options.get('--name') : `master-${promotion}`;
   const value = options.get('--update');
   const isDeleting = args.includes('--delete');
   if (name === undefined || (value === undefined && !isDeleting)) return exited(EXIT_USAGE, '', 'usage');
+
   if (options.get('--type') === 'crm_config') {
     const set = options.get('--set-name') ?? 'cib-bootstrap-options';
-    const now = member.partition ?? partition;
-    const sharing = runningMembers(now, cluster.members);
+    const currentPartition = member.partition ?? partition;
+    const sharing = runningMembers(currentPartition, cluster.members);
     setProperty(sharing, set, name, value);
     for (const peer of sharing) writeCib(cluster, peer);
-    changed(now);
+    changed(currentPartition);
   } else if (name === 'standby' && options.get('--lifetime') !== 'reboot') {
     setPermanent(options.get('--node') ?? member.name, name, value);
   } else {
@@ -338,13 +365,13 @@ function runCrmAttribute(call: ProgramCall): Outcome {
 
 function runCrmadmin({ partition: { dc, planning }, args }: ProgramCall): Outcome {
   if (dc === undefined) return exited(1, '', 'no DC');
-  return exited(0, args.includes('--dc_lookup') ? dc.name : planning ? 'S_TRANSITION_ENGINE' : 'S_IDLE');
+  if (args.includes('--dc_lookup')) return exited(0, dc.name);
+  return exited(0, planning ? 'S_TRANSITION_ENGINE' : 'S_IDLE');
 }
 
 async function runChange({ cluster, member, args, input, changed }: ProgramCall): Promise<Outcome> {
-  return (await changeCib(cluster, member, [...args, input].join(' '), changed))
-    ? exited(0, '')
-    : exited(EXIT_DISCONNECTED, '', 'error: cibadmin: Not connected');
+  const isApplied = await changeCib(cluster, member, [...args, input].join(' '), changed);
+  return isApplied ? exited(0, '') : exited(EXIT_DISCONNECTED, '', 'error: cibadmin: Not connected');
 }
 
 function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
@@ -352,20 +379,18 @@ function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
   if (['--modify', '--delete', '--delete-all'].some((option) => args.includes(option))) {
     return runChange(call);
   }
+  if (!args.includes('--query')) return exited(EXIT_USAGE, '', 'usage');
+
   if (args.join() === '--query,--no-children') {
     return exited(0, `<cib admin_epoch="${member.properties.adminEpoch}"/>`);
   }
   if (args.join() === '--query' && !member.isRemote) return exited(0, cibXml(cluster, member));
-  return args.includes('--query')
-    ? exited(
-        0,
-        args.includes('--xpath') ? nodeStatesXml(partition) : crmConfigXml(cluster.configuration, member),
-      )
-    : exited(EXIT_USAGE, '', 'usage');
+  if (args.includes('--xpath')) return exited(0, nodeStatesXml(partition));
+  return exited(0, crmConfigXml(cluster.configuration, member));
 }
 
 function runCrmResource({ args }: ProgramCall, cleanUp: (resource: ResourceId) => void): Outcome {
-  const resource = RESOURCES.find((id) => id === optionsOf(args).get('--resource'));
+  const resource = RESOURCES.find((id) => id === parseOptions(args).get('--resource'));
   if (args.includes('--cleanup') && resource !== undefined) {
     cleanUp(resource);
     return exited(0, '');
@@ -373,7 +398,7 @@ function runCrmResource({ args }: ProgramCall, cleanUp: (resource: ResourceId) =
   return exited(EXIT_USAGE, '', 'usage');
 }
 
-/** attrd keeps no attributes of a node outside this partition. */
+/** Sets or deletes a transient attribute. As in attrd, nodes outside this partition are ignored. */
 function setAttribute(
   { cluster, partition, changed }: ProgramCall,
   node: string,
@@ -382,6 +407,7 @@ function setAttribute(
 ): void {
   const target = cluster.members.find((peer) => peer.name === node);
   if (target?.partition !== partition || target.attributes.get(name) === value) return;
+
   if (value === undefined) {
     target.attributes.delete(name);
   } else {
@@ -395,19 +421,20 @@ export function crmMonText(cluster: Cluster, partition: Partition, member: Membe
   const { configuration, world } = cluster;
   const newest = member.fencings.at(-1);
   const key = `${partition.version} ${configuration.epoch} ${member.fencings.length} ${newest?.status} ${newest?.completedMs}`;
+
   if (partition.crmMon?.key !== key) {
-    const text = crmMonXml(partition, configuration, member, world.clock.now());
+    const text = formatNodeStatus(partition, configuration, member, world.clock.now());
     partition.crmMon = { key, text };
   }
   return partition.crmMon.text;
 }
 
-function crmNodeLine(partition: Partition, { id, name, host }: Member): string {
+function formatCrmNodeLine(partition: Partition, { id, name, host }: Member): string {
   return `${id} ${name} ${partition.hosts.includes(host) ? 'member' : 'lost'}\n`;
 }
 
 /** Reads `--name value` and `--name=value`. */
-function optionsOf(args: readonly string[]): ReadonlyMap<string, string> {
+function parseOptions(args: readonly string[]): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   args.forEach((word, index) => {
     const equals = word.indexOf('=');
@@ -421,6 +448,7 @@ function optionsOf(args: readonly string[]): ReadonlyMap<string, string> {
   return found;
 }
 
+/** Returns the outcome of a program that exited with this code and output. */
 export function exited(code: number, stdout: string, stderr = ''): Outcome {
   return { kind: 'exited', code, stdout, stderr, durationMs: 0 };
 }

@@ -21,6 +21,7 @@ import {
 } from './model.ts';
 import { isAsExpected, recordResult } from './results.ts';
 
+/** Returns the actions of ganeti-ha's real agents, by resource. */
 export function realAgents(masterForm: Cluster['configuration']['masterForm']): Cluster['agents'] {
   return {
     'ganeti-node': nodeActions,
@@ -66,19 +67,23 @@ export async function callAgent(
   const { run } = member;
   await world.clock.sleep(DISPATCH_MS);
   if (!member.host.on || member.run !== run) return { code: GENERIC_ERROR, reason: 'Pacemaker is gone here' };
+
   const { masterForm } = configuration;
   const timeouts: Timeouts = resource === 'ganeti-node' ? NODE_TIMEOUTS_MS : MASTER_TIMEOUTS_MS[masterForm];
   const timeoutMs = timeouts[action] ?? DEFAULT_TIMEOUT_MS;
   const facts: CallFacts = { node: member.name, resource, action, intervalMs };
   const dieAtStep = faults.dieAtStep?.(facts);
   const name = agentName(resource, masterForm);
+
   let result: CallResult | undefined;
   const beganMs = world.clock.now();
   faults.began?.(facts);
   const handle = world.start(member.host, {
     vars: {
-      ...callVariables(member, resource, configuration, { action, intervalMs, timeoutMs }),
-      ...(lists === undefined ? {} : notifyVariables(lists, (node) => instanceName(cluster, resource, node))),
+      ...buildCallVariables(member, resource, configuration, { action, intervalMs, timeoutMs }),
+      ...(lists === undefined
+        ? {}
+        : buildNotifyVariables(lists, (node) => toInstanceName(cluster, resource, node))),
     },
     timeoutMs,
     ...(dieAtStep === undefined ? {} : { dieAtStep }),
@@ -90,6 +95,7 @@ export async function callAgent(
     },
   });
   began?.(handle);
+
   const ending = await handle.ended;
   const reason = ending === 'timed-out' ? 'timed out' : 'the agent died';
   const ended = ending === 'finished' && result !== undefined ? result : { code: GENERIC_ERROR, reason };
@@ -97,8 +103,8 @@ export async function callAgent(
   return ended;
 }
 
-/** Instances of an anonymous clone have numbers only in the lists of notifications. */
-function instanceName({ members }: Cluster, resource: ResourceId, node: string): string {
+/** Returns the numbered name of a clone instance. Anonymous clones have numbers only in notifications. */
+function toInstanceName({ members }: Cluster, resource: ResourceId, node: string): string {
   const id = members.find(({ name }) => name === node)?.id ?? 0;
   return `${resource}:${id - 1}`;
 }
@@ -109,20 +115,24 @@ export interface NotificationBatch
   readonly to: readonly string[];
 }
 
-/** As in Pacemaker, results of notifications are not recorded, and a lost notification is never repeated. */
+/**
+ * Sends a batch of notifications. As in Pacemaker, results are not recorded, and a lost notification is never
+ * repeated.
+ */
 export async function notifyAll(
   cluster: Cluster,
   partition: Partition,
-  round: NotificationBatch,
+  batch: NotificationBatch,
 ): Promise<void> {
   const running = runningMembers(partition, cluster.members);
-  const { to, ...lists } = round;
+  const { to, ...lists } = batch;
   const all = [...partition.nodes.values()].map(({ member }) => member.name);
   const inactive = [...partition.nodes.values()]
     .filter(({ history }) => !getRecord(history, 'ganeti-node').active)
     .map(({ member }) => member.name);
   const available = running.map(({ name }) => name);
   const allLists: NotifyLists = { ...lists, inactive, available, all };
+
   await Promise.all(
     running.filter(({ name }) => to.includes(name)).map((member) => notifyMember(cluster, member, allLists)),
   );
@@ -137,6 +147,7 @@ async function notifyMember(cluster: Cluster, member: Member, lists: NotifyLists
     cluster.world.log(member.host, `${text} lost`);
     return;
   }
+
   if (delivery === 'twice') cluster.world.log(member.host, `${text} delivered twice`);
   for (let times = delivery === 'twice' ? 2 : 1; times > 0; times--) {
     const call = callAgent(cluster, member, 'ganeti-node', 'notify', { lists });
@@ -157,6 +168,7 @@ export function updateMonitors(cluster: Cluster, member: Member, changed: Change
   const { configuration } = cluster;
   const isUnmanaged =
     configuration.maintenanceMode || isAttributeOn(configuration, member.name, 'maintenance');
+
   for (const resource of RESOURCES) {
     const { active, failed: broken } = getRecord(member.history, resource);
     const isWanted = active && !broken && !isUnmanaged && configuration.configured;
@@ -172,7 +184,7 @@ export function stopMonitors(member: Member): void {
   for (const resource of RESOURCES) stopMonitor(member, resource);
 }
 
-/** Also kills a monitor that is running, as Pacemaker's executor does with cancelled operations. */
+/** Cancels a recurring monitor and kills its running call, as Pacemaker's executor does. */
 export function stopMonitor(member: Member, resource: ResourceId): void {
   const monitor = member.monitors.get(resource);
   member.monitors.delete(resource);
@@ -187,10 +199,11 @@ function scheduleMonitor(
   changed: ChangeCallback,
 ): void {
   const { run, history } = member;
-  const intervalMs = monitorInterval(cluster, member, resource);
+  const intervalMs = getMonitorIntervalMs(cluster, member, resource);
   const monitor: RecurringMonitor = { timer: undefined, call: undefined };
   const isCurrent = (): boolean =>
     member.monitors.get(resource) === monitor && member.run === run && member.history === history;
+
   monitor.timer = cluster.world.polling.after(intervalMs, async () => {
     if (!isCurrent() || !member.host.on) return;
     const result = await callAgent(cluster, member, resource, 'monitor', {
@@ -202,11 +215,13 @@ function scheduleMonitor(
     });
     // The monitor was cancelled meanwhile, so its result is ignored.
     if (!isCurrent()) return;
+
     if (isAsExpected(result, getRecord(history, resource))) {
       logDegraded(cluster, member, resource, result.reason);
       scheduleMonitor(cluster, member, resource, changed);
       return;
     }
+
     stopMonitor(member, resource);
     recordResult(cluster, member, resource, 'monitor', result);
     requestTransition(member, changed);
@@ -218,8 +233,8 @@ function requestTransition({ partition }: Member, changed: ChangeCallback): void
   if (partition !== undefined) changed(partition);
 }
 
-/** The two roles of a promotable clone must have different monitor intervals (documented: 20 s and 25 s). */
-function monitorInterval({ configuration }: Cluster, { history }: Member, resource: ResourceId): number {
+/** Returns the monitor interval. The roles of a promotable clone need different ones (20 s and 25 s). */
+function getMonitorIntervalMs({ configuration }: Cluster, { history }: Member, resource: ResourceId): number {
   const { monitorMs, masterForm } = configuration;
   const isUnpromoted =
     resource === 'ganeti-master' && masterForm === 'promotable' && !getRecord(history, resource).promoted;
@@ -233,10 +248,11 @@ function logDegraded(
   resource: ResourceId,
   reason: string,
 ): void {
-  const map = lastReasons.get(history) ?? new Map<ResourceId, string>();
-  lastReasons.set(history, map);
-  const last = map.get(resource) ?? '';
-  map.set(resource, reason);
+  const reasons = lastReasons.get(history) ?? new Map<ResourceId, string>();
+  lastReasons.set(history, reasons);
+  const last = reasons.get(resource) ?? '';
+  reasons.set(resource, reason);
+
   if (reason === last) return;
   cluster.world.log(host, `pacemaker: ${resource} ${reason === '' ? 'fine again' : `degraded: ${reason}`}`);
 }
@@ -244,8 +260,8 @@ function logDegraded(
 /** The last logged reason of each resource, by the history of its node. */
 const lastReasons = new WeakMap<object, Map<ResourceId, string>>();
 
-/** Environment variables of one agent call, as Pacemaker 2.1.5 sets them. */
-function callVariables(
+/** Returns the environment variables of one agent call, as Pacemaker 2.1.5 sets them. */
+function buildCallVariables(
   { name, id, isRemote }: Member,
   resource: ResourceId,
   configuration: Configuration,
@@ -258,6 +274,7 @@ function callVariables(
     on_node_uuid: String(id),
     ...(call.intervalMs > 0 || call.action === 'monitor' ? { interval: String(call.intervalMs) } : {}),
   };
+
   const isPromotable = resource === 'ganeti-master' && configuration.masterForm === 'promotable';
   if (resource === 'ganeti-node' || isPromotable) {
     update(meta, {
@@ -269,6 +286,7 @@ function callVariables(
       ...(isPromotable ? { promotable: 'true', promoted_max: '1', promoted_node_max: '1' } : {}),
     });
   }
+
   return {
     OCF_ROOT: '/usr/lib/ocf',
     OCF_RA_VERSION_MAJOR: '1',
@@ -279,12 +297,18 @@ function callVariables(
     OCF_RESKEY_crm_feature_set: '3.16.1',
     HA_LOGFACILITY: 'daemon',
     PCMK_service: isRemote ? 'pacemaker-remoted' : 'pacemaker-execd',
-    ...prefixed('', meta),
+    ...toMetaVariables('', meta),
   };
 }
 
-/** Pacemaker passes an empty list as one blank. The n-th node name belongs to the n-th resource. */
-function notifyVariables(lists: NotifyLists, instanceOf: (node: string) => string): Record<string, string> {
+/**
+ * Returns the environment variables of a notification. Pacemaker passes an empty list as one blank. The n-th
+ * node name belongs to the n-th resource.
+ */
+function buildNotifyVariables(
+  lists: NotifyLists,
+  instanceOf: (node: string) => string,
+): Record<string, string> {
   const { type, operation, key } = lists;
   const variables: Record<string, string> = {
     type,
@@ -295,16 +319,17 @@ function notifyVariables(lists: NotifyLists, instanceOf: (node: string) => strin
     available_uname: joinNames(lists.available),
     all_uname: joinNames(lists.all),
   };
+
   const pairs = { start: lists.start, stop: lists.stop, active: lists.active, promote: [], demote: [] };
   const roles = { promoted: [], master: [], unpromoted: lists.active, slave: lists.active };
   for (const [list, nodes] of Object.entries({ ...pairs, ...roles })) {
     variables[`${list}_resource`] = joinNames(nodes.map(instanceOf));
     variables[`${list}_uname`] = joinNames(nodes);
   }
-  return prefixed('notify_', variables);
+  return toMetaVariables('notify_', variables);
 }
 
-function prefixed(prefix: string, values: Readonly<Record<string, string>>): Record<string, string> {
+function toMetaVariables(prefix: string, values: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(
     Object.entries(values).map(([key, value]) => [`OCF_RESKEY_CRM_meta_${prefix}${key}`, value]),
   );

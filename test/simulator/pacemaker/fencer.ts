@@ -12,6 +12,7 @@ import {
   type FencingEvent,
   fullMembers,
   getRecord,
+  listPartitions,
   type Member,
   markChanged,
   type NodeStatus,
@@ -20,17 +21,20 @@ import {
   runningMembers,
 } from './model.ts';
 
-/** pacemaker-fenced keeps at most this many events in its history. */
+/** The maximum number of events in the history of pacemaker-fenced. */
 const MAX_EVENTS = 500;
 
-/** A BMC needs about this long to switch a host off and on. */
+/** The approximate time that a BMC needs to switch a host off and on. */
 const REBOOT_MS = 1_000;
 
 const STATUS_MS = 300;
 
+/** The callbacks through which the fencer reports its results. */
 export interface FencingWatcher {
   changed(partition: Partition): void;
-  /** The member still runs although its fencing was reported as successful. Pacemaker then stops itself there. */
+  /**
+   * Called if a member still runs after its fencing was reported as successful. Pacemaker then stops there.
+   */
   fencedButRunning(member: Member): void;
 }
 
@@ -53,9 +57,8 @@ export async function fence(
 ): Promise<boolean> {
   const { world } = cluster;
   const { origin, target, action, client } = order;
-  const partitionBefore = origin.partition;
-  const attempt = (partitionBefore?.attempts.get(target.name) ?? 0) + 1;
-  const delegate = delegateOf(cluster, order);
+  const attempt = (origin.partition?.attempts.get(target.name) ?? 0) + 1;
+  const delegate = selectDelegate(cluster, order);
   const event: FencingEvent = {
     target: target.name,
     action,
@@ -65,14 +68,16 @@ export async function fence(
     status: 'pending',
     completedMs: undefined,
   };
+
   const { run } = origin;
-  const observers =
-    partitionBefore === undefined ? [origin] : runningMembers(partitionBefore, cluster.members);
-  for (const member of observers) addEvent(member, event);
+  const observers = announceEvent(cluster, origin, event);
   world.log(origin.host, `fencing: ${action} ${target.name} requested`);
-  const isRefused =
-    cluster.configuration.fencingWaits && action !== 'on' && (await askWaitDevice(cluster, delegate, target));
+
+  const hasWaitDevice = cluster.configuration.fencingWaits && action !== 'on';
+  let isRefused = false;
+  if (hasWaitDevice) isRefused = await askWaitDevice(cluster, delegate, target);
   const outcome = isRefused ? { ok: false, effect: false } : await askLevels(cluster, order, attempt);
+
   // If the member that asked has died or restarted, its fencing operation is lost.
   const isLost = (origin.run !== run || !origin.host.on) && origin !== target;
   if (isLost) {
@@ -81,18 +86,27 @@ export async function fence(
     }
     return false;
   }
+
   event.status = outcome.ok ? 'success' : 'failed';
   event.completedMs = SCENARIO_START_MS + world.clock.now() + origin.host.skewMs;
   if (outcome.effect ?? outcome.ok) switchPower(cluster, target, action);
-  world.log(
-    origin.host.on ? origin.host : delegate.host,
-    `fencing: ${action} ${target.name} ${outcome.ok ? 'done' : `${isRefused ? 'refused' : 'failed'} (attempt ${attempt})`}`,
-  );
+
+  const failure = isRefused ? 'refused' : 'failed';
+  const result = outcome.ok ? 'done' : `${failure} (attempt ${attempt})`;
+  world.log(origin.host.on ? origin.host : delegate.host, `fencing: ${action} ${target.name} ${result}`);
   reportResult(cluster, event, outcome.ok, observers, watcher);
   return outcome.ok;
 }
 
-/** The words that Pacemaker's scheduler logs with a fencing. */
+/** Adds an event to the history of all members in the partition of `origin`, and returns these members. */
+function announceEvent({ members }: Cluster, origin: Member, event: FencingEvent): readonly Member[] {
+  const { partition } = origin;
+  const observers = partition === undefined ? [origin] : runningMembers(partition, members);
+  for (const member of observers) addEvent(member, event);
+  return observers;
+}
+
+/** Returns the reason that Pacemaker's scheduler logs for fencing a node. */
 export function findFencingReason(status: NodeStatus | undefined): string {
   if (status?.seen !== true) return 'node is unclean';
   if (!status.inCcm) {
@@ -100,14 +114,15 @@ export function findFencingReason(status: NodeStatus | undefined): string {
       ? 'remote connection is unrecoverable'
       : 'peer is no longer part of the cluster';
   }
+
   const failed = RESOURCES.find((resource) => getRecord(status.history, resource).stopFailed);
   return failed === undefined ? 'peer process is no longer available' : `${failed} failed there`;
 }
 
-/** The script `fence_ganeti_wait` ends our program after this time. */
+/** The time after which the script `fence_ganeti_wait` kills ganeti-ha's program. */
 const WAIT_DEVICE_MS = 50_000;
 
-/** Runs the real code of the device that stands first in the level. Returns whether the level has failed there. */
+/** Runs the real code of the waiting device, the first of its level. Returns whether it fails the level. */
 async function askWaitDevice({ world }: Cluster, { host }: Member, target: Member): Promise<boolean> {
   let isRefused = false;
   const { ended } = world.start(host, {
@@ -117,10 +132,12 @@ async function askWaitDevice({ world }: Cluster, { host }: Member, target: Membe
       isRefused = (await holdFencing(env, target.name)) === 'refuse';
     },
   });
-  return (await ended) === 'killed' || isRefused;
+
+  const ending = await ended;
+  return ending === 'killed' || isRefused;
 }
 
-/** If the device fails, Pacemaker waits for the watchdog. That always succeeds, whatever the node does. */
+/** Tries the BMC and then the watchdog, if any. Waiting for the watchdog succeeds whatever the node does. */
 async function askLevels(
   { world, faults, fenceMs, configuration: { watchdogMs } }: Cluster,
   { origin, target, action }: FencingOrder,
@@ -131,27 +148,30 @@ async function askLevels(
     : (faults.fence?.(target.name, attempt) ?? { ok: true });
   await world.clock.sleep(outcome.ms ?? (outcome.ok ? fenceMs : Math.max(fenceMs, 1_000)));
   if (outcome.ok || watchdogMs === undefined || action === 'on') return outcome;
+
   world.log(origin.host, `fencing: the device failed, waiting for the watchdog of ${target.name}`);
   await world.clock.sleep(watchdogMs);
   return { ok: true, effect: false };
 }
 
-/** sbd reboots the host after its timeout, unless Pacemaker runs with quorum by then. */
+/** Starts sbd's timeout, after which the host reboots unless Pacemaker runs with quorum. */
 export function startWatchdog(cluster: Cluster, member: Member): void {
   const { world, configuration } = cluster;
   const { boot } = member.host;
   if (configuration.watchdogMs === undefined) return;
+
   world.clock.after(configuration.watchdogMs / 2, () => {
     const isHealthy = member.pacemaker === 'running' && member.partition?.quorate === true;
     if (isHealthy || !member.host.on || member.host.boot !== boot) return;
+
     world.log(member.host, 'sbd: reset');
     switchPower(cluster, member, 'reboot');
   });
 }
 
-/** Adds `stonith_admin --fence NODE`, `--unfence NODE`, `--confirm NODE` and `--list NODE`. Also the fence agent. */
+/** Adds the fence agent, and `stonith_admin` with `--fence`, `--unfence`, `--confirm` and `--list`. */
 export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void {
-  // It only answers `status`. A device that fails does not answer, and one that lies says "off".
+  // The agent answers only `status`. A failing device does not answer, and a lying one says "off".
   cluster.world.programs.set('fence_bmc', async (_host, { input = '' }) => {
     const target = cluster.members.find(({ name }) => input.includes(`\nplug=${name}\n`));
     const outcome = target && (cluster.faults.fence?.(target.name, 0) ?? { ok: true });
@@ -159,37 +179,38 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
     if (target === undefined || outcome?.ok !== true) return exited(1, '', 'Failed: no answer');
     return exited(target.host.on && outcome.effect !== false ? 0 : 2, '');
   });
+
   const devices = (): readonly string[] => [
     ...(cluster.configuration.fenceDevices ? ['bmc'] : []),
     ...(cluster.configuration.fencingWaits ? ['ganeti-wait-1'] : []),
   ];
+
   cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node, , tag] }) => {
     const origin = cluster.members.find((member) => member.host === host);
     if (option === '--list') {
-      return exited(
-        0,
-        devices()
-          .filter((id) => origin === undefined || !isBanned(origin, id))
-          .map((id) => `<item name="device">${id}</item>`)
-          .join(''),
-      );
+      const usable = devices().filter((id) => origin === undefined || !isBanned(origin, id));
+      return exited(0, usable.map((id) => `<item name="device">${id}</item>`).join(''));
     }
+
     const target = cluster.members.find(({ name }) => name === node);
     const action = { '--fence': 'off', '--unfence': 'on', '--confirm': 'off' }[option];
     if (origin === undefined || target === undefined || action === undefined) {
       return exited(64, '', 'not simulated');
     }
+
     // With a tag, Pacemaker 2.1.5 loses the name of the program.
     const client = `${tag === undefined ? 'stonith_admin' : `(null).${tag}`}.${host.nextPid()}`;
     if (option === '--confirm') {
       confirmFenced(cluster, { origin, target, client }, target.name, watcher);
       return exited(0, '');
     }
-    return exited((await fence(cluster, { origin, target, action, client }, watcher)) ? 0 : 1, '');
+
+    const hasSucceeded = await fence(cluster, { origin, target, action, client }, watcher);
+    return exited(hasSucceeded ? 0 : 1, '');
   });
 }
 
-/** `stonith_admin --confirm TYPED`: an administrator confirms that the node is down. The history keeps TYPED. */
+/** Simulates `stonith_admin --confirm`, which declares a node down. The history keeps the name as `typed`. */
 export function confirmFenced(
   cluster: Cluster,
   { origin, target, client }: Omit<FencingOrder, 'action'>,
@@ -205,24 +226,22 @@ export function confirmFenced(
     status: 'success',
     completedMs: SCENARIO_START_MS + cluster.world.clock.now() + origin.host.skewMs,
   };
-  const { partition } = origin;
-  const observers = partition === undefined ? [origin] : runningMembers(partition, cluster.members);
-  for (const member of observers) addEvent(member, event);
-  cluster.world.log(
-    origin.host,
-    `fencing: off ${target.name} confirmed by ${client.includes('powercycle') ? 'a new boot ID' : 'an administrator'}`,
-  );
+
+  const observers = announceEvent(cluster, origin, event);
+
+  const source = client.includes('powercycle') ? 'a new boot ID' : 'an administrator';
+  cluster.world.log(origin.host, `fencing: off ${target.name} confirmed by ${source}`);
   reportResult(cluster, event, true, observers, watcher);
 }
 
-/** A member that joins copies the fencing events that the others know. */
+/** Merges the fencing histories of these members, as happens when a member joins. */
 export function shareHistory(members: readonly Member[]): void {
   const all = [...new Set(members.flatMap(({ fencings }) => fencings))];
   all.sort((a, b) => (a.completedMs ?? Number.MAX_VALUE) - (b.completedMs ?? Number.MAX_VALUE));
   for (const member of members) member.fencings = [...all];
 }
 
-/** After a successful fencing, the status section looks the same as after a clean shutdown. */
+/** Records a successful fencing. The status section then looks the same as after a clean shutdown. */
 function markFenced(partition: Partition, target: Member): void {
   const status = partition.nodes.get(target.name);
   if (status === undefined) return;
@@ -241,7 +260,8 @@ function reportResult(
   const target = cluster.members.find(({ name }) => isSameNode(name, event.target));
   const isFenced = hasSucceeded && event.action !== 'on';
   const living = observers.filter(({ host, pacemaker }) => host.on && pacemaker === 'running');
-  for (const partition of new Set(living.flatMap((member) => member.partition ?? []))) {
+
+  for (const partition of listPartitions(living)) {
     if (isFenced && target !== undefined) {
       markFenced(partition, target);
     } else if (!hasSucceeded) {
@@ -250,6 +270,7 @@ function reportResult(
     markChanged(partition);
     watcher.changed(partition);
   }
+
   if (isFenced && target !== undefined && living.includes(target)) {
     cluster.world.log(target.host, 'pacemaker: allegedly just fenced');
     watcher.fencedButRunning(target);
@@ -267,13 +288,13 @@ function switchPower(cluster: Cluster, target: Member, action: string): void {
 }
 
 /** Chooses the member that does the fencing. The member that asked does it only if nobody else can. */
-function delegateOf(cluster: Cluster, { origin, target }: FencingOrder): Member {
+function selectDelegate(cluster: Cluster, { origin, target }: FencingOrder): Member {
   const { partition } = origin;
   const others = partition === undefined ? [] : fullMembers(partition, cluster.members);
-  return (
-    others.find((member) => member !== target && member !== origin) ??
-    (origin === target ? (others[0] ?? origin) : origin)
-  );
+  const bystander = others.find((member) => member !== target && member !== origin);
+  if (bystander !== undefined) return bystander;
+
+  return origin === target ? (others[0] ?? origin) : origin;
 }
 
 function addEvent(member: Member, event: FencingEvent): void {

@@ -12,6 +12,7 @@ import {
   copyHistory,
   downStatus,
   fullMembers,
+  listPartitions,
   type Member,
   markChanged,
   type NodeStatus,
@@ -27,10 +28,10 @@ const ELECTION_MS = 1_000;
 /** Time from the join offer to the confirmed membership. */
 const JOIN_MS = 1_000;
 
-/** After quorum is gained the controller waits. Nodes that boot at the same time can join and are not fenced. */
+/** The controller's delay after gaining quorum, in which nodes that boot together can join unfenced. */
 const QUORUM_GAINED_MS = 5_000;
 
-/** Maintains the members and the DC of each partition. `changed`: called when a new transition has to be computed. */
+/** Maintains the members and the DC of each partition, and calls `changed` when a transition is needed. */
 export class Membership {
   readonly #cluster: Cluster;
   readonly #changed: (partition: Partition) => void;
@@ -40,50 +41,48 @@ export class Membership {
     this.#changed = changed;
   }
 
+  /** Updates the partitions after corosync has formed a ring. */
   ringFormed(ring: CorosyncMembership, restarted: readonly Member[]): void {
     const { members, world } = this.#cluster;
     const inRing = members.filter(({ host }) => ring.hosts.includes(host));
     if (!ring.quorate) this.#loseQuorum(inRing);
-    const before = [...new Set(inRing.flatMap(({ partition }) => partition ?? []))];
+
+    const before = listPartitions(inRing);
     const base = selectPartition(before, inRing);
     const known = new Set(inRing.filter((member) => member.partition === base && base !== undefined));
-    const seen = base === undefined ? undefined : previousSnapshot(base, inRing);
+    const seen = base === undefined ? undefined : getPreviousState(base, inRing);
     const hostsBefore = seen?.hosts ?? [];
     const hasGainedQuorum = ring.quorate && base?.quorate === false;
     const partition =
       base === undefined || seen === undefined
-        ? this.#newPartition()
+        ? this.#createPartition()
         : this.#continuePartition(base, seen, inRing);
-    for (const old of before) if (old !== partition && !this.#hasOtherSide(old, inRing)) end(old);
+    this.#endAbandoned(
+      before.filter((old) => old !== partition),
+      inRing,
+    );
+
     update(partition, {
       sequence: ring.sequence,
       hosts: ring.hosts,
       quorate: ring.quorate,
       neededVotes: ring.neededVotes,
     });
-    world.log(
-      undefined,
-      `corosync: ring ${ring.sequence}: ${inRing.map(({ name }) => name).join(' ')}${ring.quorate ? '' : ' (no quorum)'}`,
-    );
+    const names = inRing.map(({ name }) => name).join(' ');
+    world.log(undefined, `corosync: ring ${ring.sequence}: ${names}${ring.quorate ? '' : ' (no quorum)'}`);
+
     const lost = [...partition.nodes.values()].filter(
       ({ member }) => !inRing.includes(member) && hostsBefore.includes(member.host),
     );
     for (const member of inRing) member.partition = partition;
     for (const status of lost) markLost(partition, status);
-    for (const member of restarted) {
-      const status = partition.nodes.get(member.name);
-      if (status?.inCcm === true) markLost(partition, status);
-    }
-    const fresh = inRing.filter((member) => !known.has(member) || restarted.includes(member));
+    markRestarted(partition, restarted);
+
+    const newcomers = inRing.filter((member) => !known.has(member) || restarted.includes(member));
     this.#synchronize(runningMembers(partition, members));
-    if (!hasDc(partition, inRing)) {
-      this.#electDc(partition);
-    } else {
-      for (const member of fresh) {
-        if (member.pacemaker === 'running') this.#join(partition, member);
-      }
-    }
+    this.#admit(partition, inRing, newcomers);
     markChanged(partition);
+
     // If a join ends earlier, it triggers a transition itself.
     if (hasGainedQuorum && lost.length === 0) {
       world.clock.after(QUORUM_GAINED_MS, () => this.#changed(partition));
@@ -92,21 +91,40 @@ export class Membership {
     }
   }
 
-  /** sbd does not reset a node that never had quorum. */
+  /** Ends the old partitions in which no host remains. */
+  #endAbandoned(partitions: readonly Partition[], inRing: readonly Member[]): void {
+    for (const old of partitions) {
+      if (!this.#hasOtherSide(old, inRing)) endPartition(old);
+    }
+  }
+
+  /** Lets the newcomers join. A partition without a DC elects one, which then starts the joins. */
+  #admit(partition: Partition, inRing: readonly Member[], newcomers: readonly Member[]): void {
+    if (!hasDc(partition, inRing)) {
+      this.#electDc(partition);
+      return;
+    }
+
+    for (const member of newcomers) {
+      if (member.pacemaker === 'running') this.#join(partition, member);
+    }
+  }
+
+  /** Starts the watchdog of the members that had quorum. sbd does not reset a node that never had it. */
   #loseQuorum(members: readonly Member[]): void {
     for (const member of members) {
       if (member.pacemaker === 'running' && member.partition?.quorate) startWatchdog(this.#cluster, member);
     }
   }
 
-  /** Continues the old partition if its DC is in the membership. Otherwise creates a copy of it. */
+  /** Returns the old partition if its DC is in the ring, or else a copy of it. */
   #continuePartition(base: Partition, seen: PartitionSnapshot, inRing: readonly Member[]): Partition {
     if (hasDc(base, inRing)) {
       const nodes = new Map([...base.nodes].map(([name, status]) => [name, { ...status }]));
       base.split = { hosts: base.hosts, nodes };
       return base;
     }
-    const successor = this.#newPartition();
+    const successor = this.#createPartition();
     successor.hosts = seen.hosts;
     successor.devices = base.devices;
     for (const [name, status] of seen.nodes) {
@@ -120,7 +138,7 @@ export class Membership {
     return successor;
   }
 
-  /** Hosts on the other side of a split continue to use the old partition. */
+  /** Whether hosts on the other side of a split still use the old partition. */
   #hasOtherSide(old: Partition, inRing: readonly Member[]): boolean {
     return this.#cluster.members.some(
       (member) => member.partition === old && !member.isRemote && !inRing.includes(member) && member.host.on,
@@ -131,8 +149,10 @@ export class Membership {
     const { members, world } = this.#cluster;
     partition.dc = undefined;
     markChanged(partition);
+
     const voters = fullMembers(partition, members);
     if (voters.length === 0) return;
+
     const isEstablished = [...partition.nodes.values()].some(({ join: joinState }) => joinState === 'member');
     const beganMs = Math.min(...voters.map(({ startedMs }) => startedMs)) + this.#cluster.dcDeadtimeMs;
     const waitMs = isEstablished ? ELECTION_MS : Math.max(ELECTION_MS, beganMs - world.clock.now());
@@ -142,8 +162,10 @@ export class Membership {
         (a, b) => a.startedMs - b.startedMs || a.id - b.id,
       );
       if (winner === undefined) return;
+
       partition.dc = winner;
       world.log(winner.host, 'pacemaker: DC');
+
       for (const member of fullMembers(partition, members)) {
         const status = partition.nodes.get(member.name);
         const isStaying = status?.join === 'member' && status.crmd && status.history === member.history;
@@ -158,13 +180,16 @@ export class Membership {
     const { world } = this.#cluster;
     const status = partition.nodes.get(member.name);
     if (status === undefined) return;
+
     const { run } = member;
     update(status, { seen: true, inCcm: true, crmd: true, join: 'pending' });
     markChanged(partition);
+
     world.clock.after(JOIN_MS, () => {
       const { dc } = partition;
       if (partition.over || dc === undefined || member.partition !== partition) return;
       if (member.run !== run || member.pacemaker !== 'running' || status.join !== 'pending') return;
+
       // The node itself reports which resources it runs.
       update(status, {
         seen: true,
@@ -177,23 +202,25 @@ export class Membership {
       });
       partition.attempts.delete(member.name);
       this.#synchronize(runningMembers(partition, this.#cluster.members));
+
       world.log(dc.host, `pacemaker: ${member.name} member`);
       markChanged(partition);
       this.#changed(partition);
     });
   }
 
-  /** When members meet, they get the same fencing history and the same configuration. */
+  /** Gives these members the same fencing history and configuration. */
   #synchronize(all: readonly Member[]): void {
     shareHistory(all);
     shareProperties(all);
     for (const member of all) writeCib(this.#cluster, member);
   }
 
-  /** Pacemaker has started on a host that is in a corosync membership. */
+  /** Lets a member join its partition after Pacemaker has started there. */
   pacemakerStarted(member: Member): void {
     const { partition } = member;
     if (partition === undefined || member.isRemote) return;
+
     this.#synchronize(runningMembers(partition, this.#cluster.members));
     markChanged(partition);
     if (partition.dc === undefined) {
@@ -203,10 +230,11 @@ export class Membership {
     }
   }
 
-  /** Pacemaker has ended on a host. `isClean`: it was shut down cleanly. */
+  /** Records that Pacemaker has ended on a member, and elects a new DC if necessary. */
   pacemakerEnded(member: Member, isClean: boolean): void {
     const { partition } = member;
     if (partition === undefined) return;
+
     const status = partition.nodes.get(member.name);
     if (status !== undefined) {
       if (status.history === member.history) status.history = copyHistory(status.history);
@@ -214,32 +242,34 @@ export class Membership {
       if (isClean) update(status, { expected: 'down', history: newHistory() });
     }
     markChanged(partition);
+
     if (fullMembers(partition, this.#cluster.members).length === 0) {
       this.#resetStatus(partition);
     } else if (partition.dc === member) {
       this.#electDc(partition);
     }
+
     // A clean shutdown was part of the current plan, which simply continues.
     if (!isClean || !partition.planning) this.#changed(partition);
   }
 
-  /** When the last Pacemaker ends, the status section is lost. */
+  /** Clears the status section, which is lost when the last Pacemaker ends. */
   #resetStatus(partition: Partition): void {
     partition.dc = undefined;
     partition.devices = new Map();
     for (const status of partition.nodes.values()) {
-      update(status, unseenStatus(status.member));
+      update(status, createUnseenStatus(status.member));
     }
   }
 
-  #newPartition(): Partition {
+  #createPartition(): Partition {
     return {
       sequence: 0,
       hosts: [],
       quorate: false,
       neededVotes: 1,
       dc: undefined,
-      nodes: new Map(this.#cluster.members.map((member) => [member.name, unseenStatus(member)])),
+      nodes: new Map(this.#cluster.members.map((member) => [member.name, createUnseenStatus(member)])),
       over: false,
       version: 0,
       planning: false,
@@ -256,15 +286,23 @@ export class Membership {
 }
 
 /** Returns what these hosts knew in their old partition. After a split, the other side may have changed it. */
-function previousSnapshot(base: Partition, inRing: readonly Member[]): PartitionSnapshot {
+function getPreviousState(base: Partition, inRing: readonly Member[]): PartitionSnapshot {
   const hasStayed = inRing.some((member) => member.partition === base && base.hosts.includes(member.host));
   return hasStayed || base.split === undefined ? base : base.split;
 }
 
-function end(old: Partition): void {
+function endPartition(old: Partition): void {
   old.over = true;
   old.timer?.cancel();
   old.recheck?.cancel();
+}
+
+/** Marks members as lost whose corosync restarted before the partition noticed their absence. */
+function markRestarted(partition: Partition, restarted: readonly Member[]): void {
+  for (const member of restarted) {
+    const status = partition.nodes.get(member.name);
+    if (status?.inCcm === true) markLost(partition, status);
+  }
 }
 
 function markLost(partition: Partition, status: NodeStatus): void {
@@ -275,11 +313,11 @@ function markLost(partition: Partition, status: NodeStatus): void {
   if (partition.dc === member) partition.dc = undefined;
 }
 
-function unseenStatus(member: Member): NodeStatus {
+function createUnseenStatus(member: Member): NodeStatus {
   return { member, seen: false, fenced: false, ...downStatus() };
 }
 
-/** If several partitions merge, the one with a DC, quorum and most hosts continues. The others join it. */
+/** Selects the partition that survives a merge, preferring a DC, then quorum, then the most members. */
 function selectPartition(before: readonly Partition[], inRing: readonly Member[]): Partition | undefined {
   const weight = (partition: Partition): number => {
     const isDcInRing = hasDc(partition, inRing);
@@ -292,7 +330,7 @@ function selectPartition(before: readonly Partition[], inRing: readonly Member[]
   return best;
 }
 
-/** A DC that has died no longer counts, even if its host is already back. */
+/** Whether the partition's DC runs in this ring. A DC that died does not count, even if its host is back. */
 function hasDc(partition: Partition, inRing: readonly Member[]): boolean {
   const { dc } = partition;
   return dc !== undefined && inRing.includes(dc) && dc.partition === partition && dc.pacemaker === 'running';
@@ -334,13 +372,16 @@ export class Daemons {
     const { world } = this.#cluster;
     const { boot, on } = member.host;
     if (!on) return;
+
     const later = (ms: number, call: () => void): void => {
       world.clock.after(ms, () => {
         if (member.host.on && member.host.boot === boot) call();
       });
     };
+
     later(COROSYNC_STARTS_MS, () => this.#corosync.start(member.host));
     if (member.pacemaker !== 'stopped') return;
+
     member.pacemaker = 'starting';
     member.host.disk.remove(PACEMAKER_STOPPING);
     later(COROSYNC_STARTS_MS + PACEMAKER_STARTS_MS, () => {
@@ -353,7 +394,7 @@ export class Daemons {
     });
   }
 
-  /** Everything that Pacemaker keeps only in memory is lost. */
+  /** Stops Pacemaker and discards everything that it keeps only in memory. */
   #endPacemaker(member: Member): void {
     stopMonitors(member);
     member.run++;
@@ -364,7 +405,7 @@ export class Daemons {
     this.#afterStop.delete(member);
   }
 
-  /** The host has lost its power. */
+  /** Ends Pacemaker without notice to the other members, as a power loss does. */
   dies(member: Member): void {
     const { partition } = member;
     this.#endPacemaker(member);
@@ -374,12 +415,13 @@ export class Daemons {
     if (partition !== undefined && !partition.hosts.some((host) => host.on)) partition.over = true;
   }
 
-  /** The DC has seen that all resources are stopped on a node that shuts down. */
+  /** Completes a clean shutdown, once the DC has seen that all resources on the node are stopped. */
   mayLeave(member: Member): void {
     const { world } = this.#cluster;
     const { run } = member;
     world.clock.after(STOPPING_MS, () => {
       if (member.run !== run || member.pacemaker !== 'running') return;
+
       const onStopped = this.#afterStop.get(member);
       this.#endMembership(member, true);
       world.log(member.host, 'pacemaker: stopped cleanly');
@@ -392,7 +434,10 @@ export class Daemons {
     this.#membership.pacemakerEnded(member, isClean);
   }
 
-  /** Clean shutdown: does what packaging/drop-ins/drbd.conf says, stops the resources and Pacemaker, and calls `onStopped`. */
+  /**
+   * Shuts Pacemaker down cleanly: runs the task of packaging/drop-ins/drbd.conf, stops the resources and
+   * Pacemaker, and calls `onStopped`.
+   */
   stop(member: Member, onStopped: () => void): void {
     const { host } = member;
     const { boot } = host;
@@ -400,12 +445,15 @@ export class Daemons {
       this.#shutDown(member, onStopped);
       return;
     }
+
     const { ended } = this.#cluster.world.start(host, {
       vars: {},
       timeoutMs: EXEC_STOP_MS,
       run: async (env) => void (await runDrbdTask(env, 'pacemaker-stops')),
     });
-    void ended.then(() => host.on && host.boot === boot && this.#shutDown(member, onStopped));
+    void ended.then(() => {
+      if (host.on && host.boot === boot) this.#shutDown(member, onStopped);
+    });
   }
 
   #shutDown(member: Member, onStopped: () => void): void {
@@ -414,6 +462,7 @@ export class Daemons {
       onStopped();
       return;
     }
+
     this.#afterStop.set(member, onStopped);
     const status = member.partition?.nodes.get(member.name);
     if (status?.join === 'member' && member.partition !== undefined) {

@@ -18,19 +18,19 @@ export interface RecurringMonitor {
 export interface ResourceRecord {
   probed: boolean;
   active: boolean;
-  /** Used only by the promotable form. */
+  /** Whether the instance is promoted. Only the promotable form uses this field. */
   promoted: boolean;
-  /** Needs recovery: it is stopped, then started on this or another node. */
+  /** Whether the resource needs recovery: a stop, then a start on this or another node. */
   failed: boolean;
-  /** The node has to be fenced. Without fencing the resource is blocked. */
+  /** Whether a stop has failed. The node is then fenced, or without fencing the resource is blocked. */
   stopFailed: boolean;
   failCount: number;
   lastFailureMs: number;
   /** The last action that raised the fail count, with the agent's exit reason. */
   lastFailure?: { readonly action: string; readonly reason: string };
-  /** The exit code excludes this node until a cleanup, or until the failure expires (2, 4, 5). */
+  /** Whether exit code 2, 4 or 5 excludes this node, until a cleanup or until the failure expires. */
   banned: boolean;
-  /** The exit code excludes all nodes (6). */
+  /** Whether exit code 6 excludes all nodes. */
   fatal: boolean;
 }
 
@@ -39,35 +39,37 @@ type History = Map<ResourceId, ResourceRecord>;
 /** A node in the status section, as the DC of one partition sees it. */
 export interface NodeStatus {
   readonly member: Member;
-  /** False if the cluster has not seen the node since its last complete shutdown. Then startup-fencing applies. */
+  /** Whether the cluster has seen the node since its last full shutdown. Unseen nodes get startup-fencing. */
   seen: boolean;
+  /** Whether the node is in corosync's membership (`in_ccm`). */
   inCcm: boolean;
+  /** Whether Pacemaker's controller runs on the node. */
   crmd: boolean;
   join: 'down' | 'pending' | 'member';
   expected: 'down' | 'member';
   shutdown: boolean;
   history: History;
-  /** The rest is for remote nodes. The last connection: to which start of the daemon, and when it last answered. */
+  /** The last connection to a remote node: the `run` of its daemon, and when the daemon last answered. */
   connection?: { readonly run: number; readonly answeredMs: number };
-  /** A member tries to connect. crm_mon shows the node as online meanwhile. */
+  /** Whether a member is trying to connect to the remote node. crm_mon shows it as online meanwhile. */
   connecting?: boolean;
-  /** Fenced since the last connection. */
+  /** Whether the remote node was fenced since the last connection. */
   fenced?: boolean;
 }
 
 /** Pacemaker on one host. */
 export interface Member {
-  /** A boot starts neither Corosync nor Pacemaker. */
+  /** Whether corosync and Pacemaker fail to start at boot. */
   isCorosyncBroken?: boolean;
-  /** The `run` in which a write of the configuration has failed. Pacemaker tries no further one before a SIGPIPE. */
+  /** The `run` in which writing the CIB failed. Pacemaker does not write again until it gets a SIGPIPE. */
   unwrittenRun?: number | undefined;
   readonly host: SimHost;
   readonly name: string;
   readonly id: number;
-  /** It runs Pacemaker Remote, and no corosync. */
+  /** Whether the host runs Pacemaker Remote, and no corosync. */
   readonly isRemote: boolean;
   pacemaker: 'stopped' | 'starting' | 'running';
-  /** Counts the starts. A callback compares it, so that it does not act on a later start. */
+  /** A counter of Pacemaker's starts and stops. Callbacks compare it to avoid acting on a later run. */
   run: number;
   startedMs: number;
   partition: Partition | undefined;
@@ -87,6 +89,7 @@ export interface Member {
   };
 }
 
+/** An entry in the fencing history. */
 export interface FencingEvent {
   readonly target: string;
   readonly action: string;
@@ -94,7 +97,7 @@ export interface FencingEvent {
   readonly origin: string;
   readonly delegate: string;
   status: 'pending' | 'success' | 'failed';
-  /** Milliseconds since the epoch, by the clock of the host that requested the fencing. */
+  /** The completion time in milliseconds since the epoch, by the clock of the requesting host. */
   completedMs: number | undefined;
 }
 
@@ -112,12 +115,12 @@ export interface Partition {
   neededVotes: number;
   dc: Member | undefined;
   readonly nodes: Map<string, NodeStatus>;
-  /** Another partition has replaced this one. */
+  /** Whether the partition has ended, because another one replaced it or all its hosts are off. */
   over: boolean;
-  /** Increases with every change that `crm_mon` shows. Its output is cached by this number. */
+  /** A counter of the changes that `crm_mon` shows, used to cache its output. */
   version: number;
   planning: boolean;
-  /** The running plan was computed from an outdated state. */
+  /** Whether the running plan was computed from an outdated state. */
   stale: boolean;
   timer: Timer | undefined;
   recheck: Timer | undefined;
@@ -139,11 +142,16 @@ interface Rule {
 
 /** The configuration section. The whole cluster shares it. */
 export interface Configuration {
-  /** There is one fence device for each host. */
+  /** Whether each host has a fence device. */
   readonly fenceDevices: boolean;
-  /** `stonith-watchdog-timeout`, if sbd stands behind the devices. sbd's own timeout is half of it. */
+  /**
+   * The `stonith-watchdog-timeout`, if sbd is the fallback for the devices. sbd's own timeout is half of it.
+   */
   readonly watchdogMs: number | undefined;
-  /** A waiting device stands before the BMC, Pacemaker never gives up, and a failed stop of ganeti-node only blocks. */
+  /**
+   * Whether a waiting device precedes the BMC. Pacemaker then never gives up fencing, and a failed stop of
+   * ganeti-node only blocks.
+   */
   readonly fencingWaits: boolean;
   stonithEnabled: boolean;
   stonithAction: 'off' | 'reboot';
@@ -154,7 +162,7 @@ export interface Configuration {
   masterForm: 'primitive' | 'promotable';
   cloneNotify: boolean;
   monitorMs: number;
-  /** After so many failures, the master role does not run on the node any more. */
+  /** The number of failures after which the master role is banned from a node. */
   migrationThreshold: number;
   readonly disabled: Set<ResourceId>;
   rules: readonly Rule[];
@@ -163,7 +171,7 @@ export interface Configuration {
   epoch: number;
 }
 
-interface NotifyFacts {
+interface Notification {
   readonly node: string;
   readonly type: 'pre' | 'post';
   readonly operation: 'start' | 'stop';
@@ -172,6 +180,7 @@ interface NotifyFacts {
   readonly names: readonly string[];
 }
 
+/** Identifies one call of an agent. */
 export interface CallFacts {
   readonly node: string;
   readonly resource: ResourceId;
@@ -192,12 +201,12 @@ export interface EndedCall extends CallFacts {
 export interface Faults {
   began?: (call: CallFacts) => void;
   ended?: (call: EndedCall) => void;
-  notify?: (facts: NotifyFacts) => 'deliver' | 'lose' | 'twice';
-  /** The agent dies instead of its n-th step. */
+  notify?: (facts: Notification) => 'deliver' | 'lose' | 'twice';
+  /** Returns the number of the step at which the agent dies, if any. */
   dieAtStep?: (facts: CallFacts) => number | undefined;
-  /** For the simulated command line programs of Pacemaker. */
+  /** Returns how one of Pacemaker's command line programs misbehaves, if at all. */
   program?: (host: SimHost, program: string) => 'hang' | 'fail' | undefined;
-  /** `effect`: whether the power is really switched. The default is the value of `ok`. */
+  /** Returns the outcome of a fencing attempt. `effect` is whether the power is switched (default: `ok`). */
   fence?: (
     target: string,
     attempt: number,
@@ -215,7 +224,7 @@ export interface Cluster {
   readonly dcDeadtimeMs: number;
 }
 
-/** The status section looks the same for a node that was never seen and for a node that was fenced. */
+/** Returns the status of a node that is down, which is the same for unseen and for fenced nodes. */
 export function downStatus(): Pick<
   NodeStatus,
   'inCcm' | 'crmd' | 'join' | 'expected' | 'shutdown' | 'history'
@@ -231,10 +240,10 @@ export function downStatus(): Pick<
 }
 
 export function newHistory(): History {
-  return new Map(RESOURCES.map((resource) => [resource, emptyRecord()]));
+  return new Map(RESOURCES.map((resource) => [resource, createEmptyRecord()]));
 }
 
-function emptyRecord(): ResourceRecord {
+function createEmptyRecord(): ResourceRecord {
   return {
     probed: false,
     active: false,
@@ -258,24 +267,30 @@ export function getRecord(history: History, resource: ResourceId): ResourceRecor
   return recorded;
 }
 
-/** Must be called after each change that `crm_mon` shows. */
+/** Invalidates the cached output of `crm_mon`. Must be called after each change that it shows. */
 export function markChanged(partition: Partition): void {
   partition.version++;
 }
 
-/** Members of the partition on which Pacemaker runs. */
+/** Returns the distinct partitions to which these members belong. */
+export function listPartitions(members: readonly Member[]): readonly Partition[] {
+  const partitions = new Set(members.map(({ partition }) => partition));
+  return [...partitions].filter((partition) => partition !== undefined);
+}
+
+/** Returns the members of the partition on which Pacemaker runs. */
 export function runningMembers(partition: Partition, members: readonly Member[]): readonly Member[] {
   return members.filter(
     (member) => member.partition === partition && member.pacemaker === 'running' && member.host.on,
   );
 }
 
-/** The same without remote nodes. Only these can be DC or fence a node. */
+/** Returns the running members that are not remote nodes. Only they can be DC or fence a node. */
 export function fullMembers(partition: Partition, members: readonly Member[]): readonly Member[] {
   return runningMembers(partition, members).filter(({ isRemote }) => !isRemote);
 }
 
-/** A dead DC is still listed until corosync reports its loss, but it decides nothing. */
+/** Whether the DC runs. A dead DC stays listed until corosync reports its loss, but decides nothing. */
 export function hasLivingDc({ dc }: Partition): boolean {
   return dc?.host.on === true && dc.pacemaker === 'running';
 }
@@ -292,14 +307,14 @@ export interface PacemakerOptions {
   readonly stonithAction?: 'off' | 'reboot';
   readonly concurrentFencing?: boolean;
   readonly startupFencing?: boolean;
-  /** The resources of the documented configuration exist from the start. */
+  /** Whether the resources of the documented configuration exist from the start. */
   readonly configured?: boolean;
   /** The form of the master role: the documented primitive, or the promotable clone. */
   readonly masterForm?: 'primitive' | 'promotable';
-  /** `notify=true` on the clone. */
+  /** Whether the clone has `notify=true`. */
   readonly cloneNotify?: boolean;
   readonly monitorMs?: number;
-  /** For the master role. The default is 3, as documented. */
+  /** The master role's `migration-threshold`. The default is 3, as documented. */
   readonly migrationThreshold?: number;
   /** The cluster properties of ganeti-ha that exist from the start. */
   readonly properties?: Readonly<Record<string, string>>;
@@ -311,14 +326,14 @@ export interface PacemakerOptions {
   readonly fenceMs?: number;
   readonly watchdogMs?: number | undefined;
   readonly fencingWaits?: boolean;
-  /** Starts corosync and Pacemaker when a host boots. This is the default. */
+  /** Whether corosync and Pacemaker start when a host boots. The default is true. */
   readonly startAtBoot?: boolean;
   /** Replaces the real agents, for tests of this model. */
   readonly agents?: Partial<Cluster['agents']>;
   readonly faults?: Faults;
 }
 
-/** The configuration at the start of the scenario. */
+/** Returns the configuration at the start of the scenario. */
 export function makeConfiguration(options: PacemakerOptions, hosts: readonly SimHost[]): Configuration {
   return {
     fenceDevices: options.stonithEnabled ?? true,
@@ -360,7 +375,7 @@ export function agentName(resource: ResourceId, form: Configuration['masterForm'
 
 /** State of a node, as the scheduler computes it and `crm_mon` prints it (test/fixtures/crm_mon). */
 export interface NodeFlags {
-  /** With fencing: the status section lists the node in corosync's membership. */
+  /** Whether the node is shown as online. With fencing, being in corosync's membership is enough. */
   readonly online: boolean;
   readonly pending: boolean;
   readonly unclean: boolean;
@@ -368,15 +383,17 @@ export interface NodeFlags {
   readonly maintenance: boolean;
   readonly shutdown: boolean;
   readonly expectedUp: boolean;
-  /** The membership of the node allows resources to run there. */
+  /** Whether the membership of the node allows resources to run there. */
   readonly usable: boolean;
-  /** Resources that are recorded as active here still count: the node is a member, or its death is not confirmed. */
+  /** Whether resources recorded as active still count: the node is a member, or its death is unconfirmed. */
   readonly counts: boolean;
 }
 
+/** Derives the state of a node from its entry in the status section. */
 export function flagsOf(status: NodeStatus, configuration: Configuration): NodeFlags {
   const { stonithEnabled, startupFencing } = configuration;
   const { inCcm, crmd, join, expected, seen } = status;
+
   const hasStoppedCleanly = inCcm && !crmd && expected === 'down';
   const isMember = inCcm && crmd && join === 'member';
   const hasFailedStop = RESOURCES.some(
@@ -386,6 +403,7 @@ export function flagsOf(status: NodeStatus, configuration: Configuration): NodeF
   );
   const isGone = seen ? !(inCcm && crmd) && expected === 'member' : startupFencing;
   const isUnclean = stonithEnabled && (isGone || hasFailedStop);
+
   return {
     online: stonithEnabled ? inCcm : isMember,
     pending: hasStoppedCleanly || (inCcm && crmd && join !== 'member'),

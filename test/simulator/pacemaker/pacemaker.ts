@@ -16,7 +16,7 @@ import { watchRemoteNodes } from './remote.ts';
 /** Adds corosync, Pacemaker and its tools to every host of the world. Call it before any host is powered on. */
 export function addPacemaker(world: World, options: PacemakerOptions = {}): SimPacemaker {
   const hosts = world.hosts.filter(({ name }) => options.remote?.includes(name) !== true);
-  const members = world.hosts.map((host, index) => newMember(host, index, !hosts.includes(host)));
+  const members = world.hosts.map((host, index) => createMember(host, index, !hosts.includes(host)));
   const configuration = makeConfiguration(options, world.hosts);
   const cluster: Cluster = {
     world,
@@ -27,7 +27,8 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
     fenceMs: options.fenceMs ?? 100,
     dcDeadtimeMs: options.dcDeadtimeMs ?? 4_000,
   };
-  // Daemons, membership and the scheduler call each other. So these callbacks use `daemons`, which is created below.
+
+  // The daemons and the controller call each other, so these callbacks refer ahead to `daemons`.
   const { changed } = new Controller(cluster, {
     mayLeave: (member) => daemons.mayLeave(member),
     fencedButRunning: (member) => daemons.kill(member),
@@ -36,12 +37,13 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
   const corosync = addCorosync(cluster, hosts, options, membership);
   const daemons: Daemons = new Daemons(cluster, corosync, membership, changed);
   world.hooks.push({
-    poweredOff: (host) => daemons.dies(memberOf(cluster, host)),
+    poweredOff: (host) => daemons.dies(getMember(cluster, host)),
     booted: (host) => {
-      const member = memberOf(cluster, host);
+      const member = getMember(cluster, host);
       if (options.startAtBoot !== false && member.isCorosyncBroken !== true) daemons.start(member);
     },
   });
+
   const pacemaker = {
     ...makeSimPacemaker(cluster, daemons, changed),
     formRingAgain: () => corosync.formAgain(),
@@ -52,6 +54,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
     cancelWaitForAll: (host) => corosync.cancelWaitForAll(host),
   });
   addStonithAdmin(cluster, { changed, fencedButRunning: (member: Member) => daemons.kill(member) });
+
   for (const [name, value] of Object.entries(options.properties ?? {})) {
     setProperty(members, PROPERTY_SET_ID, name, value);
   }
@@ -87,13 +90,13 @@ function addCorosync(
   );
 }
 
-function memberOf({ members }: Cluster, host: SimHost): Member {
+function getMember({ members }: Cluster, host: SimHost): Member {
   const member = members.find((known) => known.host === host);
   if (member === undefined) throw new Error(`${host.name} is no host of this cluster`);
   return member;
 }
 
-function newMember(host: SimHost, index: number, isRemote: boolean): Member {
+function createMember(host: SimHost, index: number, isRemote: boolean): Member {
   return {
     host,
     name: host.name,

@@ -3,11 +3,12 @@
 import { defaultTokenMs } from './corosync.ts';
 import type { Cluster, Partition } from './model.ts';
 
-/** The lines are those of Corosync 3.1. */
+/** Returns the output of `corosync-quorumtool -s -i`, in the format of Corosync 3.1. */
 export function formatQuorumStatus({ members }: Cluster, { hosts, neededVotes, quorate }: Partition): string {
-  const ids = members.flatMap(({ id, host, isRemote }) =>
-    !isRemote && hosts.includes(host) ? [String(id)] : [],
-  );
+  const ids = members
+    .filter(({ host, isRemote }) => !isRemote && hosts.includes(host))
+    .map(({ id }) => String(id));
+
   return [
     `Quorate:          ${quorate ? 'Yes' : 'No'}`,
     `Total votes:      ${ids.length}`,
@@ -18,6 +19,7 @@ export function formatQuorumStatus({ members }: Cluster, { hosts, neededVotes, q
   ].join('\n');
 }
 
+/** Returns the consensus and token timeouts as `corosync-cmapctl` prints them. */
 export function formatTimeouts({ members }: Cluster): string {
   const tokenMs = defaultTokenMs(members.filter(({ isRemote }) => !isRemote).length);
   const line = (name: string, ms: number): string =>

@@ -5,13 +5,14 @@ import {
   type Cluster,
   copyHistory,
   flagsOf,
+  listPartitions,
   type Member,
   markChanged,
   type NodeStatus,
   type Partition,
 } from './model.ts';
 
-/** The times of the connections that `gnt-ha setup` configures. A dead node is noticed after 20 to 30 s. */
+/** The time to notice a dead node: 20 to 30 s with the connections that `gnt-ha setup` configures. */
 const DETECTION_MS = 25_000;
 
 const ATTEMPT_MS = 15_000;
@@ -27,24 +28,35 @@ const CHECK_MS = 500;
 export function watchRemoteNodes(cluster: Cluster, changed: (partition: Partition) => void): void {
   const { world, members } = cluster;
   const remote = members.filter(({ isRemote }) => isRemote);
+
+  const checkPartition = (partition: Partition, running: readonly Member[]): void => {
+    for (const member of remote) {
+      const status = partition.nodes.get(member.name);
+      if (status === undefined) continue;
+
+      const peer = running.find(({ host }) => world.connected(host, member.host));
+      const connector = member.pacemaker === 'running' ? peer : undefined;
+      const step = status.inCcm ? keepConnection : tryConnection;
+      const hasChanged = step(cluster, partition, status, connector);
+      if (hasChanged) changed(partition);
+    }
+  };
+
   const check = (): void => {
     const running = members.filter((member) => !member.isRemote && member.pacemaker === 'running');
-    for (const partition of new Set(running.flatMap((member) => member.partition ?? []))) {
+    for (const partition of listPartitions(running)) {
       const inPartition = running.filter((member) => member.partition === partition);
-      for (const status of remote.flatMap(({ name }) => partition.nodes.get(name) ?? [])) {
-        const connector = inPartition.find(({ host }) => world.connected(host, status.member.host));
-        const step = status.inCcm ? keepConnection : tryConnection;
-        if (step(cluster, partition, status, status.member.pacemaker === 'running' ? connector : undefined)) {
-          changed(partition);
-        }
-      }
+      checkPartition(partition, inPartition);
     }
     world.clock.after(CHECK_MS, check);
   };
   if (remote.length > 0) check();
 }
 
-/** Returns whether the connection has ended. `connector`: a member that reaches the daemon on the remote node. */
+/**
+ * Monitors a connection, and returns whether it has ended. `connector` is a member that reaches the daemon on
+ * the remote node.
+ */
 function keepConnection(
   { world }: Cluster,
   partition: Partition,
@@ -58,14 +70,16 @@ function keepConnection(
     update(status, { history: member.history, connection: { run: member.run, answeredMs: nowMs } });
     return false;
   }
+
   if (member.partition === partition) member.partition = undefined;
   if (status.crmd && nowMs - (connection?.answeredMs ?? 0) < DETECTION_MS) return false;
+
   update(status, { inCcm: false, crmd: false, join: 'down', history: copyHistory(status.history) });
   world.log(partition.dc?.host, `pacemaker: connection to ${member.name} ended`);
   return true;
 }
 
-/** Returns whether the node is connected now. An unclean node must be fenced first. */
+/** Connects to a remote node when due, and returns whether that worked. An unclean node is fenced first. */
 function tryConnection(
   { world, configuration }: Cluster,
   partition: Partition,
@@ -77,9 +91,11 @@ function tryConnection(
   const isDue = (nowMs - (connection?.answeredMs ?? 0)) % (RECONNECT_MS + ATTEMPT_MS) >= RECONNECT_MS;
   const isConnecting =
     partition.quorate && (!status.seen || (isDue && !flagsOf(status, configuration).unclean));
+
   if (isConnecting !== status.connecting) markChanged(partition);
   status.connecting = isConnecting;
   if (!isConnecting || connector === undefined) return false;
+
   update(member, { partition, fencings: [...connector.fencings], properties: connector.properties });
   update(status, { seen: true, inCcm: true, crmd: true, join: 'member', expected: 'member' });
   update(status, { fenced: false, connecting: false, history: member.history });
@@ -88,7 +104,7 @@ function tryConnection(
   return true;
 }
 
-/** The output of `cibadmin --query --xpath /cib/status/node_state --no-children`, as far as ganeti-ha reads it. */
+/** Returns what ganeti-ha reads of `cibadmin --query --xpath /cib/status/node_state --no-children`. */
 export function nodeStatesXml({ nodes }: Partition): string {
   const lines = [...nodes.values()].map(
     ({ member, inCcm, fenced }) =>

@@ -11,16 +11,19 @@ import {
   type ResourceRecord,
 } from './model.ts';
 
+const NOT_INSTALLED = 5;
+
 const NOT_RUNNING = 7;
 
 const FAILED_PROMOTED = 9;
 
-/** Exit codes for success and for a degraded state. The second list is for promoted resources. */
+/** The exit codes of a running resource, healthy or degraded. */
 const SUCCESS_CODES: readonly number[] = [0, 190];
 
+/** The exit codes of a promoted resource, healthy or degraded. */
 const PROMOTED_CODES: readonly number[] = [8, 191];
 
-/** Hard errors. Pacemaker does not run the resource on this node any more. */
+/** The exit codes after which Pacemaker bans the resource from the node. */
 const HARD_ERRORS: readonly number[] = [2, 4, 5];
 
 const FATAL_ERROR = 6;
@@ -45,14 +48,15 @@ export function recordResult(
   result: CallResult,
 ): void {
   const recorded = getRecord(member.history, resource);
-  const text = updateRecord(recorded, action, result, cluster.world.clock.now());
-  if (text === undefined) return;
+  const change = updateRecord(recorded, action, result, cluster.world.clock.now());
+  if (change === undefined) return;
+
   const failure = `${action} failed: ${result.code}${result.reason === '' ? '' : ` ${result.reason}`}`;
-  cluster.world.log(member.host, `pacemaker: ${resource} ${text === 'failed' ? failure : text}`);
-  if (text === 'failed') recordErrorCode(recorded, result.code);
+  cluster.world.log(member.host, `pacemaker: ${resource} ${change === 'failed' ? failure : change}`);
+  if (change === 'failed') recordErrorCode(recorded, result.code);
 }
 
-/** What an action did to a resource. Undefined if there is nothing to log. */
+/** What an action did to a resource, or undefined if there is nothing to log. */
 type Change =
   | 'failed'
   | 'found promoted'
@@ -78,6 +82,7 @@ function updateRecord(
     });
     return 'failed';
   };
+
   switch (action) {
     case 'probe':
       return recordProbe(recorded, result);
@@ -91,7 +96,7 @@ function updateRecord(
       return 'stopped';
     case 'promote':
     case 'demote':
-      // A failed promotion may be half complete. So the resource counts as promoted, and is demoted first.
+      // A failed promotion may be half complete, so the resource counts as promoted and is demoted first.
       recorded.promoted = action === 'promote' || !isSuccess(result);
       return isSuccess(result) ? `${action}d` : countFailure(1);
     case 'monitor':
@@ -102,9 +107,11 @@ function updateRecord(
 function recordProbe(recorded: ResourceRecord, result: CallResult): Change {
   recorded.probed = true;
   if (result.code === NOT_RUNNING) return undefined;
-  recorded.active = result.code !== 5;
+
+  recorded.active = result.code !== NOT_INSTALLED;
   recorded.promoted = PROMOTED_CODES.includes(result.code) || result.code === FAILED_PROMOTED;
   recorded.failed = recorded.active && !isAsExpected(result, recorded);
+
   if (recorded.failed || !recorded.active) return 'failed';
   return recorded.promoted ? 'found promoted' : 'found running';
 }

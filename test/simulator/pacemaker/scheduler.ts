@@ -67,53 +67,71 @@ function isPreferred({ name }: PlanNode, resource: ResourceId, { rules }: Config
   return rules.some((rule) => rule.resource === resource && rule.node === name && rule.score === 'prefer');
 }
 
-function attributeOf({ status }: PlanNode, name: string): string | undefined {
+function getAttribute({ status }: PlanNode, name: string): string | undefined {
   return status.member.attributes.get(name);
 }
 
-/** The clone runs on every node that allows it. `wanted`: nodes where it runs or will run. */
-function planClone(situation: SchedulerInput): {
+interface ClonePlan {
   readonly actions: Pick<Plan, 'cloneStops' | 'cloneStarts'>;
+  /** The nodes where the clone runs or will run. */
   readonly wanted: ReadonlySet<string>;
-} {
-  const { nodes, configuration, quorum, fence } = situation;
-  const resource = 'ganeti-node';
-  const canContinue = mayContinue(situation, resource);
+}
+
+/** What happens to the instance of a clone on one node. */
+interface InstanceDecision {
+  readonly mustStop?: boolean;
+  readonly mustStart?: boolean;
+  /** Whether the master role may be placed on this instance. */
+  readonly isAvailable?: boolean;
+}
+
+/** Plans the ganeti-node clone, which runs on every node that allows it. */
+function planClone(input: SchedulerInput): ClonePlan {
+  const canContinue = mayContinue(input, 'ganeti-node');
   const wanted = new Set<string>();
   const cloneStops: { node: string; gone: boolean }[] = [];
   const cloneStarts: string[] = [];
-  for (const node of nodes) {
-    const recorded = getRecord(node.status.history, resource);
-    const { flags, name } = node;
-    if (flags.maintenance) {
-      if (recorded.active && flags.usable) wanted.add(name);
-      continue;
-    }
-    const isAllowed = canContinue && mayRun(node, resource, recorded, configuration);
-    if (recorded.active && flags.counts) {
-      if (flags.unclean) {
-        cloneStops.push({ node: name, gone: true });
-      } else if (recorded.stopFailed) {
-        continue;
-      } else if (!isAllowed || recorded.failed) {
-        cloneStops.push({ node: name, gone: false });
-      }
-    }
-    if (!isAllowed || (!quorum && !recorded.active)) continue;
-    if (!recorded.probed && !recorded.active) continue;
-    wanted.add(name);
-    if (!recorded.active || recorded.failed) cloneStarts.push(name);
+
+  for (const node of input.nodes) {
+    const { mustStop, mustStart, isAvailable } = decideCloneInstance(input, node, canContinue);
+    if (mustStop) cloneStops.push({ node: node.name, gone: node.flags.unclean });
+    if (mustStart) cloneStarts.push(node.name);
+    if (isAvailable) wanted.add(node.name);
   }
-  // A dead node that cannot be fenced causes no stop alone. It is included if other instances stop (quorum lost).
-  const hasRealStop = cloneStops.some(({ node, gone }) => !gone || fence.includes(node));
+
+  // A dead node that cannot be fenced is included only if other instances stop, as after a loss of quorum.
+  const hasRealStop = cloneStops.some(({ node, gone }) => !gone || input.fence.includes(node));
   return { actions: { cloneStops: hasRealStop ? cloneStops : [], cloneStarts }, wanted };
 }
 
+function decideCloneInstance(
+  { configuration, quorum }: SchedulerInput,
+  node: PlanNode,
+  canContinue: boolean,
+): InstanceDecision {
+  const { flags } = node;
+  const recorded = getRecord(node.status.history, 'ganeti-node');
+  if (flags.maintenance) return { isAvailable: recorded.active && flags.usable };
+
+  const isActive = recorded.active && flags.counts;
+  const isBlocked = isActive && !flags.unclean && recorded.stopFailed;
+  if (isBlocked) return {};
+
+  const isAllowed = canContinue && mayRun(node, 'ganeti-node', recorded, configuration);
+  const isAvailable = isAllowed && (recorded.active || (quorum && recorded.probed));
+  return {
+    mustStop: isActive && (flags.unclean || !isAllowed || recorded.failed),
+    mustStart: isAvailable && (!recorded.active || recorded.failed),
+    isAvailable,
+  };
+}
+
 /**
- * Fence devices are resources too, and the master role prefers nodes with few of them. Each device goes to the node
- * with the fewest devices. On a tie it stays where it is, or else the first name wins. This is the default placement
- * of Pacemaker 2.1.5, compared with crm_simulate. As with the documented stickiness, a node that joins gets no device.
- * That stickiness also keeps the other devices in place when a node fails, so a real cluster may choose another master.
+ * Returns the node on which each fence device runs. The master role prefers nodes with few devices. Each
+ * device goes to the node with the fewest; on a tie it stays where it is, or else the first name wins (the
+ * default placement of Pacemaker 2.1.5, compared with crm_simulate). As with the documented stickiness, a
+ * node that joins gets no device. Real stickiness also keeps the other devices in place when a node fails, so
+ * a real cluster may choose another master.
  */
 export function placeDevices(
   devices: readonly string[],
@@ -121,6 +139,7 @@ export function placeDevices(
   nodes: readonly string[],
 ): ReadonlyMap<string, string> {
   if (devices.every((device) => nodes.includes(running.get(device) ?? ''))) return running;
+
   const counts = new Map(nodes.map((node) => [node, 0]));
   const placed = new Map<string, string>();
   for (const device of devices) {
@@ -132,6 +151,7 @@ export function placeDevices(
         (a < b ? -1 : 1),
     );
     if (best === undefined) continue;
+
     counts.set(best, (counts.get(best) ?? 0) + 1);
     placed.set(device, best);
   }
@@ -142,28 +162,44 @@ export function countDevices(placed: ReadonlyMap<string, string>, node: string):
   return [...placed.values()].filter((place) => place === node).length;
 }
 
-/** The promotable clone runs on every node that allows it. It is promoted where the agent's score is highest. */
-function planPromotable(situation: SchedulerInput): MasterPlan {
-  const { nodes, configuration, quorum, fence } = situation;
+function decidePromotableInstance(
+  { configuration, quorum }: SchedulerInput,
+  node: PlanNode,
+  canContinue: boolean,
+): InstanceDecision {
+  const { flags } = node;
+  const recorded = getRecord(node.status.history, 'ganeti-master');
+  const isBlocked = !configuration.stonithEnabled && recorded.stopFailed;
+  if (flags.maintenance || isBlocked) return {};
+
+  const isAllowed = canContinue && mayRun(node, 'ganeti-master', recorded, configuration);
+  const isActive = recorded.active && flags.counts && !flags.unclean;
+  const isMissing = !recorded.active || recorded.failed;
+  const mustStop = isActive && (!isAllowed || recorded.failed);
+  return {
+    mustStop,
+    mustStart: isAllowed && isMissing && quorum && recorded.probed,
+    isAvailable: isActive && !mustStop,
+  };
+}
+
+/** Plans the promotable clone, which runs wherever allowed and is promoted where its score is highest. */
+function planPromotable(input: SchedulerInput): MasterPlan {
+  const { nodes, quorum, fence } = input;
   const resource = 'ganeti-master';
-  const canContinue = mayContinue(situation, resource);
+  const canContinue = mayContinue(input, resource);
   const stops: string[] = [];
   const starts: string[] = [];
-  const isStaying = new Set<string>();
-  const records = nodes.map((node) => ({ node, recorded: getRecord(node.status.history, resource) }));
-  for (const { node, recorded } of records) {
-    const { flags, name } = node;
-    if (flags.maintenance || (!configuration.stonithEnabled && recorded.stopFailed)) continue;
-    const isAllowed = canContinue && mayRun(node, resource, recorded, configuration);
-    const isActiveHere = recorded.active && flags.counts && !flags.unclean;
-    if (isActiveHere && (!isAllowed || recorded.failed)) {
-      stops.push(name);
-    } else if (isActiveHere) {
-      isStaying.add(name);
-    }
-    const isMissing = !recorded.active || recorded.failed;
-    if (isAllowed && isMissing && quorum && recorded.probed) starts.push(name);
+  const staying = new Set<string>();
+
+  for (const node of nodes) {
+    const { mustStop, mustStart, isAvailable } = decidePromotableInstance(input, node, canContinue);
+    if (mustStop) stops.push(node.name);
+    if (mustStart) starts.push(node.name);
+    if (isAvailable) staying.add(node.name);
   }
+
+  const records = nodes.map((node) => ({ node, recorded: getRecord(node.status.history, resource) }));
   const promoted = records.filter(({ node, recorded }) => recorded.promoted && node.flags.counts);
   const living = promoted.filter(({ node }) => !node.flags.unclean).map(({ node }) => node.name);
   if (promoted.some(({ node }) => node.flags.maintenance && node.flags.usable)) {
@@ -173,7 +209,8 @@ function planPromotable(situation: SchedulerInput): MasterPlan {
       masterStarts: starts,
     };
   }
-  const target = quorum ? selectPromoted(situation, isStaying) : undefined;
+
+  const target = quorum ? selectPromoted(input, staying) : undefined;
   const demotes = living.filter((name) => name !== target || stops.includes(name));
   const hasUnfenced = promoted.some(({ node }) => node.flags.unclean && !fence.includes(node.name));
   const hasUnprobed = records.some(({ node, recorded }) => node.flags.usable && !recorded.probed);
@@ -187,31 +224,46 @@ function planPromotable(situation: SchedulerInput): MasterPlan {
 }
 
 /**
- * A node without a score from its own agent is never promoted. On a tie the promoted instance wins, then the node
- * with the fewest fence devices.
+ * Selects the node to promote. A node without a score from its own agent is never promoted. On a tie the
+ * promoted instance wins, then the node with the fewest fence devices.
  */
 function selectPromoted(
   { nodes, configuration, devices }: SchedulerInput,
-  isStaying: ReadonlySet<string>,
+  staying: ReadonlySet<string>,
 ): string | undefined {
   const resource = 'ganeti-master';
   const scoreOf = (node: PlanNode): number => {
-    const text = attributeOf(node, `master-${resource}`);
+    const text = getAttribute(node, `master-${resource}`);
     if (text === undefined) return Number.NaN;
-    const own = text === 'INFINITY' ? INFINITY : text === '-INFINITY' ? -INFINITY : Number(text);
+
     const promoted = getRecord(node.status.history, resource).promoted ? 1 : 0;
-    return own + promoted + (isPreferred(node, resource, configuration) ? INFINITY : 0);
+    return parseScore(text) + promoted + (isPreferred(node, resource, configuration) ? INFINITY : 0);
   };
-  const [best] = nodes
-    .filter(({ name }) => isStaying.has(name))
+
+  const candidates = nodes
+    .filter(({ name }) => staying.has(name))
     .map((node) => ({ name: node.name, score: scoreOf(node) }))
-    .filter(({ score }) => score >= 0)
-    .sort(
-      (a, b) =>
-        b.score - a.score ||
-        countDevices(devices, a.name) - countDevices(devices, b.name) ||
-        (a.name < b.name ? -1 : 1),
-    );
+    .filter(({ score }) => score >= 0);
+  return selectBest(candidates, devices);
+}
+
+function parseScore(text: string): number {
+  if (text === 'INFINITY') return INFINITY;
+  if (text === '-INFINITY') return -INFINITY;
+  return Number(text);
+}
+
+/** Selects the node with the highest score, then the fewest fence devices, then the first name. */
+function selectBest(
+  candidates: readonly { name: string; score: number }[],
+  devices: ReadonlyMap<string, string>,
+): string | undefined {
+  const [best] = candidates.toSorted(
+    (a, b) =>
+      b.score - a.score ||
+      countDevices(devices, a.name) - countDevices(devices, b.name) ||
+      (a.name < b.name ? -1 : 1),
+  );
   return best?.name;
 }
 
@@ -219,34 +271,33 @@ const STICKINESS = 1_000;
 
 const MANUAL_FAILOVER_SCORE = 5_000;
 
-/** The primitive runs on one node, together with an instance of the clone. */
-function planMaster(situation: SchedulerInput, cloneWanted: ReadonlySet<string>): MasterPlan {
-  const { nodes, configuration, quorum, fence, devices } = situation;
+/** Plans the primitive master role, which runs on one node together with an instance of the clone. */
+function planMaster(input: SchedulerInput, cloneWanted: ReadonlySet<string>): MasterPlan {
+  const { nodes, configuration, quorum, fence, devices } = input;
   const resource = 'ganeti-master';
   const records = nodes.map((node) => ({ node, recorded: getRecord(node.status.history, resource) }));
   const active = records.filter(({ node, recorded }) => recorded.active && node.flags.counts);
-  const idle = NO_MASTER_WORK;
-  if (active.some(({ node }) => node.flags.maintenance && node.flags.usable)) return idle;
-  if (!configuration.stonithEnabled && active.some(({ recorded }) => recorded.stopFailed)) return idle;
-  const canContinue = mayContinue(situation, resource);
+  const isUnmanaged = active.some(({ node }) => node.flags.maintenance && node.flags.usable);
+  const isBlocked = !configuration.stonithEnabled && active.some(({ recorded }) => recorded.stopFailed);
+  if (isUnmanaged || isBlocked) return NO_MASTER_WORK;
+
+  const canContinue = mayContinue(input, resource);
   const candidates = records.filter(
     ({ node, recorded }) =>
       canContinue && cloneWanted.has(node.name) && !node.flags.maintenance && mayRunMaster(node, recorded),
   );
-  const [best] = candidates
-    .map(({ node, recorded }) => ({ name: node.name, score: scoreOf(node, recorded, configuration) }))
-    .sort(
-      (a, b) =>
-        b.score - a.score ||
-        countDevices(devices, a.name) - countDevices(devices, b.name) ||
-        (a.name < b.name ? -1 : 1),
-    );
-  const target = best?.name;
+  const scores = candidates.map(({ node, recorded }) => ({
+    name: node.name,
+    score: scoreMaster(node, recorded, configuration),
+  }));
+  const target = selectBest(scores, devices);
+
   const hasSeveral = active.length > 1;
   const living = active.filter(({ node }) => !node.flags.unclean);
   const masterStops = living
     .filter(({ node, recorded }) => hasSeveral || recorded.failed || node.name !== target)
     .map(({ node }) => node.name);
+
   const hasUnprobed = records.some(({ node, recorded }) => node.flags.usable && !recorded.probed);
   const isStaying = living.some(({ node }) => node.name === target) && masterStops.length === 0;
   const hasUnfenced = active.some(({ node }) => node.flags.unclean && !fence.includes(node.name));
@@ -255,13 +306,13 @@ function planMaster(situation: SchedulerInput, cloneWanted: ReadonlySet<string>)
 
   function mayRunMaster(node: PlanNode, recorded: ResourceRecord): boolean {
     if (!mayRun(node, resource, recorded, configuration)) return false;
-    return attributeOf(node, 'ganeti-master-candidate') !== 'false';
+    return getAttribute(node, 'ganeti-master-candidate') !== 'false';
   }
 }
 
-function scoreOf(node: PlanNode, recorded: ResourceRecord, configuration: Configuration): number {
+function scoreMaster(node: PlanNode, recorded: ResourceRecord, configuration: Configuration): number {
   const hasPreference = isPreferred(node, 'ganeti-master', configuration);
-  const wasMoved = attributeOf(node, 'ganeti-master-moved') === 'true';
+  const wasMoved = getAttribute(node, 'ganeti-master-moved') === 'true';
   return (
     (recorded.active ? STICKINESS : 0) +
     (wasMoved ? MANUAL_FAILOVER_SCORE : 0) +
@@ -283,6 +334,7 @@ export interface Plan extends MasterPlan {
   readonly leaving: readonly string[];
 }
 
+/** The time after which failures of both resources expire (`failure-timeout`). */
 export const FAILURE_TIMEOUT_MS = 600_000;
 
 /** Simulates Pacemaker's scheduler, as far as the documented configuration needs it. */
@@ -292,35 +344,36 @@ export function computePlan(partition: Partition, configuration: Configuration):
   );
   const hasQuorum = partition.quorate;
   const isManaged = !configuration.maintenanceMode && configuration.configured;
-  const fence = nodesToFence(nodes, configuration, hasQuorum);
-  const probes = !configuration.configured
-    ? []
-    : nodes
-        .filter(({ flags }) => flags.usable)
-        .flatMap(({ name, status }) =>
-          RESOURCES.filter((resource) => !getRecord(status.history, resource).probed).map((resource) => ({
-            node: name,
-            resource,
-          })),
-        );
+  const fence = listNodesToFence(nodes, configuration, hasQuorum);
+  const probes = configuration.configured ? planProbes(nodes) : [];
+
   if (!isManaged) {
     const { devices } = partition;
     return { ...NO_ACTIONS, fence, probes, devices, leaving: findLeavingNodes(partition, configuration, []) };
   }
+
   const devices = planDevices(nodes, partition, configuration, hasQuorum);
-  const situation = { nodes, configuration, quorum: hasQuorum, fence, devices };
-  const clone = planClone(situation);
+  const input = { nodes, configuration, quorum: hasQuorum, fence, devices };
+  const clone = planClone(input);
   const master =
-    configuration.masterForm === 'promotable'
-      ? planPromotable(situation)
-      : planMaster(situation, clone.wanted);
+    configuration.masterForm === 'promotable' ? planPromotable(input) : planMaster(input, clone.wanted);
+
   const stopping = [...clone.actions.cloneStops.map(({ node }) => node), ...master.masterStops];
   const leaving = findLeavingNodes(partition, configuration, stopping);
   return { fence, probes, devices, ...clone.actions, ...master, leaving };
 }
 
+function planProbes(nodes: readonly PlanNode[]): Plan['probes'] {
+  const usable = nodes.filter(({ flags }) => flags.usable);
+  return usable.flatMap(({ name, status }) => {
+    const unprobed = RESOURCES.filter((resource) => !getRecord(status.history, resource).probed);
+    return unprobed.map((resource) => ({ node: name, resource }));
+  });
+}
+
 const NO_ACTIONS = { ...NO_MASTER_WORK, cloneStops: [], cloneStarts: [] };
 
+/** Whether the plan has no action that can run. */
 export function isEmpty(plan: Plan): boolean {
   const { fence, probes, cloneStops, cloneStarts, masterDemotes, masterStops, masterStarts } = plan;
   const lists = [fence, probes, cloneStarts, masterDemotes, masterStops, masterStarts, plan.leaving];
@@ -329,8 +382,11 @@ export function isEmpty(plan: Plan): boolean {
   return lists.every(({ length }) => length === 0) && !hasStops && plan.masterPromote === undefined;
 }
 
-/** Without quorum only members of this partition are fenced (pe_can_fence). In maintenance mode no node is fenced. */
-function nodesToFence(
+/**
+ * Returns the nodes to fence: none in maintenance mode, and without quorum only members of this partition
+ * (pe_can_fence).
+ */
+function listNodesToFence(
   nodes: readonly PlanNode[],
   { stonithEnabled, maintenanceMode }: Configuration,
   hasQuorum: boolean,
@@ -352,6 +408,7 @@ function planDevices(
     !flags.standby &&
     !flags.shutdown &&
     !flags.maintenance;
+
   const devices = configuration.fenceDevices ? nodes.map(({ name }) => name) : [];
   return placeDevices(
     devices,
@@ -360,7 +417,7 @@ function planDevices(
   );
 }
 
-/** Nodes that shut down and have no active resources, or will have none after the stops of this plan. */
+/** Returns the nodes that shut down and have no active resources after the stops of this plan. */
 function findLeavingNodes(
   partition: Partition,
   configuration: Configuration,
@@ -372,7 +429,7 @@ function findLeavingNodes(
     .filter((name) => stopping.includes(name) || canShutDown(partition, configuration, name));
 }
 
-/** Unmanaged resources continue to run without Pacemaker, so they do not delay its shutdown. */
+/** Whether no resource delays Pacemaker's shutdown on a node. Unmanaged resources keep running without it. */
 export function canShutDown({ nodes }: Partition, configuration: Configuration, name: string): boolean {
   const history = nodes.get(name)?.history;
   if (history === undefined) return false;

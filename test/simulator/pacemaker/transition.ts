@@ -44,7 +44,7 @@ export class Transition {
     this.#plan = plan;
     this.#watcher = watcher;
     this.#livingStops = plan.cloneStops.filter(({ gone }) => !gone).map(({ node }) => node);
-    this.#activeBefore = activeInstances(partition);
+    this.#activeBefore = listActiveInstances(partition);
   }
 
   async execute(): Promise<void> {
@@ -54,11 +54,13 @@ export class Transition {
     const fenced = this.#fenceAll();
     const masterStopped = this.#stopMaster();
     const cloneStopped = this.#stopClone(masterStopped);
+
     const first = { probed, fenced, masterStopped, cloneStopped };
     const cloneDone = this.#notifyAndStartClone(first);
     const masterDone = this.#startMaster(first, cloneDone);
     const left = this.#allowShutdown((name) => name !== partition.dc?.name, [masterStopped, cloneStopped]);
     await Promise.all([probed, fenced, left, cloneDone, masterDone]);
+
     // The DC shuts down last, after all other actions.
     await this.#allowShutdown((name) => name === partition.dc?.name, []);
   }
@@ -68,7 +70,7 @@ export class Transition {
     return !partition.over && !partition.stale && hasLivingDc(partition);
   }
 
-  #memberOf(name: string): Member | undefined {
+  #findMember(name: string): Member | undefined {
     return runningMembers(this.#partition, this.#cluster.members).find((member) => member.name === name);
   }
 
@@ -83,15 +85,19 @@ export class Transition {
   }
 
   async #fenceAll(): Promise<boolean> {
-    // The DC is fenced last. Otherwise no controller would see the other fencings end.
+    // The DC is fenced last, so that its controller sees the other fencings end.
     const targets = this.#plan.fence.toSorted((a, b) => this.#rank(a) - this.#rank(b));
-    const orders = targets.map((name) => () => this.#fenceOne(name));
-    if (!this.#cluster.configuration.concurrentFencing) {
-      let isAllDone = true;
-      for (const order of orders) isAllDone = (await order()) && isAllDone;
-      return isAllDone;
+    if (this.#cluster.configuration.concurrentFencing) {
+      const results = await Promise.all(targets.map((name) => this.#fenceOne(name)));
+      return results.every((isFenced) => isFenced);
     }
-    return (await Promise.all(orders.map((order) => order()))).every((isDone) => isDone);
+
+    let areAllFenced = true;
+    for (const name of targets) {
+      const isFenced = await this.#fenceOne(name);
+      if (!isFenced) areAllFenced = false;
+    }
+    return areAllFenced;
   }
 
   #rank(name: string): number {
@@ -105,6 +111,7 @@ export class Transition {
     const underWay = partition.fencingNow.get(name);
     if (underWay !== undefined) return await underWay;
     if (dc === undefined || target === undefined) return false;
+
     dc.host.disk.put(`${FENCING_REASONS_DIR}/${name}`, findFencingReason(partition.nodes.get(name)));
     const client = `pacemaker-controld.${100 + dc.id}`;
     const order = { origin: dc, target, action: this.#cluster.configuration.stonithAction, client };
@@ -115,6 +122,7 @@ export class Transition {
       },
       fencedButRunning: this.#watcher.fencedButRunning,
     });
+
     partition.fencingNow.set(name, done);
     const hasSucceeded = await done;
     partition.fencingNow.delete(name);
@@ -128,8 +136,9 @@ export class Transition {
     const names = this.#plan.leaving.filter(isSelected);
     await Promise.all(first);
     if (!this.#mayContinue()) return;
+
     for (const name of names) {
-      const member = this.#memberOf(name);
+      const member = this.#findMember(name);
       if (member !== undefined && canShutDown(this.#partition, this.#cluster.configuration, name)) {
         this.#watcher.mayLeave(member);
       }
@@ -138,8 +147,10 @@ export class Transition {
 
   async #stopClone(masterStopped: Promise<void>): Promise<void> {
     if (this.#plan.cloneStops.length === 0) return;
-    const to = this.#living(this.#activeBefore);
+
+    const to = this.#filterLiving(this.#activeBefore);
     await this.#notify({ type: 'pre', operation: 'stop', key: 'stop', active: this.#activeBefore, to });
+
     await masterStopped;
     if (this.#mayContinue()) {
       await Promise.all(this.#livingStops.map((node) => this.#run(node, 'ganeti-node', 'stop')));
@@ -150,13 +161,14 @@ export class Transition {
     const plan = this.#plan;
     await cloneStopped;
     const areAllFenced = await fenced;
+
     if (this.#plan.cloneStops.length > 0) {
       const gone = this.#plan.cloneStops.filter((stop) => stop.gone).map(({ node }) => node);
       // The notifications wait for all fencings. If a dead node cannot be fenced, they are not sent.
       if (!areAllFenced || !this.#mayContinue() || !gone.every((node) => plan.fence.includes(node))) return;
       // Pacemaker names only one dead node, and no node that stops at the same time (measured).
       const named = gone.length === 0 ? this.#livingStops : gone.toSorted().slice(0, 1);
-      const to = this.#living(this.#activeBefore).filter((node) => !this.#livingStops.includes(node));
+      const to = this.#filterLiving(this.#activeBefore).filter((node) => !this.#livingStops.includes(node));
       const key = gone.length === 0 ? 'stopped' : 'stonith';
       await this.#notify({
         type: 'post',
@@ -167,15 +179,25 @@ export class Transition {
         to,
       });
     }
+
     await probed;
     if (plan.cloneStarts.length === 0 || !areAllFenced || !this.#mayContinue()) return;
-    const active = activeInstances(this.#partition);
-    await this.#notify({ type: 'pre', operation: 'start', key: 'start', active, to: this.#living(active) });
+
+    const active = listActiveInstances(this.#partition);
+    await this.#notify({
+      type: 'pre',
+      operation: 'start',
+      key: 'start',
+      active,
+      to: this.#filterLiving(active),
+    });
     if (!this.#mayContinue()) return;
+
     const starts = plan.cloneStarts.filter((node) => !this.#isBlocked(node));
     await Promise.all(starts.map((node) => this.#run(node, 'ganeti-node', 'start')));
     if (!this.#mayContinue()) return;
-    const to = this.#living(activeInstances(this.#partition));
+
+    const to = this.#filterLiving(listActiveInstances(this.#partition));
     await this.#notify({ type: 'post', operation: 'start', key: 'running', active, to });
   }
 
@@ -193,19 +215,23 @@ export class Transition {
   ): Promise<void> {
     const plan = this.#plan;
     if (plan.masterStarts.length === 0 && plan.masterPromote === undefined) return;
+
     await Promise.all([masterStopped, probed]);
-    if (!(await fenced)) return;
+    const areAllFenced = await fenced;
+    if (!areAllFenced) return;
     if (plan.fence.length > 0) await this.#cluster.world.clock.sleep(START_AFTER_FENCING_MS);
+
     // The master role waits for clone starts of the same transition. Stop notifications alone do not delay it.
     if (plan.cloneStarts.length > 0 && this.#cluster.configuration.masterForm === 'primitive') {
       await cloneDone;
     }
-    if (plan.masterStops.some((name) => this.#masterOn(name)?.active === true) || !this.#mayContinue()) {
-      return;
-    }
+
+    const isStillActive = plan.masterStops.some((name) => this.#getMasterRecord(name)?.active === true);
+    if (isStillActive || !this.#mayContinue()) return;
     await Promise.all(plan.masterStarts.map((node) => this.#run(node, 'ganeti-master', 'start')));
+
     if (plan.masterPromote === undefined || !this.#mayContinue()) return;
-    if (plan.masterDemotes.some((name) => this.#masterOn(name)?.promoted === true)) return;
+    if (plan.masterDemotes.some((name) => this.#getMasterRecord(name)?.promoted === true)) return;
     await this.#run(plan.masterPromote, 'ganeti-master', 'promote');
   }
 
@@ -218,13 +244,13 @@ export class Transition {
     );
   }
 
-  #masterOn(name: string): ResourceRecord | undefined {
+  #getMasterRecord(name: string): ResourceRecord | undefined {
     const status = this.#partition.nodes.get(name);
     return status === undefined ? undefined : getRecord(status.history, 'ganeti-master');
   }
 
-  #living(nodes: readonly string[]): readonly string[] {
-    return nodes.filter((node) => this.#memberOf(node) !== undefined);
+  #filterLiving(nodes: readonly string[]): readonly string[] {
+    return nodes.filter((node) => this.#findMember(node) !== undefined);
   }
 
   async #run(
@@ -232,12 +258,14 @@ export class Transition {
     resource: ResourceId,
     action: 'probe' | ResourceAction,
   ): Promise<CallResult | undefined> {
-    const member = this.#memberOf(node);
+    const member = this.#findMember(node);
     if (member === undefined) return undefined;
+
     if (action !== 'start') stopMonitor(member, resource);
     const { history } = member;
     const call = callAgent(this.#cluster, member, resource, action === 'probe' ? 'monitor' : action);
     member.calls.add(call);
+
     const recorded = call.then((result) => {
       member.calls.delete(call);
       // Pacemaker was restarted meanwhile, or the host is dead. The result is lost.
@@ -249,7 +277,10 @@ export class Transition {
     return await Promise.race([recorded, this.#untilLost(member)]);
   }
 
-  /** If the DC loses a node, it fails the running actions on that node at once (fail_incompletable_actions). */
+  /**
+   * Resolves when the member has left the partition or has no calls left. A DC that loses a node fails its
+   * running actions at once (fail_incompletable_actions).
+   */
   async #untilLost(member: Member): Promise<undefined> {
     const { calls } = member;
     while (member.partition === this.#partition && calls.size > 0) {
@@ -268,8 +299,8 @@ interface FirstActions {
   readonly cloneStopped: Promise<void>;
 }
 
-/** Nodes where the clone is active according to the partition. Dead nodes that are not fenced yet are included. */
-function activeInstances({ nodes }: Partition): readonly string[] {
+/** Returns the nodes where the partition sees the clone as active, including dead nodes not yet fenced. */
+function listActiveInstances({ nodes }: Partition): readonly string[] {
   return [...nodes.values()]
     .filter(({ history }) => getRecord(history, 'ganeti-node').active)
     .map(({ member }) => member.name);

@@ -5,15 +5,15 @@ import type { Files, StatResult } from '../../../src/env/env.ts';
 
 /** The files of a host. `/run` and `/var/run` are lost when it reboots. */
 export interface Disk extends Files {
-  /** Why writing fails. Undefined if it works. */
+  /** The reason why writes fail, or undefined if they work. */
   fault: 'full' | 'read-only' | 'run-full' | undefined;
   /** Called with each text that is appended to a file. */
   appended: ((path: string, text: string) => void) | undefined;
   /** Files whose content is computed at each read, such as /proc/uptime. */
   readonly computed: Map<string, () => string>;
-  /** Writes a file in spite of faults and permissions. For the simulated services. */
+  /** Writes a file for a simulated service, ignoring faults and permissions. */
   put(path: string, text: string, options?: { readonly base64?: boolean; readonly mode?: number }): void;
-  /** Makes a symbolic link. Only `readLink` and `list` know it as that. */
+  /** Creates a symbolic link. `readLink` resolves it, but `read` and `stat` see a plain file. */
   link(path: string, target: string): void;
   clearRun(): void;
 }
@@ -39,23 +39,28 @@ const FAULTS = {
  * Creates an empty disk. `wallClock` gives the times of its files. `/var/run` is the same as `/run`, as on Debian.
  */
 export function makeDisk(wallClock: () => number): Disk {
-  const tree = fileTree(wallClock);
+  const tree = createFileTree(wallClock);
   const { files, put, unset } = tree;
-  const faultOf = (path: string, isRemoving = false): Attempt | undefined => {
+  const findFault = (path: string, isRemoving = false): Attempt | undefined => {
     const { fault } = disk;
-    // /run and /proc are not on the disk, so its faults do not matter there. A full disk still allows removing.
-    const [, memory] = /^\/(run|proc)\//.exec(realPath(path)) ?? [];
+    if (fault === undefined) return undefined;
+    // A full disk still allows removing files.
+    if (isRemoving && fault !== 'read-only') return undefined;
+
+    // /run and /proc are in memory, so faults of the disk do not affect them.
+    const [, memory] = /^\/(run|proc)\//.exec(resolvePath(path)) ?? [];
     const isHit = fault === 'run-full' ? memory === 'run' : memory === undefined;
-    return fault === undefined || !isHit || (isRemoving && fault !== 'read-only') ? undefined : FAULTS[fault];
+    return isHit ? FAULTS[fault] : undefined;
   };
+
   const computed = new Map<string, () => string>();
   const disk: Disk = {
     fault: undefined,
     appended: undefined,
     computed,
-    ...readAccess(tree, computed, wallClock),
-    ...writeAccess(tree, faultOf, (path, text) => disk.appended?.(path, text)),
-    checkWritable: (folder) => faultOf(`${folder}/`) ?? DONE,
+    ...createReadAccess(tree, computed, wallClock),
+    ...createWriteAccess(tree, findFault, (path, text) => disk.appended?.(path, text)),
+    checkWritable: (folder) => findFault(`${folder}/`) ?? DONE,
     put: (path, text, { base64, mode } = {}) => put(path, text, base64, mode),
     link: (path, target) => put(path, target, false, LINK_MODE),
     clearRun: () => {
@@ -68,16 +73,17 @@ export function makeDisk(wallClock: () => number): Disk {
 /** The content of a disk. Changes to it never fail. */
 interface FileTree {
   readonly files: ReadonlyMap<string, DiskEntry>;
-  /** The names in each folder, and how many files each name stands for. So `stat` and `list` need no search. */
+  /** The index for `stat` and `list`: the names in each folder, with the number of files under each name. */
   readonly folders: ReadonlyMap<string, ReadonlyMap<string, number>>;
   set(path: string, entry: DiskEntry): void;
   unset(path: string): void;
   put(path: string, text: string, isBase64?: boolean, mode?: number): void;
 }
 
-function fileTree(wallClock: () => number): FileTree {
+function createFileTree(wallClock: () => number): FileTree {
   const files = new Map<string, DiskEntry>();
   const folders = new Map<string, Map<string, number>>();
+
   const set = (path: string, entry: DiskEntry): void => {
     if (!files.has(path)) countNames(folders, path, 1);
     files.set(path, entry);
@@ -86,30 +92,33 @@ function fileTree(wallClock: () => number): FileTree {
     if (files.delete(path)) countNames(folders, path, -1);
   };
   const put = (path: string, text: string, isBase64 = false, mode = 0o644): void =>
-    set(realPath(path), { text, base64: isBase64, mtimeMs: wallClock(), mode });
+    set(resolvePath(path), { text, base64: isBase64, mtimeMs: wallClock(), mode });
+
   return { files, folders, set, unset, put };
 }
 
-function readAccess(
+function createReadAccess(
   { files, folders }: FileTree,
   computed: Disk['computed'],
   wallClock: () => number,
 ): Pick<Disk, 'read' | 'readBase64' | 'stat' | 'lstat' | 'readLink' | 'list'> {
   const stat = (given: string): StatResult => {
-    const path = realPath(given);
+    const path = resolvePath(given);
     const entry = files.get(path);
     if (entry !== undefined) {
       const { text, base64, mtimeMs, mode } = entry;
       const size = base64 ? Math.floor((text.length * 3) / 4) : text.length;
       return { kind: 'file', size, mtimeMs, uid: 0, gid: 0, mode };
     }
+
     const names = folders.get(path.replace(/\/+$/, ''));
     if (names === undefined || names.size === 0) return { kind: 'missing' };
     return { kind: 'directory', size: 0, mtimeMs: 0, uid: 0, gid: 0, mode: 0o755 };
   };
+
   return {
     read: (path) => {
-      const entry = files.get(realPath(path));
+      const entry = files.get(resolvePath(path));
       if (entry === undefined) {
         const text = computed.get(path)?.();
         return text === undefined ? { kind: 'missing' } : { kind: 'text', text, mtimeMs: wallClock() };
@@ -118,7 +127,7 @@ function readAccess(
       return { kind: 'text', text, mtimeMs: entry.mtimeMs };
     },
     readBase64: (path) => {
-      const entry = files.get(realPath(path));
+      const entry = files.get(resolvePath(path));
       if (entry === undefined) return { kind: 'missing' };
       const text = entry.base64 ? entry.text : Buffer.from(entry.text).toString('base64');
       return { kind: 'text', text, mtimeMs: entry.mtimeMs };
@@ -126,67 +135,71 @@ function readAccess(
     stat,
     lstat: stat,
     readLink: (path) => {
-      const entry = files.get(realPath(path));
+      const entry = files.get(resolvePath(path));
       return entry?.mode === LINK_MODE ? entry.text : undefined;
     },
-    list: (path) => [...(folders.get(realPath(path).replace(/\/+$/, ''))?.keys() ?? [])].sort(),
+    list: (path) => [...(folders.get(resolvePath(path).replace(/\/+$/, ''))?.keys() ?? [])].sort(),
   };
 }
 
-function writeAccess(
+function createWriteAccess(
   { files, set, unset, put }: FileTree,
-  faultOf: (path: string, isRemoving?: boolean) => Attempt | undefined,
+  findFault: (path: string, isRemoving?: boolean) => Attempt | undefined,
   appended: (path: string, text: string) => void,
 ): Pick<Disk, 'write' | 'create' | 'append' | 'remove' | 'rename'> {
   return {
     write: (path, text, mode = 0o600) => {
-      const failed = faultOf(path);
+      const failed = findFault(path);
       if (failed === undefined) put(path, text, false, mode);
       return failed ?? DONE;
     },
     create: (path, text) => {
-      if (files.has(realPath(path))) return { kind: 'exists' };
-      const failed = faultOf(path);
+      if (files.has(resolvePath(path))) return { kind: 'exists' };
+      const failed = findFault(path);
       if (failed === undefined) put(path, text);
       return failed ?? DONE;
     },
     append: (path, text) => {
-      const failed = faultOf(path);
-      const old = files.get(realPath(path));
+      const failed = findFault(path);
+      const old = files.get(resolvePath(path));
       if (failed !== undefined) return failed;
+
       put(path, (old?.text ?? '') + text, false, old?.mode);
       appended(path, text);
       return DONE;
     },
     remove: (path) => {
-      const failed = files.has(realPath(path)) ? faultOf(path, true) : undefined;
-      if (failed === undefined) unset(realPath(path));
+      const failed = files.has(resolvePath(path)) ? findFault(path, true) : undefined;
+      if (failed === undefined) unset(resolvePath(path));
       return failed ?? DONE;
     },
     rename: (from, to) => {
-      const entry = files.get(realPath(from));
+      const entry = files.get(resolvePath(from));
       if (entry === undefined) {
         return { kind: 'failed', message: 'ENOENT: no such file or directory, rename' };
       }
-      const failed = faultOf(from, true) ?? faultOf(to, true);
+      const failed = findFault(from, true) ?? findFault(to, true);
       if (failed !== undefined) return failed;
-      unset(realPath(from));
-      set(realPath(to), entry);
+
+      unset(resolvePath(from));
+      set(resolvePath(to), entry);
       return DONE;
     },
   };
 }
 
-function realPath(path: string): string {
+function resolvePath(path: string): string {
   return path.startsWith('/var/run/') ? path.slice('/var'.length) : path;
 }
 
+/** Updates the index of every folder above a file that was added (1) or removed (-1). */
 function countNames(folders: Map<string, Map<string, number>>, path: string, change: 1 | -1): void {
   for (let end = path.lastIndexOf('/'); end >= 0; end = path.lastIndexOf('/', end - 1)) {
     const folder = path.slice(0, end);
     const [name = ''] = path.slice(end + 1).split('/', 1);
     const names = folders.get(folder) ?? new Map<string, number>();
     folders.set(folder, names);
+
     const count = (names.get(name) ?? 0) + change;
     if (count > 0) {
       names.set(name, count);
@@ -197,5 +210,5 @@ function countNames(folders: Map<string, Map<string, number>>, path: string, cha
   }
 }
 
-/** Stands for Pacemaker's log: for each node a file with the last reason of this host's scheduler to fence it. */
+/** The stand-in for Pacemaker's log: one file per node, with this host's last reason to fence it. */
 export const FENCING_REASONS_DIR = '/var/log/pacemaker/reasons';

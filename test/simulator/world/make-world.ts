@@ -13,17 +13,18 @@ interface ScheduledCall {
 }
 
 interface DrivenClock extends VirtualClock {
-  /** The time of the next event. Undefined if there is none. */
+  /** Returns the time of the next event, or undefined if there is none. */
   next(): number | undefined;
   /** Sets the clock to this time and runs all callbacks that are due, in order. */
   advanceTo(ms: number): void;
 }
 
-/** Time passes only when `advanceTo` is called. A heap keeps the callbacks by time, then by order of request. */
-function virtualClock(): DrivenClock {
+/** Creates a clock that moves only by `advanceTo`. A heap orders the callbacks by time, then by request. */
+function createVirtualClock(): DrivenClock {
   const heap: ScheduledCall[] = [];
   let nowMs = 0;
   let order = 0;
+
   const after = (ms: number, call: () => void): Timer => {
     const entry: ScheduledCall = {
       ms: nowMs + Math.max(0, Number.isFinite(ms) ? ms : 0),
@@ -40,6 +41,7 @@ function virtualClock(): DrivenClock {
   const dropCancelled = (): void => {
     while (heap[0] !== undefined && heap[0].call === undefined) pop(heap);
   };
+
   return {
     now: () => nowMs,
     after,
@@ -63,17 +65,18 @@ function virtualClock(): DrivenClock {
   };
 }
 
-function before(a: ScheduledCall, b: ScheduledCall): boolean {
+function isEarlier(a: ScheduledCall, b: ScheduledCall): boolean {
   return a.ms < b.ms || (a.ms === b.ms && a.order < b.order);
 }
 
 function push(heap: ScheduledCall[], entry: ScheduledCall): void {
   let position = heap.length;
   heap.push(entry);
+
   while (position > 0) {
     const parent = (position - 1) >> 1;
     const parentEntry = heap[parent];
-    if (parentEntry === undefined || !before(entry, parentEntry)) break;
+    if (parentEntry === undefined || !isEarlier(entry, parentEntry)) break;
     heap[position] = parentEntry;
     position = parent;
   }
@@ -83,17 +86,16 @@ function push(heap: ScheduledCall[], entry: ScheduledCall): void {
 function pop(heap: ScheduledCall[]): void {
   const last = heap.pop();
   if (last === undefined || heap.length === 0) return;
+
   let position = 0;
   for (;;) {
     const left = heap[2 * position + 1];
     const right = heap[2 * position + 2];
-    const [child, index] =
-      left !== undefined && right !== undefined && before(right, left)
-        ? [right, 2 * position + 2]
-        : [left, 2 * position + 1];
-    if (child === undefined || before(last, child)) break;
+    const isRightEarlier = left !== undefined && right !== undefined && isEarlier(right, left);
+    const child = isRightEarlier ? right : left;
+    if (child === undefined || isEarlier(last, child)) break;
     heap[position] = child;
-    position = index;
+    position = 2 * position + (isRightEarlier ? 2 : 1);
   }
   heap[position] = last;
 }
@@ -104,14 +106,14 @@ interface HostSpec {
   readonly address: string;
 }
 
-/** Loading the whole program from source takes some hundred turns. */
+/** The limit of event loop turns at one virtual time. Loading the program from source takes a few hundred. */
 const MAX_TURNS = 100_000;
 
 /**
  * Creates a world in which all hosts are off. Add Pacemaker and Ganeti to it, then start the scenario with `powerOn`.
  */
 export function makeWorld(specs: readonly HostSpec[]): World {
-  const clock = virtualClock();
+  const clock = createVirtualClock();
   const lines: LogLine[] = [];
   const tracked = new Set<TrackedProcess>();
   const hooks: Hooks[] = [];
@@ -119,6 +121,7 @@ export function makeWorld(specs: readonly HostSpec[]): World {
   const byName = new Map(
     hosts.flatMap((host) => [host.name, host.ganetiName, host.address].map((name) => [name, host] as const)),
   );
+
   const world: World = {
     clock,
     polling: new Polling(clock),
@@ -129,7 +132,7 @@ export function makeWorld(specs: readonly HostSpec[]): World {
     lines,
     host: (name) => byName.get(name) ?? hosts.find(({ on, addresses }) => on && addresses.has(name)),
     connected: (from, to) => from.on && to.on && (from === to || from.segment === to.segment),
-    ...switches(hooks, tracked),
+    ...createSwitches(hooks, tracked),
     start: (host, spec) => {
       const started = startProcess(world, host, spec);
       tracked.add(started);
@@ -165,8 +168,8 @@ async function waitUntilIdle(tracked: ReadonlySet<TrackedProcess>): Promise<void
   throw new Error('a simulated process waits for something outside the simulated world');
 }
 
-/** The network cables and power switches of the hosts. */
-function switches(
+/** Creates the controls for the hosts' network cables and power switches. */
+function createSwitches(
   hooks: readonly Hooks[],
   tracked: ReadonlySet<TrackedProcess>,
 ): Pick<World, 'cut' | 'heal' | 'powerOff' | 'powerOn'> {
@@ -174,6 +177,7 @@ function switches(
   const networkChanged = (): void => {
     for (const hook of hooks) hook.networkChanged?.();
   };
+
   return {
     cut: (hosts) => {
       segments++;
@@ -186,11 +190,13 @@ function switches(
     },
     powerOff: (host) => {
       if (!host.on) return;
+
       host.on = false;
       for (const started of tracked) if (started.handle.host === host) started.handle.kill();
       host.pids.clear();
       host.addresses.clear();
       host.disk.clearRun();
+
       for (const hook of hooks) hook.poweredOff?.(host);
       networkChanged();
     },

@@ -6,13 +6,17 @@ import type { ProcessLife, SimHost, TcpAnswer, World } from './world.ts';
 /** A round trip in a healthy local network. */
 const ROUND_TRIP_MS = 1;
 
-/** The network as one process sees it. A call to a host that is off, isolated or hanging takes the whole timeout. */
+/**
+ * Creates the network as one process sees it. A call to a host that is off, isolated or hanging takes the
+ * whole timeout.
+ */
 export function simulatedNet(world: World, life: ProcessLife): Net {
   const from = life.host;
   const ask = (address: string, port: number, timeoutMs: number): Promise<NetResult<TcpAnswer>> => {
     life.step();
     return life.wait(askTcp(world, from, address, port, timeoutMs));
   };
+
   return {
     connectUnix: (path, timeoutMs) => {
       life.step();
@@ -26,6 +30,7 @@ export function simulatedNet(world: World, life: ProcessLife): Net {
       const { hostname, port } = new URL(url);
       const answer = await ask(hostname, Number(port), timeoutMs);
       if (answer.kind === 'failed') return answer;
+
       const http = answer.value.kind === 'accepts' ? answer.value.http : undefined;
       return http === undefined
         ? failed('EPROTO', 'the peer does not speak HTTP')
@@ -34,6 +39,7 @@ export function simulatedNet(world: World, life: ProcessLife): Net {
     httpsPost: async ({ host, port, path, body, timeoutMs }) => {
       const answer = await ask(host, port, timeoutMs);
       if (answer.kind === 'failed') return answer;
+
       const posted = answer.value.kind === 'accepts' ? answer.value.post?.(path, body) : undefined;
       const timeout = (): Promise<'late'> => world.clock.sleep(timeoutMs).then(() => 'late');
       const http = posted instanceof Promise ? await life.wait(Promise.race([posted, timeout()])) : posted;
@@ -65,9 +71,7 @@ function connectUnix(
   return resolveLater(world, 0, failed('ENOENT', `connect ENOENT ${path}`));
 }
 
-/**
- * Reading and writing are steps of the process, at which it can die. The service itself does not know the process.
- */
+/** Ties a service's stream to a process: each write is a step, and a dead process gets no more data. */
 function wrapStream(stream: Stream, life: ProcessLife): Stream {
   return {
     write: (text) => {
@@ -86,18 +90,19 @@ async function askTcp(
   port: number,
   timeoutMs: number,
 ): Promise<NetResult<TcpAnswer>> {
-  const to = reachable(world, from, address);
-  const answer = to === undefined ? undefined : answerOf(world, to, port, from);
+  const to = findReachableHost(world, from, address);
+  const answer = to === undefined ? undefined : findTcpAnswer(world, to, port, from);
   if (answer === undefined || answer.kind === 'hangs') {
     await world.clock.sleep(timeoutMs);
     return failed('ETIMEDOUT', `no answer from ${address}:${port} within ${timeoutMs} ms`);
   }
+
   await world.clock.sleep(Math.min(ROUND_TRIP_MS, timeoutMs));
   if (answer.kind === 'refuses') return failed('ECONNREFUSED', `connect ECONNREFUSED ${address}:${port}`);
   return { kind: 'ok', value: answer };
 }
 
-function answerOf(world: World, to: SimHost, port: number, from: SimHost): TcpAnswer {
+function findTcpAnswer(world: World, to: SimHost, port: number, from: SimHost): TcpAnswer {
   for (const service of world.services) {
     const answer = service.tcp?.(to, port, from);
     if (answer !== undefined) return answer;
@@ -112,10 +117,12 @@ function askUdp(world: World, from: SimHost, question: UdpQuestion): Promise<voi
       isOver = true;
       resolve();
     };
+
     const send = (index: number): void => {
       const recipient = question.to[index];
-      const to = recipient === undefined ? undefined : reachable(world, from, recipient.address);
+      const to = recipient === undefined ? undefined : findReachableHost(world, from, recipient.address);
       if (recipient === undefined || to === undefined) return;
+
       for (const service of world.services) {
         const reply = service.udp?.(to, recipient.port, recipient.payload);
         if (reply === undefined) continue;
@@ -126,6 +133,7 @@ function askUdp(world: World, from: SimHost, question: UdpQuestion): Promise<voi
         return;
       }
     };
+
     question.to.forEach((_, index) => {
       send(index);
     });
@@ -137,13 +145,14 @@ function askUdp(world: World, from: SimHost, question: UdpQuestion): Promise<voi
         });
       });
     }
+
     world.clock.after(question.timeoutMs, () => {
       if (!isOver) end();
     });
   });
 }
 
-function reachable(world: World, from: SimHost, address: string): SimHost | undefined {
+function findReachableHost(world: World, from: SimHost, address: string): SimHost | undefined {
   if (address.startsWith('127.') || address === 'localhost') return from.on ? from : undefined;
   const to = world.host(address);
   return to !== undefined && world.connected(from, to) ? to : undefined;

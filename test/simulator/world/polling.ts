@@ -2,21 +2,27 @@
 
 import type { Timer, VirtualClock } from './time.ts';
 
-/** After news, all loops keep their pace for this long, which is more than a monitor interval. */
+/** How long all loops keep their normal pace after a new log line. It exceeds a monitor interval. */
 const ALERT_MS = 23_000;
 
-/** The first rest after news is short, because a monitor makes a full pass once a minute, and many waits last as long. */
+/**
+ * The length of the first rest after a new log line. The rest is short because a monitor makes a full pass
+ * once a minute, and many waits last as long.
+ */
 const FIRST_REST_MS = 39_000;
 
-/** The agents forget what they have not observed for three minutes, so a rest and a monitor interval must be shorter. */
+/**
+ * The length of later rests. A rest plus a monitor interval must stay below the three minutes after which the
+ * agents forget what they observed.
+ */
 const REST_MS = 145_000;
 
 /** The time between two rests. The maintenance daemon needs a few turns for a pass and its tasks. */
 const AWAKE_MS = 3_000;
 
 /**
- * Runs the timers of monitors, of the daemon's loop, and of other pollers. They are ordinary timers, except after
- * `skipIdleTime`: while the log has no news, they then fire only between long rests. All other timers stay exact.
+ * Runs the timers of monitors, of the daemon's loop, and of other pollers. After `skipIdleTime`, these timers
+ * fire only between long rests while the log shows nothing new. All other timers stay exact.
  */
 export class Polling {
   readonly #clock: VirtualClock;
@@ -53,7 +59,7 @@ export class Polling {
     this.#wake(ALERT_MS, FIRST_REST_MS);
   }
 
-  /** Ends the rest if this line of the log is news. A line that differs from an earlier one only in numbers is not. */
+  /** Ends the rest if this log line is new. Lines that differ only in numbers count as the same. */
   see(line: string): void {
     if (this.#clock.now() >= this.#skipUntilMs) return;
 

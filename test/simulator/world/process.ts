@@ -19,45 +19,49 @@ process.on('unhandledRejection', (error) => {
   if (!(error instanceof ProcessDiedError)) throw error;
 });
 
+/** A process that the world watches, to know when virtual time may advance. */
 export interface TrackedProcess {
   readonly handle: SimProcess;
   /** Whether the process still has code to run at the current virtual time. False if it waits or has ended. */
   busy(): boolean;
 }
 
-type End = 'finished' | 'killed' | 'timed-out';
+type ProcessEnding = 'finished' | 'killed' | 'timed-out';
 
 /** Runs code as a process on a host. It ends by itself, at its time limit, by `kill`, or when the host goes off. */
 export function startProcess(world: World, host: SimHost, spec: ProcessSpec): TrackedProcess {
   const pid = spec.pid ?? host.nextPid();
-  let end: End | undefined;
-  const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<End>();
-  const finish = (ending: End): void => {
+  let end: ProcessEnding | undefined;
+  const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<ProcessEnding>();
+  const finish = (ending: ProcessEnding): void => {
     if (end !== undefined) return;
     end = ending;
     limit.cancel();
     host.pids.delete(pid);
     resolveEnded(ending);
   };
+
   const limit = world.clock.after(spec.timeoutMs, () => finish('timed-out'));
   const kill = (): void => finish('killed');
   const life = trackCalls({ host, pid, isRunning: () => end === undefined }, kill, spec.dieAtStep);
   host.pids.set(pid, { signal: kill });
-  const env = withEffects(simulatedEnv(world, life, spec), (kind, describe) => {
+
+  const env = withEffects(createEnv(world, life, spec), (kind, describe) => {
     if (life.isRunning()) world.onEffect?.({ host, command: spec.command, kind, text: describe() });
   });
   spec.run(env).then(
     () => finish('finished'),
     (error: unknown) => {
       if (error instanceof ProcessDiedError) return;
-      // This is a programming error. The process must not count as one that ended normally.
+      // An uncaught error is a bug, so the process must not count as having ended normally.
       world.log(host, `CRASH ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
       kill();
     },
   );
+
   const handle: SimProcess = {
     host,
-    get isRunning() {
+    get isRunning(): boolean {
       return end === undefined;
     },
     kill,
@@ -74,6 +78,7 @@ function trackCalls(
 ): ProcessLife & Pick<TrackedProcess, 'busy'> {
   let waiting = 0;
   let steps = 0;
+
   return {
     host,
     pid,
@@ -88,13 +93,15 @@ function trackCalls(
     wait: (promise) =>
       new Promise((resolve, reject) => {
         waiting++;
-        const done = (): boolean => {
-          waiting--;
-          return isRunning();
-        };
         promise.then(
-          (value) => done() && resolve(value),
-          (error: unknown) => done() && reject(error),
+          (value) => {
+            waiting--;
+            if (isRunning()) resolve(value);
+          },
+          (error: unknown) => {
+            waiting--;
+            if (isRunning()) reject(error);
+          },
         );
       }),
   };
@@ -114,14 +121,14 @@ export function simulatedHmac(keyBase64: string, text: string): string {
   return (hash >>> 0).toString(16).padStart(8, '0').repeat(5);
 }
 
-/** Every scenario starts at 2026-01-01 00:00 UTC, so that the logs of all runs are the same. */
+/** The start of every scenario, 2026-01-01 00:00 UTC. A fixed time keeps the logs reproducible. */
 export const SCENARIO_START_MS = Date.UTC(2026, 0, 1);
 
-/** Every program takes some time. Otherwise virtual time would stand still in a loop that only runs programs. */
+/** The minimum run time of a program, which keeps virtual time moving in a loop that only runs programs. */
 const MIN_PROGRAM_MS = 5;
 
-/** The `Env` of one process on one simulated host. */
-function simulatedEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
+/** Creates the `Env` of one process on one simulated host. */
+function createEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
   const { host } = life;
   const lines: string[] = [];
   const sendLog = async (): Promise<void> => {
@@ -130,6 +137,7 @@ function simulatedEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
     if (!life.isRunning()) return;
     for (const line of messages) world.log(host, line);
   };
+
   return {
     vars: spec.vars,
     clock: {
@@ -141,16 +149,17 @@ function simulatedEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
         return life.wait(new Promise<void>((resolve) => timers.after(ms, resolve)));
       },
     },
-    files: steppingFiles(host.disk, life),
+    files: createFileAccess(host.disk, life),
     net: simulatedNet(world, life),
     log: (level, message) => {
       if (level !== 'debug') lines.push(`${level}: ${message}`);
     },
     sendLog,
-    host: simulatedHost(life),
+    host: createHostAccess(life),
     run: (command) => {
       life.step();
-      return life.wait(withinLimit(world, command.timeoutMs, runProgram()));
+      return life.wait(limitRunTime(world, command.timeoutMs, runProgram()));
+
       async function runProgram(): Promise<Outcome> {
         const program = world.programs.get(command.program);
         if (program === undefined) return { kind: 'not-found', program: command.program };
@@ -161,7 +170,7 @@ function simulatedEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
   };
 }
 
-function simulatedHost(life: ProcessLife): Env['host'] {
+function createHostAccess(life: ProcessLife): Env['host'] {
   const { host } = life;
   return {
     uid: 0,
@@ -187,7 +196,7 @@ function simulatedHost(life: ProcessLife): Env['host'] {
 /**
  * Kills a program that takes too long. What the program has started in the simulated world goes on, as in reality.
  */
-function withinLimit(world: World, timeoutMs: number, outcome: Promise<Outcome>): Promise<Outcome> {
+function limitRunTime(world: World, timeoutMs: number, outcome: Promise<Outcome>): Promise<Outcome> {
   return new Promise((resolve, reject) => {
     const limit = world.clock.after(timeoutMs, () =>
       resolve({ kind: 'timed-out', stdout: '', stderr: '', durationMs: timeoutMs }),
@@ -199,8 +208,8 @@ function withinLimit(world: World, timeoutMs: number, outcome: Promise<Outcome>)
   });
 }
 
-/** Each change on the disk is a step at which the process can be made to die. Reading is not a step. */
-function steppingFiles(disk: Disk, life: ProcessLife): Files {
+/** Wraps a disk so that each change is a step at which the process can die. Reading is not a step. */
+function createFileAccess(disk: Disk, life: ProcessLife): Files {
   const { read, readBase64, stat, lstat, readLink, list, checkWritable } = disk;
   const step = <A extends readonly unknown[], R>(change: (...args: A) => R): ((...args: A) => R) => {
     return (...args) => {

@@ -1,7 +1,7 @@
 // The interface of the simulator's clock.
 
 export interface VirtualClock {
-  /** Milliseconds since the scenario began. */
+  /** Returns the milliseconds since the scenario began. */
   now(): number;
   /** Calls back after this many milliseconds. Callbacks for the same time run in the order of request. */
   after(ms: number, call: () => void): Timer;

@@ -7,8 +7,8 @@ import type { Polling } from './polling.ts';
 import type { VirtualClock } from './time.ts';
 
 /**
- * The real agents run in the world, with an `Env` that reaches nothing outside. Pacemaker and Ganeti are added to it
- * as programs, services and hooks.
+ * The simulated hosts, network and time in which the real agents run, with an `Env` that reaches nothing
+ * outside. Pacemaker and Ganeti are added as programs, services and hooks.
  */
 export interface World {
   readonly clock: VirtualClock;
@@ -30,13 +30,13 @@ export interface World {
   readonly programs: Map<string, Program>;
   readonly services: Service[];
   readonly hooks: Hooks[];
-  /** Learns of each call by which a process may change the world. */
+  /** Called before each call by which a process may change the world. */
   onEffect?: (effect: Effect) => void;
   /**
    * Runs code as a process on the host. It ends by itself, at its time limit, by `kill`, or when the host goes off.
    */
   start(host: SimHost, spec: ProcessSpec): SimProcess;
-  /** Adds a line to the golden log. `host`: undefined for the world itself. */
+  /** Adds a line to the golden log. `host` is undefined for lines about the world itself. */
   log: (host: SimHost | undefined, text: string) => void;
   readonly lines: readonly LogLine[];
   /** Runs all events up to and including this time, in milliseconds since the scenario began. */
@@ -57,7 +57,7 @@ export interface SimHost {
   on: boolean;
   /** Counts boots from 1. A callback compares it to notice that the host has rebooted since. */
   boot: number;
-  /** Hosts in the same network segment reach each other. In a healthy network all hosts are in segment 0. */
+  /** The network segment, within which hosts reach each other. A healthy network has only segment 0. */
   segment: number;
   /** How far this host's clock is ahead of the world's clock, in milliseconds. */
   skewMs: number;
@@ -79,7 +79,7 @@ export type Program = (host: SimHost, command: Command) => Promise<Outcome> | Ou
 interface Service {
   /** Opens a unix socket on its own host. `failed`: the socket exists, but nobody listens on it. */
   unix?(host: SimHost, path: string): NetResult<Stream> | undefined;
-  /** The answer to a datagram, and after how many milliseconds it comes. Undefined: no answer. */
+  /** Returns the answer to a datagram and its delay, or undefined if the service does not answer. */
   udp?(
     to: SimHost,
     port: number,
@@ -94,6 +94,7 @@ export interface HttpAnswer {
   readonly body: string;
 }
 
+/** How a port reacts to a connection attempt. */
 export type TcpAnswer =
   | {
       readonly kind: 'accepts';
@@ -105,6 +106,7 @@ export type TcpAnswer =
   | { readonly kind: 'refuses' }
   | { readonly kind: 'hangs' };
 
+/** The callbacks by which simulated software follows changes of power and network. */
 export interface Hooks {
   booted?(host: SimHost): void;
   poweredOff?(host: SimHost): void;
@@ -112,6 +114,7 @@ export interface Hooks {
   networkChanged?(): void;
 }
 
+/** A call by which a process may change the world. */
 export interface Effect {
   readonly host: SimHost;
   readonly command: ProcessSpec['command'];
@@ -120,16 +123,18 @@ export interface Effect {
 }
 
 export interface ProcessSpec {
-  /** The arguments of `gnt-ha`, if a person has started the process. */
+  /** The arguments of `gnt-ha`, if an administrator has started the process. */
   readonly command?: readonly string[] | undefined;
   readonly vars: Readonly<Record<string, string>>;
-  /** The process is killed after this time. */
+  /** The time after which the process is killed. */
   readonly timeoutMs: number;
-  /** For tests of crashes: the process dies instead of its n-th step. Each `Env` call that leaves it is a step. */
+  /**
+   * The number of the step at which the process crashes. Each `Env` call that leaves the process is a step.
+   */
   readonly dieAtStep?: number;
-  /** Ids in the logs follow from process ids. A process that only answers questions must not shift them. */
+  /** A fixed process id, so that a process that only answers queries does not shift the ids in the logs. */
   readonly pid?: number;
-  /** Sleeps of these lengths are the turns of a polling loop. */
+  /** The sleep durations that count as turns of a polling loop. */
   readonly pollsMs?: readonly number[];
   readonly run: (env: Env) => Promise<void>;
 }
@@ -155,15 +160,15 @@ export interface ProcessLife {
   wait<T>(promise: Promise<T>): Promise<T>;
 }
 
-/** The agents log GNH011. CRASH marks a simulated process that ended with an uncaught error. */
+/** Matches a log line with an internal error: GNH011 from an agent, or CRASH for an uncaught error. */
 const INTERNAL_ERROR = /^.*\b(?:GNH011|CRASH)\b.*$/m;
 
-/** Returns the first log line that shows an error in the program itself. Undefined if there is none. */
+/** Returns the first log line that shows a bug in the program, or undefined if there is none. */
 export function internalErrorIn(log: string): string | undefined {
   return INTERNAL_ERROR.exec(log)?.[0].trim();
 }
 
-/** Like Object.assign, but only with properties that the object has. */
+/** Assigns properties like `Object.assign`, but accepts only those of the target's type. */
 export function update<T extends object>(target: T, change: Partial<T>): void {
   Object.assign(target, change);
 }
