@@ -1,4 +1,4 @@
-// The hosts of a lab are namespaces. With LAB=vagrant they are the virtual machines of test/vagrant.
+// Selects the lab's backend: namespaces by default, or the virtual machines of test/vagrant with LAB=vagrant.
 
 import { availableParallelism, loadavg } from 'node:os';
 
@@ -9,15 +9,15 @@ if (!['', 'namespaces', 'vagrant'].includes(LAB)) {
 
 export const isVagrant = LAB === 'vagrant';
 
-/** Every time limit of the lab is multiplied by this. Emulated machines are about ten times slower. */
+/** The factor applied to every timeout in the lab. Emulated machines are about ten times slower. */
 export const slowness = isVagrant ? 10 : 1;
 
-/** No time limit of a test grows by more than this factor. */
+/** The largest factor by which machine load can extend a timeout. */
 export const MAX_OVERLOAD = 5;
 
 /**
- * A wait whose end would be a failure may take this many times as long. One lab alone has about two runnable processes
- * for each core. With more, each of them gets less of the CPU, and the lab is slower without being stuck.
+ * Returns the factor by which to extend timeouts under the current load. A single lab has about two runnable
+ * processes per core. Above that load, a lab is slow without being stuck.
  */
 export function measureOverload(): number {
   const [load = 0] = loadavg();

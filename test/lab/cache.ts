@@ -6,7 +6,7 @@ import { join } from 'node:path';
 /** Name prefix of folders that are not complete yet. */
 export const UNFINISHED_PREFIX = 'making-';
 
-/** Returns the folder and sets its time to now, so that removeStale keeps it. */
+/** Updates a folder's modification time so that `removeStale` keeps it, and returns the folder. */
 export function markUsed(dir: string): string {
   const now = new Date();
   utimesSync(dir, now, now);
@@ -14,8 +14,8 @@ export function markUsed(dir: string): string {
 }
 
 /**
- * Removes incomplete folders of a crashed run, and folders that were not used for `maxAgeDays`. Newer folders may
- * belong to a running lab. The caller must hold the folder's lock.
+ * Removes incomplete folders of a crashed run, and folders that were not used for `maxAgeDays`. Newer folders
+ * may belong to a running lab. The caller must hold the folder's lock.
  */
 export function removeStale(parent: string, maxAgeDays: number): void {
   for (const name of readdirSync(parent)) {

@@ -13,9 +13,9 @@ import type { LabPaths } from './paths.ts';
 import { type NotYet, WaitTimeout, waitFor } from './wait.ts';
 
 export interface ExecOptions {
-  /** Default: 30 s. Then the command and its process group are killed. */
+  /** The time after which the command and its process group are killed. Default: 30 s. */
   readonly timeoutMs?: number;
-  /** True (default): throw CommandFailed if the exit code is not 0. */
+  /** Whether to throw `CommandFailed` if the exit code is not 0. Default: true. */
   readonly check?: boolean;
   readonly input?: string;
   readonly env?: Readonly<Record<string, string>>;
@@ -24,15 +24,18 @@ export interface ExecOptions {
 /** A node as Ganeti sees it. These fields need no answer from the node. */
 export interface GanetiNode {
   readonly name: string;
-  /** master, candidate, regular, drained, offline */
+  /** The node's role: master, candidate, regular, drained or offline. */
   readonly role: string;
 }
 
-/** A job in Ganeti's queue. Times are seconds since the epoch, undefined if the job has not come so far. */
+/**
+ * A job in Ganeti's queue. Times are in seconds since the epoch, and undefined until the job reaches that
+ * stage.
+ */
 export interface GanetiJob {
   readonly id: string;
   readonly status: string;
-  /** As `gnt-job list` prints it: "NODE_SET_PARAMS(h3.lab.test)". */
+  /** The summary that `gnt-job list` prints, such as "NODE_SET_PARAMS(h3.lab.test)". */
   readonly summary: string;
   readonly received: number | undefined;
   readonly started: number | undefined;
@@ -40,18 +43,20 @@ export interface GanetiJob {
 }
 
 /**
- * A command joins the host's cgroups, so that what it leaves behind hangs with the host. In a host that hangs already
- * it stays outside, and can look around. nsenter cannot do this alone: a process inside the host's cgroup namespace may
- * not move one that is outside.
+ * A script that runs a command in the host's cgroup, so that any process it leaves behind freezes with the
+ * host. If the host is already frozen, the command stays outside the cgroup and can inspect the host. nsenter
+ * cannot do this alone: a process inside the host's cgroup namespace may not move one that is outside.
  *
- * The shell forks into the host's pid namespace in place of nsenter, which stops itself when its child is stopped.
- * systemd stops all processes for a moment during a shutdown, and the host would then wait for nsenter for ever.
+ * The shell forks into the host's pid namespace in place of nsenter, which stops itself when its child is
+ * stopped. systemd stops all processes for a moment during a shutdown, and the host would then wait for
+ * nsenter for ever.
  */
 const JOIN_HOST = `(read frozen </sys/fs/cgroup/cgroup.freeze
 [ "$frozen" = 1 ] || echo 0 >/sys/fs/cgroup/init.scope/cgroup.procs
 exec nsenter -t 1 -C -- "$@")
 exit`;
 
+/** A handle for controlling and querying the lab in one folder. */
 export class Lab {
   readonly paths: LabPaths;
 
@@ -59,7 +64,7 @@ export class Lab {
     this.paths = paths;
   }
 
-  /** h1, h2, ... Empty if there is no lab. */
+  /** The host names (h1, h2, ...), or an empty list if there is no lab. */
   get hosts(): readonly string[] {
     return this.#readConfig()?.hosts ?? [];
   }
@@ -98,7 +103,8 @@ export class Lab {
   /** Switches the power on. The disk is kept. Does not wait for the host's services. */
   async boot(host: string): Promise<boolean> {
     const { changed } = await askHolder(this.paths, { op: 'boot', host });
-    // Until then systemd may still empty /tmp, and the host has no address.
+
+    // Before these targets are reached, systemd may still empty /tmp, and the host has no address.
     const basics = ['systemctl', 'start', 'basic.target', 'network-online.target'];
     await this.waitFor(`the boot of ${host}`, () => this.exec(host, basics), 60_000);
     return changed;
@@ -107,6 +113,7 @@ export class Lab {
   /** Runs `systemctl poweroff`, and waits until the host is off. Returns false if it was off. */
   async shutdown(host: string): Promise<boolean> {
     if (!(await this.isOn(host))) return false;
+
     // The shutdown may end the command before it answers.
     await this.exec(host, ['systemctl', 'poweroff'], { check: false });
     return await this.waitFor(`${host} shut down`, async () => !(await this.isOn(host)), 180_000);
@@ -117,6 +124,7 @@ export class Lab {
     return (await askHolder(this.paths, { op: 'cut', host, carrier: options.carrier ?? false })).changed;
   }
 
+  /** Reconnects a host after `cut`. Returns false if it was off or already connected. */
   async heal(host: string): Promise<boolean> {
     return (await askHolder(this.paths, { op: 'heal', host })).changed;
   }
@@ -130,6 +138,7 @@ export class Lab {
     await askHolder(this.paths, { op: 'thaw', host });
   }
 
+  /** Changes the simulated faults of the BMCs. Omitted settings keep their values. */
   async bmc(settings: Partial<BmcState>): Promise<void> {
     await askHolder(this.paths, { op: 'bmc', ...settings });
   }
@@ -139,8 +148,10 @@ export class Lab {
     if (isVagrant && (await this.isOn(host))) {
       return sshCommand(this.paths, host, argv, hasTerminal ? '-t' : '-T');
     }
+
     const init = await hostInit(this.paths, host);
     if (init === undefined) throw new Error(`${host} is off: nothing was run there`);
+
     const namespaces = ['--mount', '--uts', '--ipc', '--net', '--pid'];
     return [
       'nsenter',
@@ -158,8 +169,8 @@ export class Lab {
   }
 
   /**
-   * Runs a command in a host. A string is run as a bash script. After the time limit the command is also killed
-   * inside the host.
+   * Runs a command in a host. A string is run as a bash script. After the time limit the command is also
+   * killed inside the host.
    */
   async exec(
     host: string,
@@ -168,23 +179,27 @@ export class Lab {
   ): Promise<CommandResult> {
     const { check = true, input, env = {} } = options;
     const timeoutMs = (options.timeoutMs ?? 30_000) * slowness * (check ? measureOverload() : 1);
+
     const variables = Object.entries({ ...plainEnvironment, ...env }).map((pair) => pair.join('='));
     const argv = typeof command === 'string' ? ['bash', '-c', command] : command;
     const limit = ['timeout', '-k', '1', (timeoutMs / 1000).toFixed(3)];
-    const full = await this.enterCommand(host, ['env', ...variables, ...limit, ...argv]);
-    const result = await runCommand(full, {
+    const commandLine = await this.enterCommand(host, ['env', ...variables, ...limit, ...argv]);
+
+    const result = await runCommand(commandLine, {
       timeoutMs: timeoutMs + 5_000,
       check: false,
       ...(input === undefined ? {} : { input }),
     });
+
     // timeout(1) exits with 124 after SIGTERM, and with 137 after SIGKILL.
     const isLate = result.durationMs >= timeoutMs && [124, 137].includes(result.code);
     const final: CommandResult = { ...result, timedOut: result.timedOut || isLate };
     if (check && (final.code !== 0 || final.timedOut)) throw new CommandFailed([`${host}:`, ...argv], final);
+
     return final;
   }
 
-  /** Like `waitFor` in wait.ts, but saves evidence before it throws WaitTimeout, see `collect`. */
+  /** Polls like `waitFor` in wait.ts, and saves evidence before it throws `WaitTimeout`. */
   async waitFor<T>(
     description: string,
     question: () => Promise<T | NotYet | false | undefined> | T | NotYet | false | undefined,
@@ -212,19 +227,20 @@ export class Lab {
   /** Returns the XML of crm_mon on `host`. Default: the first host that is on and connected. */
   async crmMon(host?: string): Promise<string> {
     const askedHost = host ?? (await this.reachableHost());
-    return (await this.exec(askedHost, ['crm_mon', '-1', '-r', '--output-as=xml'], { timeoutMs: 10_000 }))
-      .stdout;
+    const { stdout } = await this.exec(askedHost, ['crm_mon', '-1', '-r', '--output-as=xml'], {
+      timeoutMs: 10_000,
+    });
+    return stdout;
   }
 
   /** Returns the nodes that are online in Pacemaker, sorted. */
   async membersOnline(host?: string): Promise<readonly string[]> {
-    const nodes = (await this.crmMon(host)).matchAll(/<node name="([^"]+)" id="[^"]*" online="true"/g);
-    return [...nodes].flatMap(([, name]) => name ?? []).sort();
+    return parseOnlineNodes(await this.crmMon(host)).sort();
   }
 
   /**
-   * Returns the host whose ssconf names itself as master and whose luxid answers. Undefined if there is no such host,
-   * or more than one.
+   * Returns the host whose ssconf names it as master and whose luxid answers, or undefined unless there is
+   * exactly one.
    */
   async ganetiMaster(): Promise<string | undefined> {
     const masters = await answeringMasters(this);
@@ -235,23 +251,25 @@ export class Lab {
   async gntNodeFlags(host?: string): Promise<ReadonlyMap<string, GanetiNode>> {
     const askedHost = host ?? (await this.ganetiMaster());
     if (askedHost === undefined) throw new Error('no Ganeti master answers');
+
     const rows = await queryLuxid<[string, string]>(this, askedHost, 'node', ['name', 'role']);
-    return new Map(rows.map(([name, letter]) => [shortName(name), { name, role: roles[letter] ?? letter }]));
+    return new Map(rows.map(([name, letter]) => [shortName(name), { name, role: ROLES[letter] ?? letter }]));
   }
 
   /** Returns Ganeti's job queue as `host` sees it, oldest job first. Default: the current master. */
   async gntJobs(host?: string): Promise<readonly GanetiJob[]> {
     const askedHost = host ?? (await this.ganetiMaster());
     if (askedHost === undefined) throw new Error('no Ganeti master answers');
+
     const fields = ['id', 'status', 'summary', 'received_ts', 'start_ts', 'end_ts'];
     const rows = await queryLuxid<JobRow>(this, askedHost, 'job', fields);
     return rows.map(([id, status, summary, received, started, ended]) => ({
       id: String(id),
       status: status ?? '',
       summary: summary?.join() ?? '',
-      received: seconds(received),
-      started: seconds(started),
-      ended: seconds(ended),
+      received: toSeconds(received),
+      started: toSeconds(started),
+      ended: toSeconds(ended),
     }));
   }
 
@@ -264,8 +282,14 @@ export class Lab {
   }
 }
 
-// Role letters of `gnt-node list` (NR_* in Ganeti's lib/constants.py).
-const roles: Readonly<Record<string, string>> = {
+/** Returns the nodes that are online in the XML output of crm_mon. */
+export function parseOnlineNodes(crmMonXml: string): string[] {
+  const matches = crmMonXml.matchAll(/<node name="([^"]+)" id="[^"]*" online="true"/g);
+  return [...matches].map(([, name = '']) => name);
+}
+
+/** The role for each letter of `gnt-node list` (NR_* in Ganeti's lib/constants.py). */
+const ROLES: Readonly<Record<string, string>> = {
   M: 'master',
   C: 'candidate',
   R: 'regular',
@@ -273,12 +297,12 @@ const roles: Readonly<Record<string, string>> = {
   O: 'offline',
 };
 
-/** Seconds since the epoch, and microseconds. Null if the job has not come so far. */
+/** A job timestamp as seconds and microseconds, or null if the job has not reached that stage. */
 type Time = readonly [number, number] | null;
 
-/** A job that is archived during the query has only its id. */
+/** One row of a job query. A job that is archived during the query has only its ID. */
 type JobRow = readonly [id: number, status: string | null, summary: string[] | null, Time, Time, Time];
 
-function seconds(time: Time): number | undefined {
+function toSeconds(time: Time): number | undefined {
   return time === null ? undefined : time[0] + time[1] / 1e6;
 }

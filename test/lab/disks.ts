@@ -1,6 +1,8 @@
-// Reads and writes the disks of a lab's instances. A short text at the start of a disk, the mark, stands for its data.
+// Reads and writes the disks of a lab's instances. A short text at the start of a disk, the mark, stands for
+// its data.
 
-// All reading happens in the lab's own folder. So it needs no host, and no cache of a host can hide a lost write.
+// Disks are read from the lab's own folder, so reading needs no host, and no host's cache can hide a lost
+// write.
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +14,7 @@ import { listVolumes, readVolume } from './storage/volumes.ts';
 const FILES = '/srv/ganeti/file-storage';
 const SHARED_FILES = '/srv/ganeti/shared-file-storage';
 
-/** Longer than any mark. */
+/** The number of bytes to read for a mark. Every mark is shorter. */
 const MARK_BYTES = 200;
 
 /** The part of Ganeti's config.data that is needed here. */
@@ -38,16 +40,20 @@ interface ConfiguredDisk {
 /** The first disk of an instance. */
 interface Disk {
   readonly primary: string;
-  /** Where the data are. For DRBD that is the volume below it. */
+  /** The location of the data. For DRBD, this is the backing volume. */
   readonly data: { readonly kind: 'file' | 'volume'; readonly name: string };
 }
 
-/** Writes a mark to the start of the instance's first disk, as if it had written data. A volume must be active. */
+/**
+ * Writes a mark to the start of the instance's first disk, as if it had written data. A volume must be
+ * active.
+ */
 export async function writeToDisk(lab: Lab, host: string, name: string, mark: string): Promise<void> {
   const { data } = findDisk(lab, name);
   const link = `/run/ganeti/instance-disks/${fullName(name)}:0`;
   const device = async () => (await lab.exec(host, ['readlink', link])).stdout.trim();
   const path = data.kind === 'file' ? data.name : await device();
+
   const write = [
     'sh',
     '-c',
@@ -59,12 +65,12 @@ export async function writeToDisk(lab: Lab, host: string, name: string, mark: st
 }
 
 /**
- * Returns the mark on the instance's first disk on that host. '' if the disk is blank, undefined if the host has no
- * such disk.
+ * Returns the mark on a host's copy of the instance's first disk: '' if the disk is blank, or undefined if
+ * the host has no copy.
  */
 export function readFromDisk(lab: Lab, host: string, name: string): string | undefined {
   const start = readCopy(lab, host, name, MARK_BYTES);
-  return start && markIn(start);
+  return start && parseMark(start);
 }
 
 /** Returns the first `length` bytes of the instance's first disk, as that host has them. */
@@ -84,14 +90,15 @@ export function readDisks(lab: Lab, length: number): ReadonlyMap<string, Buffer>
 
 /** Returns all marks on a host's local disks, also of instances that have moved away. */
 export function marksOn(lab: Lab, host: string): readonly string[] {
-  const folder = outside(lab, host, FILES);
+  const folder = toLabPath(lab, host, FILES);
   const files = (existsSync(folder) ? readdirSync(folder, { recursive: true, withFileTypes: true }) : [])
     .filter((entry) => entry.isFile())
     .map((entry) => readBytes(join(entry.parentPath, entry.name), 0, MARK_BYTES));
   const volumes = [...listVolumes(lab, host).keys()]
     .filter((name) => !name.endsWith('_meta'))
     .flatMap((name) => readVolume(lab, host, name, MARK_BYTES) ?? []);
-  return [...files, ...volumes].map(markIn).filter((mark) => mark !== '');
+
+  return [...files, ...volumes].map(parseMark).filter((mark) => mark !== '');
 }
 
 function findDisk(lab: Lab, name: string): Disk {
@@ -100,18 +107,20 @@ function findDisk(lab: Lab, name: string): Disk {
   return disk;
 }
 
-/** By the short names of the instances, from the newest configuration that any host has. */
+/** Returns each instance's first disk by short name, from the newest configuration on any host. */
 function listDisks(lab: Lab): ReadonlyMap<string, Disk> {
   const [newest] = lab.hosts
-    .map((host) => outside(lab, host, '/var/lib/ganeti/config.data'))
+    .map((host) => toLabPath(lab, host, '/var/lib/ganeti/config.data'))
     // A host that is no longer a candidate has removed its copy. The overlay marks that with a device file.
     .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile())
     .map((file) => JSON.parse(readFileSync(file, 'utf8')) as Configuration)
     .sort((left, right) => right.serial_no - left.serial_no);
+
   const disks = new Map<string, Disk>();
   for (const instance of Object.values(newest?.instances ?? {})) {
     const disk = newest?.disks[instance.disks[0] ?? ''];
     if (disk === undefined) continue;
+
     // A DRBD disk has two children. The first has the data, the second is the meta device.
     const { dev_type, logical_id } = disk.children[0] ?? disk;
     disks.set(shortName(instance.name), {
@@ -124,17 +133,17 @@ function listDisks(lab: Lab): ReadonlyMap<string, Disk> {
 
 function readData(lab: Lab, host: string, { data }: Disk, length: number): Buffer | undefined {
   if (data.kind === 'volume') return readVolume(lab, host, data.name, length);
-  const file = outside(lab, host, data.name);
+  const file = toLabPath(lab, host, data.name);
   return existsSync(file) ? readBytes(file, 0, length) : undefined;
 }
 
-/** Returns the same file in the lab's own folder. */
-function outside(lab: Lab, host: string, path: string): string {
+/** Translates a path inside a host to its location in the lab's folder. */
+function toLabPath(lab: Lab, host: string, path: string): string {
   const { shared, disks } = lab.paths;
   if (path.startsWith(SHARED_FILES)) return path.replace(SHARED_FILES, join(shared, 'storage'));
   return join(disks, host, 'upper', path);
 }
 
-function markIn(start: Buffer): string {
+function parseMark(start: Buffer): string {
   return start.toString('latin1').split('\0')[0] ?? '';
 }

@@ -4,8 +4,9 @@ import type { Lab } from './lab.ts';
 import { clusterAddress } from './network.ts';
 
 /**
- * Each round has 100 connections. They send 1 MB of pipelined requests, an endless head, a long wrong line, or nothing.
- * A real attacker has a machine of its own. So this one gets only the CPU time that nobody else wants.
+ * A Python script that opens 100 connections per round. Each sends 1 MB of pipelined requests, an endless
+ * header, a long invalid line, or nothing. The script runs at idle priority, because a real attacker would
+ * use another machine's CPU.
  */
 const FLOOD = `
 import os, socket, sys, time
@@ -29,13 +30,16 @@ while time.time() < end:
 print(sent)
 `;
 
-/** Returns how many bytes were sent. */
+/** Floods the master's port 1816 from a host, and returns the number of bytes sent. */
 export async function flood(lab: Lab, from: string, seconds: number): Promise<number> {
   const words = ['python3', '-c', FLOOD, clusterAddress, String(seconds)];
   return Number((await lab.exec(from, words, { timeoutMs: (seconds + 120) * 1_000 })).stdout);
 }
 
-/** The most memory that the maintenance daemon and its HTTP process have had, in MB, and the user of the latter. */
+/**
+ * Returns the peak memory of the maintenance daemon and of its HTTP process in MB, and the HTTP process's
+ * user ID.
+ */
 export async function readDaemonMemory(
   lab: Lab,
   master: string,
@@ -44,6 +48,7 @@ export async function readDaemonMemory(
     (await lab.exec(master, `cat /proc/${pid}/status`)).stdout;
   const daemon = await statusOf('$(cut -d " " -f 1 /run/ganeti-ha/maintd.pid)');
   const http = await statusOf('$(pgrep -f "ganeti-ha-htt[p] ")');
+
   const read = (status: string, key: string): number =>
     Number(new RegExp(`^${key}:\\s+(\\d+)`, 'm').exec(status)?.[1]);
   return {

@@ -1,4 +1,5 @@
-// Creates, lists and removes instances in a lab. They use the cluster's hypervisor, which is `fake` without real guests.
+// Creates, lists and removes instances in a lab. They use the cluster's hypervisor, which is `fake` without
+// real guests.
 
 import { isVagrant } from './backend.ts';
 import type { Lab } from './cluster.ts';
@@ -7,19 +8,21 @@ import { kernelArguments } from './guests/hypervisor.ts';
 import { queryLuxid } from './luxi.ts';
 import { fullName, guestAddresses, shortName } from './network.ts';
 
-/** plain and drbd need a lab with `blockStorage`. */
+/** The disk templates of the lab. plain and drbd need `blockStorage`. */
 type LabTemplate = 'diskless' | 'file' | 'sharedfile' | 'plain' | 'drbd';
 
 export interface NewInstance {
-  /** Without the domain. */
+  /** The instance name, without the domain. */
   readonly name: string;
   readonly template: LabTemplate;
   readonly host: string;
-  /** The host of the mirror. Only for drbd. */
+  /** The secondary node of a DRBD instance. */
   readonly secondary?: string;
-  /** True (default): running. False: ADMIN_down. */
+  /** Whether to start the instance, instead of leaving it ADMIN_down. Default: true. */
   readonly up?: boolean;
-  /** MiB, default 128. Each host has the free memory of this machine, minus the memory of its instances. */
+  /**
+   * The memory in MiB. Default: 128. Each host has this machine's free memory, minus that of its instances.
+   */
   readonly memory?: number;
   readonly tags?: readonly string[];
 }
@@ -35,7 +38,8 @@ export interface LabInstance {
 }
 
 /**
- * Creates all instances at the same time. Each takes one or two seconds, with drbd ten. Throws if no master answers.
+ * Creates all instances at the same time. Each takes one or two seconds, with drbd ten. Throws if no master
+ * answers.
  */
 export async function addInstances(lab: Lab, wanted: readonly NewInstance[]): Promise<void> {
   const master = await masterOf(lab);
@@ -45,10 +49,11 @@ export async function addInstances(lab: Lab, wanted: readonly NewInstance[]): Pr
     if (lab.hasRealGuests) return { kernel_args: kernelArguments(name) };
     return hasNestedKvm ? { kernel_args: `address=${guestAddresses.get(name) ?? ''}` } : {};
   };
+
   // An emulated master cannot start several jobs within Ganeti's time limit.
   for (const batch of isVagrant ? wanted.map((instance) => [instance]) : [wanted]) {
     await lab.exec(master, ['tee', file], {
-      input: JSON.stringify(batch.map((instance) => created(instance, parametersOf(instance)))),
+      input: JSON.stringify(batch.map((instance) => buildCreateRequest(instance, parametersOf(instance)))),
     });
     await lab.exec(master, ['gnt-instance', 'batch-create', file], {
       timeoutMs: 120_000 + batch.length * 60_000,
@@ -56,7 +61,7 @@ export async function addInstances(lab: Lab, wanted: readonly NewInstance[]): Pr
   }
 }
 
-function created(wanted: NewInstance, hvparams: object): object {
+function buildCreateRequest(wanted: NewInstance, hvparams: object): object {
   const { name, template, host, secondary, up = true, memory = 128, tags = [] } = wanted;
   return {
     mode: 'create',
@@ -92,15 +97,17 @@ export async function instances(lab: Lab, host?: string): Promise<ReadonlyMap<st
   const fields = ['name', 'pnode', 'snodes', 'admin_state', 'tags'];
   type Row = readonly [string, string, string[], string, string[]];
   const rows = await queryLuxid<Row>(lab, host ?? (await masterOf(lab)), 'instance', fields);
+
   return new Map(
-    rows.map(([long, primary, secondaries, admin, tags]) => {
-      const name = shortName(long);
+    rows.map(([qualifiedName, primary, secondaries, admin, tags]) => {
+      const name = shortName(qualifiedName);
       const secondary = secondaries.map(shortName)[0];
       return [name, { name, host: shortName(primary), secondary, admin, tags }];
     }),
   );
 }
 
+/** Returns the current Ganeti master. Throws unless exactly one answers. */
 export async function masterOf(lab: Lab): Promise<string> {
   const master = await lab.ganetiMaster();
   if (master === undefined) throw new Error('no Ganeti master answers: nothing was done to instances');

@@ -30,27 +30,30 @@ export { Lab } from './cluster.ts';
 export { NotYet, waitFor } from './wait.ts';
 
 export interface UpOptions {
-  /** 1 to 9. */
+  /** The number of hosts, from 1 to 9. */
   readonly hosts: number;
   /** The lab's own folder. Default: LAB_DIR, or .lab in the project. Another folder is another lab. */
   readonly dir?: string;
-  /** True (default): install our package. It must have been built. */
+  /** Whether to install our package, which must have been built. Default: true. */
   readonly agents?: boolean;
-  /** Instances are Linux guests under QEMU: see guests/guests.ts. Default: Ganeti's hypervisor `fake`. */
+  /**
+   * Whether instances are Linux guests under QEMU (see guests/guests.ts). Default: Ganeti's hypervisor
+   * `fake`.
+   */
   readonly realGuests?: boolean;
-  /** Real LVM and DRBD, and the disk templates plain and drbd: see storage/storage.ts. */
+  /** Whether the hosts have real LVM and DRBD (see storage/storage.ts). */
   readonly blockStorage?: boolean;
-  /** True (default): cron runs ganeti-watcher every five minutes, as Debian's package says. */
+  /** Whether cron runs ganeti-watcher every five minutes, as in Debian's package. Default: true. */
   readonly watcher?: boolean;
-  /** More of Debian's packages for each host. */
+  /** Additional Debian packages for each host. */
   readonly packages?: readonly string[];
-  /** Form the clusters now, without the cached snapshot. */
+  /** Whether to form the clusters from scratch instead of using the cached snapshot. */
   readonly fresh?: boolean;
-  /** True (default): start corosync, Pacemaker and Ganeti. False: hosts without clusters. */
+  /** Whether to start Corosync, Pacemaker and Ganeti. Default: true. */
   readonly services?: boolean;
-  /** The lab ends with this process, even if it is killed. */
+  /** Whether the lab ends with this process, even if the process is killed. */
   readonly tied?: boolean;
-  /** Called with a message for each step. */
+  /** Receives a progress message for each step. */
   readonly say?: (line: string) => void;
 }
 
@@ -65,22 +68,27 @@ export async function openLab(options: UpOptions): Promise<Lab> {
     throw new Error('only the lab in namespaces has guests that write records');
   }
   if (isVagrant) return await openMachines(options.hosts, 'empty');
+
   const lack = findLackForLab() ?? (options.blockStorage ? findLackForBlockStorage() : undefined);
   if (lack !== undefined) throw new Error(`no lab was started: ${lack}`);
   if (!Number.isInteger(options.hosts) || options.hosts < 1 || options.hosts > mostHosts) {
     throw new Error(`a lab has 1 to ${mostHosts} hosts`);
   }
+
   const paths = labPaths(options.dir);
   return await withLock(join(paths.dir, 'lock'), () => bringUp(paths, options));
 }
 
 /** Runs `vagrant up`. `pacemaker`: a cluster without resources, or the one that `gnt-ha setup` makes. */
 export async function openMachines(hosts: number, pacemaker: 'empty' | 'setup'): Promise<Lab> {
-  await vagrant(['up'], { LAB_NODES: String(hosts), LAB_PACEMAKER: pacemaker });
+  await runVagrant(['up'], { LAB_NODES: String(hosts), LAB_PACEMAKER: pacemaker });
   return labAt();
 }
 
-async function vagrant(args: readonly string[], settings: Readonly<Record<string, string>>): Promise<void> {
+async function runVagrant(
+  args: readonly string[],
+  settings: Readonly<Record<string, string>>,
+): Promise<void> {
   const env = { ...userEnvironment(), ...settings };
   await runCommand(['vagrant', ...args], { cwd: vagrantDir, env, timeoutMs: 3_600_000 });
 }
@@ -88,16 +96,19 @@ async function vagrant(args: readonly string[], settings: Readonly<Record<string
 /** Ends all processes, mounts and network devices of a lab. Deletes its disks unless `keep` is true. */
 export async function closeLab(lab: Lab, options: { readonly keep?: boolean } = {}): Promise<void> {
   if (isVagrant && lab.hosts.length > 0) {
-    await vagrant(options.keep ? ['halt'] : ['destroy', '-f'], { LAB_NODES: String(lab.hosts.length) });
+    await runVagrant(options.keep ? ['halt'] : ['destroy', '-f'], { LAB_NODES: String(lab.hosts.length) });
   }
   await endHolder(lab, options);
 }
 
-/** Like closeLab, but leaves virtual machines to Vagrant. */
+/**
+ * Stops the holder, and deletes the lab's files unless `keep` is true. Virtual machines are left to Vagrant.
+ */
 export async function endHolder(lab: Lab, options: { readonly keep?: boolean } = {}): Promise<void> {
   await withLock(join(lab.paths.dir, 'lock'), async () => {
     await stopHolder(lab.paths);
     if (options.keep) return;
+
     for (const folder of [lab.paths.disks, lab.paths.shared, lab.paths.run]) {
       rmSync(folder, { recursive: true, force: true });
     }
@@ -109,6 +120,7 @@ async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
   const startedMs = performance.now();
   const report = (line: string) =>
     say(`${((performance.now() - startedMs) / 1000).toFixed(1).padStart(6)} s  ${line}`);
+
   const lab = new Lab(paths);
   const hosts = hostNames(options.hosts);
   if (findHolder(paths) !== undefined) {
@@ -120,18 +132,23 @@ async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
     report('holder starts');
     await startHolder(paths, { lower: (await packageLayer()).lower, tied });
   }
+
   await Promise.all(hosts.map((host) => lab.boot(host)));
   report('hosts are on');
   if (options.watcher === false) {
     await Promise.all(hosts.map((host) => lab.exec(host, 'sed -i /ganeti-watcher/d /etc/cron.d/ganeti')));
   }
   if (!services) return lab;
+
   await waitForMembers(lab);
   report('Pacemaker has all members and quorum');
-  if ((await lab.exec('h1', ['test', '-e', '/var/lib/ganeti/config.data'], { check: false })).code !== 0) {
+
+  const configTest = await lab.exec('h1', ['test', '-e', '/var/lib/ganeti/config.data'], { check: false });
+  if (configTest.code !== 0) {
     await formGaneti(lab);
     report('Ganeti cluster formed');
   }
+
   await waitForGaneti(lab);
   if (lab.hasRealGuests) await switchToKvm(lab);
   if (lab.hasBlockStorage) await enableBlockStorage(lab);
@@ -139,6 +156,7 @@ async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
   return lab;
 }
 
+/** Builds the layers, and writes the lab's configuration and the hosts' provisioning files. */
 async function prepare(
   paths: LabPaths,
   hosts: readonly string[],
@@ -147,19 +165,18 @@ async function prepare(
 ): Promise<void> {
   const base = await packageLayer();
   report('package layer ready');
-  const top = options.agents === false ? undefined : await agents(base);
+  const top = options.agents === false ? undefined : await requireAgentsLayer(base);
   if (top !== undefined) report('agents layer ready');
+
   mkdirSync(paths.run, { recursive: true });
   const file = join(paths.run, 'config.json');
   // Disks kept by `down --keep` need the layers on which they were made.
   const hasKeptDisks = existsSync(file) && existsSync(paths.disks);
-  const {
-    below,
-    realGuests = false,
-    blockStorage = false,
-  } = hasKeptDisks
+  const disks = hasKeptDisks
     ? (JSON.parse(readFileSync(file, 'utf8')) as KeptConfig)
     : { ...options, below: await layersBelow(base, hosts, options, report) };
+  const { below, realGuests = false, blockStorage = false } = disks;
+
   const layers = Object.fromEntries(
     hosts.map((host) => [host, [...(top?.lower ?? []), ...(below[host] ?? base.lower)]]),
   );
@@ -172,6 +189,7 @@ async function prepare(
     services: options.services ?? true,
   };
   writeFileSync(file, JSON.stringify(config, null, 2));
+
   await provisionHosts(paths, hosts, base.lower);
 }
 
@@ -193,14 +211,15 @@ async function layersBelow(
     needsSnapshot ? snapshotLayers(base, hosts, options.say) : undefined,
   ]);
   if (needsSnapshot) report('snapshot ready');
+
   const { packages = [] } = options;
   const extra =
     packages.length === 0 ? undefined : await extraLayer(guests ? [guests, base] : [base], packages);
-  const upper = [extra, storage, guests].flatMap((layer) => layer?.lower ?? []);
+  const upper = [extra, storage, guests].filter((layer) => layer !== undefined).flatMap(({ lower }) => lower);
   return Object.fromEntries(hosts.map((host) => [host, [...upper, ...(snapshot?.[host] ?? base.lower)]]));
 }
 
-async function agents(base: Layer): Promise<Layer> {
+async function requireAgentsLayer(base: Layer): Promise<Layer> {
   const deb = builtPackage();
   if (deb === undefined) {
     throw new Error('no build/ganeti-ha_*_amd64.deb: `npm run package` first, or up with --no-agents');

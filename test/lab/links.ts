@@ -3,21 +3,24 @@
 import type { Lab } from './cluster.ts';
 import { clusterDevice, fullName, replicationAddress } from './network.ts';
 
-/** Gives each node a secondary address in Ganeti. It is on the same device, and `host/network.sh` restores it. */
+/**
+ * Gives each node a secondary address in Ganeti. It is on the same device, and `host/network.sh` restores it.
+ */
 export async function addSecondNetwork(lab: Lab): Promise<void> {
   for (const host of lab.hosts) {
     const address = `${replicationAddress(host)}/24`;
     await lab.exec(host, ['touch', '/etc/lab/second-address']);
     await lab.exec(host, ['ip', 'address', 'add', address, 'dev', clusterDevice]);
   }
-  // Ganeti wants the master first, and `--force` for it.
+
+  // Ganeti requires the master to be changed first, and with `--force`.
   for (const host of lab.hosts) {
     const modify = ['gnt-node', 'modify', '--force', `--secondary-ip=${replicationAddress(host)}`];
     await lab.exec('h1', [...modify, fullName(host)], { timeoutMs: 60_000 });
   }
 }
 
-/** Only Corosync loses its packets on this host, until `healCorosync` or a boot. noded still answers. */
+/** Drops Corosync's packets on a host, until `healCorosync` or a boot. noded still answers. */
 export async function cutCorosync(lab: Lab, host: string): Promise<void> {
   const chain = (hook: string): string =>
     `chain ${hook} { type filter hook ${hook} priority -5; udp dport 5405-5406 drop; }`;

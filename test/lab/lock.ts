@@ -5,9 +5,9 @@ import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 
 /**
- * Runs `work` with an exclusive flock on `file`. Node has no flock, so a child process takes it. The child ends when
- * our end of its pipe closes, even if we are killed. Throws after `timeoutMs` (default: 15 min, because another
- * process may build a layer and a snapshot).
+ * Runs `work` with an exclusive flock on `file`. Node has no flock, so a child process takes it. The child
+ * ends when our end of its pipe closes, even if we are killed. Throws after `timeoutMs` (default: 15 min,
+ * because another process may build a layer and a snapshot).
  */
 export async function withLock<T>(file: string, work: () => Promise<T>, timeoutMs = 900_000): Promise<T> {
   mkdirSync(dirname(file), { recursive: true });
@@ -16,6 +16,7 @@ export async function withLock<T>(file: string, work: () => Promise<T>, timeoutM
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
+
   await new Promise<void>((resolve, reject) => {
     child.once('error', reject);
     child.once('exit', () =>
@@ -23,6 +24,7 @@ export async function withLock<T>(file: string, work: () => Promise<T>, timeoutM
     );
     child.stdout.once('data', () => resolve());
   });
+
   try {
     return await work();
   } finally {

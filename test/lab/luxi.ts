@@ -1,9 +1,12 @@
-// Asks luxid on a host. Each call of `gnt-node list` and its like would use half a second of CPU time for the same
-// question. Drills ask thousands of times, and would take that time from the cluster that they watch.
+// Queries luxid on a host directly. Commands such as `gnt-node list` cost half a second of CPU time each, and
+// drills make thousands of queries, which would slow down the cluster under test.
 
 import type { Lab } from './cluster.ts';
 
-/** Like Ganeti's own client (lib/rpc/transport.py), it waits for a luxid that starts, but only on the master. */
+/**
+ * A minimal LUXI client in Python. Like Ganeti's own (lib/rpc/transport.py), it waits for luxid to start, but
+ * only on the master.
+ */
 const CLIENT = `import socket, sys, time
 luxid = socket.socket(socket.AF_UNIX)
 while luxid.connect_ex("/run/ganeti/socket/ganeti-query") != 0:
@@ -18,7 +21,10 @@ sys.stdout.buffer.write(answer[:-1])`;
 
 const PYTHON = ['python3', '-I', '-S', '-c', CLIENT];
 
-/** Returns a row for each object. A missing value is null. Throws if luxid refuses, or does not answer within 30 s. */
+/**
+ * Returns a row for each object. A missing value is null. Throws if luxid refuses, or does not answer within
+ * 30 s.
+ */
 export async function queryLuxid<Row extends readonly unknown[]>(
   lab: Lab,
   host: string,
@@ -27,6 +33,7 @@ export async function queryLuxid<Row extends readonly unknown[]>(
 ): Promise<readonly Row[]> {
   const request = JSON.stringify({ method: 'Query', args: [what, fields, null] });
   const { stdout } = await lab.exec(host, [...PYTHON, request]);
+
   const { success, result } = JSON.parse(stdout);
   if (success !== true) throw new Error(`luxid on ${host} has refused ${request}: ${stdout}`);
   return result.data.map((cells: readonly [status: number, value: unknown][]) =>
@@ -34,11 +41,16 @@ export async function queryLuxid<Row extends readonly unknown[]>(
   );
 }
 
-/** Without a luxid the client would wait until its time limit. */
+/**
+ * A shell guard that runs its arguments only on a master with a running luxid. Without one, the client would
+ * time out.
+ */
 const IF_MASTER =
   'test "$(cat /var/lib/ganeti/ssconf_master_node)" = "$(hostname --fqdn)" && pgrep -x ganeti-luxid >/dev/null && exec "$@"';
 
-/** Returns the hosts whose ssconf names itself as master and whose luxid answers. Isolated hosts are included. */
+/**
+ * Returns the hosts whose ssconf names itself as master and whose luxid answers. Isolated hosts are included.
+ */
 export async function answeringMasters(lab: Lab): Promise<readonly string[]> {
   const hosts = await lab.hostsOn();
   const request = JSON.stringify({ method: 'QueryClusterInfo', args: [] });

@@ -2,11 +2,14 @@
 
 import type { Lab } from './lab.ts';
 
-const QUESTIONS = '/run/lab-dns-questions';
+const QUERY_LOG_FILE = '/run/lab-dns-questions';
 
-const SILENT = '/run/lab-dns-silent';
+const SILENT_FLAG_FILE = '/run/lab-dns-silent';
 
-/** Answers A and PTR from a hosts file. While it is silent, it only writes down the questions. */
+/**
+ * A DNS server that answers A and PTR queries from a hosts file. While it is silent, it only logs the
+ * queries.
+ */
 const SERVER = `
 import os, socket, struct
 lines = [line.split() for line in open('/root/zone')]
@@ -21,8 +24,8 @@ while True:
         labels.append(query[at + 1:at + 1 + query[at]].decode())
         at += 1 + query[at]
     name, kind = '.'.join(labels), query[at + 2]
-    if os.path.exists('${SILENT}'):
-        with open('${QUESTIONS}', 'a') as log:
+    if os.path.exists('${SILENT_FLAG_FILE}'):
+        with open('${QUERY_LOG_FILE}', 'a') as log:
             print(name, file=log)
         continue
     data = addresses.get(name) if kind == 1 else None
@@ -34,27 +37,30 @@ while True:
     server.sendto(head + query[12:at + 5] + record, client)
 `;
 
-/** What /etc/hosts has afterwards. */
+/** The contents of /etc/hosts after `moveNamesToDns`. */
 export const BARE_HOSTS = '127.0.0.1 localhost\n';
 
 /** Moves all names from /etc/hosts to a name server on each host. The resolver keeps its default timeouts. */
 export async function moveNamesToDns(lab: Lab): Promise<void> {
-  const move = `set -e; cat >/root/name-server.py; cp /etc/hosts /root/zone; : >${QUESTIONS}
+  const move = `set -e; cat >/root/name-server.py; cp /etc/hosts /root/zone; : >${QUERY_LOG_FILE}
     systemd-run --quiet --unit=lab-dns python3 /root/name-server.py
     printf 'search lab.test\\nnameserver 127.0.0.1\\n' >/etc/resolv.conf
     until getent -s dns hosts gcluster.lab.test; do sleep 0.2; done
     printf '${BARE_HOSTS}' >/etc/hosts`;
+
   await lab.exec('h1', 'gnt-cluster modify --modify-etc-hosts=no', { timeoutMs: 60_000 });
   await Promise.all(lab.hosts.map((host) => lab.exec(host, move, { input: SERVER })));
 }
 
 export async function setNameServer(lab: Lab, state: 'answers' | 'silent'): Promise<void> {
-  const command = state === 'silent' ? ['touch', SILENT] : ['rm', '-f', SILENT];
+  const command = state === 'silent' ? ['touch', SILENT_FLAG_FILE] : ['rm', '-f', SILENT_FLAG_FILE];
   await Promise.all((await lab.hostsOn()).map((host) => lab.exec(host, command)));
 }
 
-/** The names that the running hosts have asked for in vain, each once. */
+/** Returns the distinct names that the running hosts looked up while the server was silent. */
 export async function listUnanswered(lab: Lab): Promise<readonly string[]> {
-  const logs = await Promise.all((await lab.hostsOn()).map((host) => lab.exec(host, ['cat', QUESTIONS])));
+  const logs = await Promise.all(
+    (await lab.hostsOn()).map((host) => lab.exec(host, ['cat', QUERY_LOG_FILE])),
+  );
   return [...new Set(logs.flatMap(({ stdout }) => stdout.split('\n').filter((name) => name !== '')))];
 }

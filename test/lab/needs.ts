@@ -3,16 +3,20 @@
 import { spawnSync } from 'node:child_process';
 import { findOwnCgroup } from './holder/cgroups.ts';
 
-/** Returns why no overlay or namespace can be made here, such as "it needs root". Undefined if they can. */
+/**
+ * Returns why this process cannot create overlays and namespaces, such as "it needs root", or undefined if it
+ * can.
+ */
 export function findLackForNamespaces(): string | undefined {
   if (process.getuid?.() !== 0) return 'it needs root';
+
   const trial = ['--mount', '--net', '--pid', '--fork', 'mount', '-t', 'tmpfs', 'trial', '/tmp'];
   return spawnSync('unshare', trial).status === 0
     ? undefined
     : 'it needs namespaces and mounts, which root may not make here, as in a container without privileges';
 }
 
-/** Like `findLackForNamespaces`, for a lab with hosts. */
+/** Returns why a lab cannot start on this machine, or undefined if it can. */
 export function findLackForLab(): string | undefined {
   const lack = findLackForNamespaces();
   if (lack !== undefined) return lack;
@@ -20,7 +24,7 @@ export function findLackForLab(): string | undefined {
   return undefined;
 }
 
-/** Like `findLackForLab`, for real LVM and DRBD. */
+/** Returns why LVM and DRBD cannot run in a lab on this machine, or undefined if they can. */
 export function findLackForBlockStorage(): string | undefined {
   // Each Debian has Perl. On amd64 the call 101 is ptrace(2), and its request 0 is PTRACE_TRACEME.
   const { status } = spawnSync('perl', ['-e', 'exit(syscall(101, 0, 0, 0, 0) == 0 ? 0 : 1)']);

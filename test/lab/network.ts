@@ -5,39 +5,39 @@ import { isVagrant } from './backend.ts';
 export const domain = 'lab.test';
 export const clusterName = `gcluster.${domain}`;
 export const clusterAddress = '192.0.2.100';
-/** /etc/hosts has this many hosts, so that a lab may grow. */
+/** The maximum number of hosts. /etc/hosts lists all of them, so that a lab can grow. */
 export const mostHosts = 9;
 
 /** The network device that has the master IP. */
 export const clusterDevice = isVagrant ? 'gnt-br0' : 'eth0';
 
-/** On virtual machines, instances with these names answer ping. */
+/** The addresses of the instances that answer pings on virtual machines, by name. */
 export const guestAddresses: ReadonlyMap<string, string> = new Map(
   ['shop', 'wiki', 'mail', 'blog'].map((name, index) => [name, `192.0.2.${201 + index}`]),
 );
 
-/** Real guests have a network of their own. guests/image/ has the same numbers. */
+/** The addresses and ports of the real guests' network. They must match those in guests/image/. */
 export const guestNetwork = {
   clientAddress: '203.0.113.1',
   broadcastAddress: '203.0.113.255',
   acknowledgementPort: 7777,
   orderPort: 7778,
-  /** On the address of the BMCs. */
+  /** The port on `bmcAddress` to which the guests' consoles connect. */
   consolePort: 7779,
 } as const;
 
-/** All BMCs have this address. Each has its own port. */
+/** The address of all BMCs. Each has its own port. */
 export const bmcAddress = '192.0.2.1';
-/** For host/lab-bmc. */
+/** The port to which host/lab-bmc sends its power commands. */
 export const bmcControlPort = 9620;
-/** The same as in the documentation. */
+/** The BMCs' credentials, which match those in the documentation. */
 export const bmcLogin = { user: 'u', password: 'p' } as const;
 
 export function bmcPort(host: string): number {
   return bmcControlPort + hostNumber(host);
 }
 
-/** h1, h2, ... */
+/** Returns the names of the first `count` hosts: h1, h2 and so on. */
 export function hostNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, index) => `h${index + 1}`);
 }
@@ -52,7 +52,7 @@ export function hostAddress(host: string): string {
   return `192.0.2.${10 + hostNumber(host)}`;
 }
 
-/** Virtual machines have this second network. Hosts in namespaces get it from links.ts. */
+/** Returns a host's address on the second network. Hosts in namespaces get that network from links.ts. */
 export function replicationAddress(host: string): string {
   return `198.51.100.${10 + hostNumber(host)}`;
 }

@@ -19,8 +19,9 @@ import {
 import type { LabPaths } from './paths.ts';
 
 /**
- * Writes run/provision/hN for every host. host/provision.sh copies the files into the host. `lower`: layers with
- * ssh-keygen. Without them this computer must have it.
+ * Writes run/provision/hN for every host. host/provision.sh copies the files into the host.
+ *
+ * @param lower The layers that provide ssh-keygen. By default this machine's ssh-keygen is used.
  */
 export async function provisionHosts(
   paths: LabPaths,
@@ -31,6 +32,7 @@ export async function provisionHosts(
   if (!existsSync(join(seed, 'adminkey.pub'))) {
     rmSync(seed, { recursive: true, force: true });
     mkdirSync(seed, { recursive: true });
+
     const keygen = ['ssh-keygen', '-q', '-t', 'rsa', '-b', '2048', '-N', '', '-C', 'lab', '-f', 'adminkey'];
     const binds = [{ source: seed, target: '/seed', readOnly: false }];
     if (lower === undefined) {
@@ -39,12 +41,14 @@ export async function provisionHosts(
       await enterOverlay(keygen, { lower, binds, cwd: '/seed' });
     }
   }
+
   for (const host of hosts) {
     const root = join(paths.run, 'provision', host);
     for (const [path, text] of Object.entries(filesOf(host, hosts))) {
       mkdirSync(dirname(join(root, path)), { recursive: true });
       writeFileSync(join(root, path), text, { mode: 0o644 });
     }
+
     for (const key of ['adminkey', 'adminkey.pub']) {
       copyFileSync(join(seed, key), join(root, 'etc/lab/seed', key));
     }
@@ -60,7 +64,7 @@ function filesOf(host: string, hosts: readonly string[]): Record<string, string>
     'etc/machine-id': `${(0xfeed0000 + hostNumber(host)).toString(16).padStart(32, '0')}\n`,
     'etc/corosync/corosync.conf': corosyncConf(hosts),
     'etc/ganeti/file-storage-paths': '/srv/ganeti/file-storage\n/srv/ganeti/shared-file-storage\n',
-    'etc/lab/seed/cib.xml': firstCib,
+    'etc/lab/seed/cib.xml': INITIAL_CIB,
     'etc/lab/seed/ssh_config':
       'Host *\n  StrictHostKeyChecking no\n  UserKnownHostsFile /dev/null\n  LogLevel ERROR\n',
   };
@@ -73,8 +77,8 @@ function hostsFile(): string {
   return `${lines.join('\n')}\n`;
 }
 
-// No token timeout is set, because the drills measure corosync's default. With 3 nodes the token timeout is 3650 ms
-// and consensus 4380 ms.
+// No token timeout is set, because the drills measure corosync's default. With 3 nodes the token timeout is
+// 3650 ms and consensus 4380 ms.
 function corosyncConf(hosts: readonly string[]): string {
   const nodes = hosts.map(
     (host) => `  node {
@@ -84,6 +88,7 @@ function corosyncConf(hosts: readonly string[]): string {
   }
 `,
   );
+
   return `totem {
   version: 2
   cluster_name: lab
@@ -106,9 +111,10 @@ ${nodes.join('')}}
 `;
 }
 
-// dc-deadtime is 4 s instead of 20 s, so that the first election is faster. If the feature set is newer than that of
-// the running Pacemaker, its controller exits. It logs "Discarding update with feature set ... greater than our own".
-const firstCib = `<cib crm_feature_set="3.1.0" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">
+// dc-deadtime is 4 s instead of 20 s, so that the first election is faster. If the feature set is newer than
+// that of the running Pacemaker, its controller exits. It logs "Discarding update with feature set ...
+// greater than our own".
+const INITIAL_CIB = `<cib crm_feature_set="3.1.0" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">
   <configuration>
     <crm_config>
       <cluster_property_set id="cib-bootstrap-options">

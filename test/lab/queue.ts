@@ -1,5 +1,5 @@
-// Ganeti's jobs, from the files of its queue. `gnt-job` would use half a second of CPU time, and delay the jobs that
-// are measured.
+// Reads Ganeti's jobs from its queue files. `gnt-job` would cost half a second of CPU time, and delay the
+// jobs that are measured.
 
 import type { Lab } from './cluster.ts';
 
@@ -23,20 +23,28 @@ interface QueuedJob {
 export async function readJobs(lab: Lab, host: string, ...opcodes: string[]): Promise<readonly QueuedJob[]> {
   const read = `for job in $(grep -lsE '${opcodes.join('|')}' /var/lib/ganeti/queue/job-*); do cat "$job"; echo; done`;
   const { stdout } = await lab.exec(host, read);
-  return stdout.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line) as QueuedJob]));
+  const lines = stdout.split('\n').filter((line) => line !== '');
+  return lines.map((line) => JSON.parse(line) as QueuedJob);
 }
 
 export function toSeconds([seconds, microseconds]: Timestamp): number {
   return seconds + microseconds / 1e6;
 }
 
-/** Returns the seconds between `from` and `to` in which at least one opcode worked. Waiting for a lock is no work. */
+/**
+ * Returns the seconds between `from` and `to` in which at least one opcode worked. Waiting for a lock is no
+ * work.
+ */
 export function workingSeconds(ops: readonly QueuedOpcode[], from: number, to: number): number {
-  const spans = ops.flatMap(({ exec_timestamp: began, end_timestamp: ended }) =>
-    began === null
-      ? []
-      : [{ began: toSeconds(began), ended: ended === null ? to : Math.min(to, toSeconds(ended)) }],
-  );
+  const spans: { began: number; ended: number }[] = [];
+  for (const op of ops) {
+    if (op.exec_timestamp === null) continue;
+
+    const ended = op.end_timestamp === null ? to : Math.min(to, toSeconds(op.end_timestamp));
+    spans.push({ began: toSeconds(op.exec_timestamp), ended });
+  }
+
+  // Overlapping spans count only once.
   let countedUntil = from;
   let sum = 0;
   for (const { began, ended } of spans.toSorted((left, right) => left.began - right.began)) {

@@ -2,7 +2,7 @@
 
 import { closeSync, openSync, readSync } from 'node:fs';
 
-/** Returns fewer than `length` bytes if the file ends before. */
+/** Reads `length` bytes at `position`, or fewer if the file ends first. */
 export function readBytes(path: string, position: number, length: number): Buffer {
   const file = openSync(path, 'r');
   try {

@@ -1,4 +1,5 @@
-// A real mail server on each host, and an HTTP receiver. One host has the mailbox. The lab needs `RECEIVER_PACKAGES`.
+// A real mail server on each host, and an HTTP receiver. One host has the mailbox. The lab needs
+// `RECEIVER_PACKAGES`.
 
 import type { Lab } from './cluster.ts';
 import { hostAddress } from './network.ts';
@@ -23,12 +24,26 @@ export interface Received {
   readonly text: string;
 }
 
-export function receiversOn(lab: Lab, mailHost: string) {
+/** Controls the lab's mail servers and webhook, and reads what they received. */
+interface Receivers {
+  /** The options that make `gnt-ha setup` notify both receivers. */
+  readonly options: readonly string[];
+  /** Configures and starts a host's mail server. systemd starts it again after a boot. */
+  startOn(host: string): Promise<void>;
+  startWebhook(): Promise<void>;
+  stopWebhook(): Promise<void>;
+  listMails(): Promise<readonly Received[]>;
+  listPosts(): Promise<readonly Received[]>;
+}
+
+/** Returns the receivers of a lab, with the mailbox and the webhook on `mailHost`. */
+export function receiversOn(lab: Lab, mailHost: string): Receivers {
   const address = hostAddress(mailHost);
   const read = async (file: string) => (await lab.exec(mailHost, `cat ${file} 2>/dev/null || true`)).stdout;
+
   return {
     options: ['--notify', 'mailto:lp@lab.test', '--notify', `http://${address}:${WEBHOOK_PORT}/hooks/SECRET`],
-    /** systemd starts the server again after a boot. */
+
     async startOn(host: string): Promise<void> {
       const input =
         host === mailHost
@@ -36,6 +51,7 @@ export function receiversOn(lab: Lab, mailHost: string) {
           : `action "send" relay host smtp://${address}\nmatch for any action "send"\n`;
       await lab.exec(host, 'cat >/etc/smtpd.conf; systemctl restart opensmtpd', { input });
     },
+
     async startWebhook(): Promise<void> {
       const start =
         'cat >/run/webhook.py; setsid python3 /run/webhook.py </dev/null >/dev/null 2>&1 & echo $! >/run/webhook.pid';
@@ -46,9 +62,11 @@ export function receiversOn(lab: Lab, mailHost: string) {
         20_000,
       );
     },
+
     async stopWebhook(): Promise<void> {
       await lab.exec(mailHost, 'kill $(cat /run/webhook.pid)');
     },
+
     async listMails(): Promise<readonly Received[]> {
       const mails = (await read('/var/mail/lp')).split(/^From .*\n/m).slice(1);
       return mails.map((mail) => ({
@@ -56,6 +74,7 @@ export function receiversOn(lab: Lab, mailHost: string) {
         text: mail.slice(mail.indexOf('\n\n')).trim(),
       }));
     },
+
     async listPosts(): Promise<readonly Received[]> {
       const lines = (await read('/run/webhook.jsonl')).split('\n').filter((line) => line !== '');
       return lines.map((line) => {

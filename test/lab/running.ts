@@ -1,4 +1,5 @@
-// Where the instances of a lab really run. The hosts' watchers report this, whatever Ganeti's configuration says.
+// Where the instances of a lab really run. The hosts' watchers report this, whatever Ganeti's configuration
+// says.
 
 import type { Lab } from './cluster.ts';
 import { domain } from './network.ts';
@@ -11,24 +12,31 @@ export function runsOn(lab: Lab, name: string): readonly string[] {
 }
 
 /**
- * Returns instances that ran on two hosts at the same time after `sinceSeconds`. A live migration does this for a
- * moment.
+ * Returns instances that ran on two hosts at the same time after `sinceSeconds`. A live migration does this
+ * for a moment.
  */
 export function ranTwice(lab: Lab, sinceSeconds: number): readonly string[] {
   const events = readTimeline(lab).filter(({ event }) => CHANGES.includes(event));
-  const duplicates = events.flatMap(({ t, host, value }, index) => {
-    if (t < sinceSeconds || value === null) return [];
+
+  const duplicates = new Set<string>();
+  for (const [index, { t, host, value }] of events.entries()) {
+    if (t < sinceSeconds || value === null) continue;
+
     const running = runningNow(events.slice(0, index + 1));
     const runningHere = running.get(host) ?? [];
     const others = [...running].filter(([otherHost]) => otherHost !== host);
-    return others.flatMap(([otherHost, names]) =>
-      names.filter((name) => runningHere.includes(name)).map((name) => `${name} on ${host} and ${otherHost}`),
-    );
-  });
-  return [...new Set(duplicates)];
+    for (const [otherHost, names] of others) {
+      const onBoth = names.filter((name) => runningHere.includes(name));
+      for (const name of onBoth) duplicates.add(`${name} on ${host} and ${otherHost}`);
+    }
+  }
+  return [...duplicates];
 }
 
-/** After `power-off` or `boot` a host runs no instance until its watcher reports one. */
+/**
+ * The events that change a host's instances. After `power-off` or `boot`, it has none until its watcher
+ * reports one.
+ */
 const CHANGES = ['instances', 'power-off', 'boot'];
 
 /** Returns the running instances of each host after these events, by full name. */
@@ -45,8 +53,7 @@ function runningNow(events: readonly LabEvent[]): ReadonlyMap<string, readonly s
 }
 
 /**
- * Returns when and where the instance first ran on another host than `old`, after `sinceSeconds`. Undefined if it
- * has not.
+ * Returns when and where the instance first ran on a host other than `old` after `sinceSeconds`, if it has.
  */
 export function movedAt(
   lab: Lab,

@@ -4,13 +4,14 @@ import type { Lab } from './cluster.ts';
 
 const FAKE = '/usr/share/ganeti/default/ganeti/hypervisor/hv_fake.py';
 
-/** From now on an instance runs this long after its start began. Waiting costs no CPU time. */
+/** Delays every later instance start by the given time, without using CPU time. */
 export async function slowStarts(lab: Lab, seconds: number): Promise<void> {
   const input = `
 import time
 _start = FakeHypervisor.StartInstance
 FakeHypervisor.StartInstance = lambda *args: (time.sleep(${seconds}), _start(*args))[1]
 `;
+
   await Promise.all(
     lab.hosts.map(async (host) => {
       await lab.exec(host, ['tee', '--append', FAKE], { input });
@@ -19,7 +20,7 @@ FakeHypervisor.StartInstance = lambda *args: (time.sleep(${seconds}), _start(*ar
   );
 }
 
-/** As after a boot, noded may not lock its memory: see host/boot.sh. */
+/** Restarts noded without the right to lock its memory, as after a boot (see host/boot.sh). */
 async function restartNoded(lab: Lab, host: string): Promise<void> {
   const daemonUtil = 'setpriv --inh-caps=-ipc_lock --bounding-set=-ipc_lock /usr/lib/ganeti/daemon-util';
   await lab.exec(host, `ulimit -l 64; for what in stop start; do ${daemonUtil} $what ganeti-noded; done`);

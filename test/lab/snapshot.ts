@@ -1,4 +1,5 @@
-// Disks of hosts with both clusters formed. They are made once per number of hosts, and then used as overlay layers.
+// Disks of hosts with both clusters formed. They are made once per number of hosts, and then used as overlay
+// layers.
 
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,8 +9,8 @@ import { withLock } from './lock.ts';
 import { cacheDir, hashFiles, newHash } from './paths.ts';
 
 /**
- * Returns the layers of each host, the topmost first. The formed clusters are above Debian's packages. Our own
- * package is not included, so a new build needs no new snapshot. A new snapshot takes about 40 s.
+ * Returns the layers of each host, the topmost first. The formed clusters are above Debian's packages. Our
+ * own package is not included, so a new build needs no new snapshot. A new snapshot takes about 40 s.
  */
 export async function snapshotLayers(
   base: Layer,
@@ -22,6 +23,7 @@ export async function snapshotLayers(
     .slice(0, 16);
   const parent = join(cacheDir, 'snapshots');
   const dir = join(parent, `${hosts.length}-hosts-${key}`);
+
   if (!existsSync(dir)) {
     await withLock(`${parent}.lock`, async () => {
       if (existsSync(dir)) return;
@@ -30,12 +32,13 @@ export async function snapshotLayers(
       await makeSnapshot(join(parent, `${UNFINISHED_PREFIX}${hosts.length}-hosts`), hosts, dir, print);
     });
   }
+
   markUsed(dir);
   return Object.fromEntries(hosts.map((host) => [host, [join(dir, host, 'upper'), ...base.lower]]));
 }
 
 async function makeSnapshot(
-  workshop: string,
+  buildDir: string,
   hosts: readonly string[],
   dir: string,
   print: (line: string) => void,
@@ -44,23 +47,26 @@ async function makeSnapshot(
   const { openLab, closeLab } = await import('./lab.ts');
   const lab = await openLab({
     hosts: hosts.length,
-    dir: workshop,
+    dir: buildDir,
     agents: false,
     fresh: true,
     tied: true,
     say: print,
   });
+
   try {
-    // All at the same time. Otherwise the hosts would see each other leave, and the CIB would keep that.
+    // The hosts shut down together, because the CIB would record it if they saw each other leave.
     await Promise.all(hosts.map((host) => lab.shutdown(host)));
   } finally {
     await closeLab(lab, { keep: true });
   }
+
   for (const host of hosts) {
     rmSync(join(lab.paths.disks, host, 'work'), { recursive: true, force: true });
     rmSync(join(lab.paths.disks, host, 'upper/var/log/pacemaker/pacemaker.log'), { force: true });
     rmSync(join(lab.paths.disks, host, 'upper/var/log/corosync/corosync.log'), { force: true });
   }
+
   renameSync(lab.paths.disks, dir);
-  rmSync(workshop, { recursive: true, force: true });
+  rmSync(buildDir, { recursive: true, force: true });
 }

@@ -22,8 +22,8 @@ const PAGES = {
 export type SnippetName = keyof typeof PAGES;
 
 /**
- * Returns the code block after the line `<!-- snippet: NAME -->` in the documentation. So the lab runs exactly what
- * is documented. Without such a block, returns snippets/NAME.txt.
+ * Returns the code block after `<!-- snippet: NAME -->` in the documentation, so that the lab runs exactly
+ * what is documented. The fallback is snippets/NAME.txt.
  */
 export function snippetText(name: SnippetName): string {
   return documentedSnippet(name) ?? readFileSync(join(labSourceDir, 'snippets', `${name}.txt`), 'utf8');
@@ -33,9 +33,9 @@ export function snippetText(name: SnippetName): string {
 export function documentedSnippet(name: SnippetName): string | undefined {
   const file = join(projectDir, PAGES[name]);
   if (!existsSync(file)) return undefined;
-  return new RegExp(`<!-- snippet: ${name} -->\\s*\`\`\`\\w*\\n([\\s\\S]*?)\`\`\``).exec(
-    readFileSync(file, 'utf8'),
-  )?.[1];
+
+  const block = new RegExp(`<!-- snippet: ${name} -->\\s*\`\`\`\\w*\\n([\\s\\S]*?)\`\`\``);
+  return block.exec(readFileSync(file, 'utf8'))?.[1];
 }
 
 /** Returns the commands of a snippet. Continued lines are joined, comments and blank lines are left out. */

@@ -1,4 +1,5 @@
-// What happened in a lab, reported by the watchers of all hosts and by the lab itself. All use the same clock.
+// What happened in a lab, reported by the watchers of all hosts and by the lab itself. All use the same
+// clock.
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,19 +9,21 @@ import { readJobs, toSeconds } from './queue.ts';
 import { NotYet } from './wait.ts';
 
 export interface LabEvent {
-  /** Seconds since the epoch. */
+  /** The time of the event, in seconds since the epoch. */
   readonly t: number;
   /** The host that saw the event, or the host that the lab changed. */
   readonly host: string;
   readonly by: 'watch' | 'lab';
   /**
+   * The kind of event.
+   *
    * From watchers: up, master_node, offline_nodes, master_candidates (ssconf), luxid (answers, silent), instances
    * (running on the host), membership ("h3 lost"), quorum (acquired, lost), fenced and fencing-failed ("off h3" and
    * the result).
    * From the lab: boot, power-off, network-cut, network-healed, bmc-asked, bmc-refused, bmc-done.
    */
   readonly event: string;
-  /** null: the file could not be read. */
+  /** The event's detail, or null if the watched file could not be read. */
   readonly value: string | null;
 }
 
@@ -33,6 +36,7 @@ export function readTimeline(lab: Lab): readonly LabEvent[] {
   const lines = files
     .filter((file) => existsSync(file))
     .flatMap((file) => readFileSync(file, 'utf8').split('\n'));
+
   // A power cut may leave an incomplete line.
   const complete = lines.filter((line) => line.endsWith('}'));
   return complete.map((line) => JSON.parse(line) as LabEvent).sort((a, b) => a.t - b.t);
@@ -47,23 +51,23 @@ export function firstEvent(
   return events.find((event) => event.t >= sinceSeconds && wanted(event));
 }
 
-/** Times in seconds since the epoch. Undefined if it has not happened yet. */
+/** The steps of a failover, in seconds since the epoch. A step that has not happened yet is undefined. */
 export interface FailoverTimes {
-  /** The first host noticed that the victim is lost. */
+  /** When the first host noticed the loss of the victim. */
   readonly detected: number | undefined;
-  /** Pacemaker's fencer reported success. */
+  /** When Pacemaker's fencer reported success. */
   readonly fenced: number | undefined;
-  /** luxid answered on the new master. Only if the victim was the master. */
+  /** When luxid answered on the new master, if the victim was the master. */
   readonly masterUp: number | undefined;
   readonly masterHost: string | undefined;
-  /** The ssconf of another host lists the victim as offline. The job may still be running. */
+  /** When another host's ssconf first listed the victim as offline. The job may still have been running. */
   readonly marked: number | undefined;
-  /** The first host with that ssconf. A host that is offline in Ganeti itself gets no updates. */
+  /** The first host whose ssconf listed the victim as offline. Offline hosts get no ssconf updates. */
   readonly markedHost: string | undefined;
 }
 
 export interface OfflineTimes extends FailoverTimes {
-  /** The job that marked the victim offline is done. */
+  /** When the job that marked the victim offline ended. */
   readonly offline: number;
 }
 
@@ -71,7 +75,8 @@ export interface OfflineTimes extends FailoverTimes {
 export function failoverTimes(lab: Lab, victim: string, sinceSeconds: number): FailoverTimes {
   const events = readTimeline(lab);
   const timeOf = (wanted: (event: LabEvent) => boolean) => firstEvent(events, sinceSeconds, wanted)?.t;
-  const others = (event: LabEvent) => event.by === 'watch' && event.host !== victim;
+  const isFromSurvivor = (event: LabEvent) => event.by === 'watch' && event.host !== victim;
+
   // A busy luxid also falls silent and answers again. Before the victim's death, that is no new master.
   const diedSeconds = timeOf(
     ({ host, event }) => host === victim && ['power-off', 'network-cut'].includes(event),
@@ -79,17 +84,20 @@ export function failoverTimes(lab: Lab, victim: string, sinceSeconds: number): F
   const luxidUp = firstEvent(
     events,
     diedSeconds ?? sinceSeconds,
-    (event) => others(event) && event.event === 'luxid' && event.value === 'answers',
+    (event) => isFromSurvivor(event) && event.event === 'luxid' && event.value === 'answers',
   );
+
   const names = (event: LabEvent) => event.value?.split(' ') ?? [];
   const marked = firstEvent(
     events,
     sinceSeconds,
-    (event) => others(event) && event.event === 'offline_nodes' && names(event).includes(fullName(victim)),
+    (event) =>
+      isFromSurvivor(event) && event.event === 'offline_nodes' && names(event).includes(fullName(victim)),
   );
+
   return {
     detected: timeOf(
-      (event) => others(event) && event.event === 'membership' && event.value === `${victim} lost`,
+      (event) => isFromSurvivor(event) && event.event === 'membership' && event.value === `${victim} lost`,
     ),
     fenced: timeOf(
       (event) => event.event === 'fenced' && names(event)[1] === victim && names(event)[0] !== 'on',
@@ -111,28 +119,27 @@ export async function waitForOffline(
   return await lab.waitFor(
     `${victim} marked offline in Ganeti`,
     async () => {
-      const moments = failoverTimes(lab, victim, sinceSeconds);
-      const { markedHost, masterHost = markedHost } = moments;
-      if (masterHost === undefined || markedHost === undefined) return new NotYet(JSON.stringify(moments));
-      const offline = (await nodeJobs(lab, masterHost, victim)).find(
-        ({ ended }) => ended >= sinceSeconds,
-      )?.ended;
-      return offline === undefined ? new NotYet(JSON.stringify(moments)) : { ...moments, offline };
+      const times = failoverTimes(lab, victim, sinceSeconds);
+      const { markedHost, masterHost = markedHost } = times;
+      if (masterHost === undefined || markedHost === undefined) return new NotYet(JSON.stringify(times));
+
+      const endTimes = await readNodeJobEndTimes(lab, masterHost, victim);
+      const offline = endTimes.find((ended) => ended >= sinceSeconds);
+      return offline === undefined ? new NotYet(JSON.stringify(times)) : { ...times, offline };
     },
     timeoutMs,
   );
 }
 
-/** Returns the successful jobs that changed the flags of this node. */
-async function nodeJobs(
-  lab: Lab,
-  askedHost: string,
-  node: string,
-): Promise<readonly { readonly ended: number }[]> {
-  return (await readJobs(lab, askedHost, 'OP_NODE_SET_PARAMS')).flatMap(({ ops, end_timestamp: end }) => {
-    const isDone = ops.every(({ status }) => status === 'success') && end !== null;
-    return isDone && ops.some(({ input }) => input.node_name === fullName(node))
-      ? [{ ended: toSeconds(end) }]
-      : [];
-  });
+/** Returns when each successful job that changed the node's flags ended, in seconds since the epoch. */
+async function readNodeJobEndTimes(lab: Lab, askedHost: string, node: string): Promise<readonly number[]> {
+  const jobs = await readJobs(lab, askedHost, 'OP_NODE_SET_PARAMS');
+
+  const endTimes: number[] = [];
+  for (const { ops, end_timestamp: end } of jobs) {
+    const hasSucceeded = ops.every(({ status }) => status === 'success') && end !== null;
+    const isForNode = ops.some(({ input }) => input.node_name === fullName(node));
+    if (hasSucceeded && isForNode) endTimes.push(toSeconds(end));
+  }
+  return endTimes;
 }

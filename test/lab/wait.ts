@@ -3,7 +3,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { measureOverload } from './backend.ts';
 
-/** Something did not happen in time. `lastSeen` is the last answer or error of `question`. */
+/**
+ * The error that `waitFor` throws on timeout. `lastSeen` is the last answer or error of the polled function.
+ */
 export class WaitTimeout extends Error {
   readonly description: string;
   readonly waitedMs: number;
@@ -30,9 +32,9 @@ export class NotYet {
 const MAX_PAUSE_MS = 3_000;
 
 /**
- * Calls `question` every `intervalMs` until its answer is not false, undefined or NotYet. An error means "not yet".
- * Throws WaitTimeout after `timeoutMs`, or later on an overloaded machine. A slow question is asked less often, because
- * it takes its CPU time from the cluster that it watches.
+ * Calls `question` every `intervalMs` until its answer is not false, undefined or NotYet. An error means "not
+ * yet". Throws WaitTimeout after `timeoutMs`, or later on an overloaded machine. A slow question is asked
+ * less often, because it takes its CPU time from the cluster that it watches.
  */
 export async function waitFor<T>(
   description: string,
@@ -56,8 +58,11 @@ export async function waitFor<T>(
     } catch (error) {
       lastSeen = error instanceof Error ? error.message : String(error);
     }
+
     const waitedMs = performance.now() - startedMs;
     if (waitedMs > timeoutMs * measureOverload()) throw new WaitTimeout(description, waitedMs, lastSeen);
-    await sleep(Math.max(intervalMs, Math.min(MAX_PAUSE_MS, 2 * (performance.now() - askedMs))));
+
+    const pollMs = performance.now() - askedMs;
+    await sleep(Math.max(intervalMs, Math.min(MAX_PAUSE_MS, 2 * pollMs)));
   }
 }

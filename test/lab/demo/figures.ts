@@ -3,23 +3,24 @@
 import type { OfflineTimes } from '../timeline.ts';
 
 export interface Output {
-  /** One line of progress. */
+  /** Prints one line of progress. */
   readonly step: (line: string) => void;
-  /** What a command has printed. */
+  /** Prints the output of a command, indented. */
   readonly quote: (text: string) => void;
 }
 
-/** The steps after one power cut, in seconds since the epoch. */
+/** The time of each step after a power cut, in seconds since the epoch. */
 export interface FailureTimes extends OfflineTimes {
   readonly killed: number;
-  /** The hypervisors have started the last of the host's instances. */
+  /** When the last of the host's instances was started elsewhere. */
   readonly started: number;
-  /** A client has heard the last of those on shared storage again. */
+  /** When the last guest on shared storage answered its client again. */
   readonly heard: number;
-  /** The same for those on DRBD. Undefined if the host had none. */
+  /** When the guest on DRBD answered its client again, or undefined if the host had none. */
   readonly heardOnDrbd?: number | undefined;
 }
 
+/** The times of the demo's two failures: an ordinary node and the master. */
 export interface Failures {
   readonly plain: FailureTimes;
   readonly master: FailureTimes;
@@ -41,7 +42,10 @@ export const INTERVALS: readonly Interval[] = [
   { title: 'power cut -> guest on DRBD answers', from: 'killed', to: 'heardOnDrbd' },
 ];
 
-/** Undefined if a step did not happen: the death of a plain node brings no new master. */
+/**
+ * Returns the length of an interval, or undefined if one of its steps did not happen. For example, no new
+ * master starts when an ordinary node dies.
+ */
 export function secondsOf(times: FailureTimes, { from, to }: Interval): number | undefined {
   const fromSeconds = times[from];
   const toSeconds = times[to];
@@ -51,6 +55,7 @@ export function secondsOf(times: FailureTimes, { from, to }: Interval): number |
 export function formatTimes({ plain, master }: Failures): string {
   const row = (title: string, cells: readonly string[]): string =>
     title.padEnd(45) + cells.map((cell) => cell.padStart(12)).join('');
+
   const rows = INTERVALS.map((interval) =>
     row(
       interval.title,

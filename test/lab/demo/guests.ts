@@ -24,32 +24,37 @@ import { waitForOffline } from '../timeline.ts';
 import type { Failures, FailureTimes, Output } from './figures.ts';
 import { buildPackage, showCluster, waitForSameConfiguration, waitForStart } from './steps.ts';
 
-/** shop fails over to the empty h2, where it shows that the second failure does not disturb it. */
+/**
+ * The guests on shared storage. shop fails over to the empty h2, where the second failure must not disturb
+ * it.
+ */
 const GUESTS: readonly NewGuest[] = [
   { name: 'mail', host: 'h1' },
   { name: 'shop', host: 'h3' },
 ];
 
-/** It fails over twice. So each failure hits one guest on shared storage and one on DRBD. */
+/** The guest on DRBD. It fails over twice, so that each failure hits both kinds of storage. */
 const GUESTS_ON_DRBD: readonly NewGuest[] = [{ name: 'db', host: 'h3', secondary: 'h1' }];
 
 export interface GuestDemoResult extends Failures {
   readonly verdict: Verdict;
 }
 
-/** Makes what the cache lacks. `openLab` would do that too, but fewer steps at a time. */
+/** Builds the layers that are missing from the cache, with more parallelism than `openLab`. */
 export async function prepareGuestDemo(output: Output): Promise<void> {
   const report = async <T>(work: Promise<T>, line: string): Promise<T> => {
     const result = await work;
     output.step(line);
     return result;
   };
+
   output.step('preparing the hosts. The first time this takes some minutes');
   const debian = report(packageLayer(), "ready: Debian's Ganeti, Pacemaker and corosync");
   const installPackage = async () => {
     const deb = await buildPackage();
     await agentsLayer(await debian, deb);
   };
+
   await Promise.all([
     report(installPackage(), 'ready: the package of ganeti-ha'),
     report(debian.then(guestLayer), 'ready: QEMU and a tiny Linux guest'),
@@ -61,10 +66,11 @@ export async function prepareGuestDemo(output: Output): Promise<void> {
   ]);
 }
 
-/** The lab is removed at the end, also after a failure. */
+/** Runs the demo with real guests. The lab is removed at the end, even after a failure. */
 export async function runGuestDemo(output: Output): Promise<GuestDemoResult> {
   const dir = process.env.LAB_DIR ?? join(projectDir, '.lab', 'demo');
   await removeOldDisks(labAt(dir));
+
   output.step('h1, h2 and h3 boot. h1 is the Ganeti master');
   const lack = findLackForBlockStorage();
   if (lack !== undefined) output.step(`the guest on DRBD is skipped: ${lack}`);
@@ -75,6 +81,7 @@ export async function runGuestDemo(output: Output): Promise<GuestDemoResult> {
     dir,
     tied: true,
   });
+
   try {
     await configureAndAddGuests(lab, output);
     return await cutPowerTwice(lab, output);
@@ -84,7 +91,7 @@ export async function runGuestDemo(output: Output): Promise<GuestDemoResult> {
   }
 }
 
-/** An interrupted demo has left its disks, and the new lab would boot from them. */
+/** Removes the disks of an interrupted demo, so that the new lab does not boot from them. */
 async function removeOldDisks(lab: Lab): Promise<void> {
   if (findHolder(lab.paths) !== undefined) {
     throw new Error(`a lab is up in ${lab.paths.dir}. Run: LAB_DIR=${lab.paths.dir} npm run lab -- down`);
@@ -110,13 +117,17 @@ async function configureAndAddGuests(lab: Lab, output: Output): Promise<void> {
 async function cutPowerTwice(lab: Lab, output: Output): Promise<GuestDemoResult> {
   const client = listenToGuests(lab);
   const hearAll = () => Promise.all(listGuests(lab).map(({ name }) => client.waitUntilHeard(name)));
+
   try {
     await hearAll();
     const plain = await cutPower(lab, 'h3', client, output);
+
     output.step('h3 boots again, and an administrator runs: gnt-ha readmit h3');
     await bootAndReadmit(lab, 'h3');
+
     const master = await cutPower(lab, 'h1', client, output);
     await showCluster(lab, master.masterHost ?? 'h2', output);
+
     await hearAll();
     const verdict = client.verdict();
     if (!isNothingLost(verdict)) output.step(`the evidence is in ${await lab.collect('demo')}`);
@@ -135,15 +146,18 @@ async function cutPower(
   const names = [...(await instances(lab, 'h1')).values()]
     .filter(({ host }) => host === victim)
     .map(({ name }) => name);
+
   const killed = Date.now() / 1000;
   await lab.kill(victim);
   output.step(`${victim} loses its power, and with it ${names.join(' and ')}`);
+
   const followHost = async () => {
     const times = await waitForOffline(lab, victim, killed, 120_000);
     const newMaster = times.masterHost === undefined ? '' : `. ${times.masterHost} is the new master`;
     output.step(`${victim} is fenced, and marked offline in Ganeti${newMaster}`);
     return times;
   };
+
   const followGuest = async (name: string) => {
     const host = await client.waitUntilHeard(name, { timeoutMs: 180_000 });
     const heard = Date.now() / 1000;
@@ -151,6 +165,7 @@ async function cutPower(
     const isOnDrbd = GUESTS_ON_DRBD.some((guest) => guest.name === name);
     return { isOnDrbd, heard, started: (await waitForStart(lab, name, victim, killed)).at };
   };
+
   const [times, guests] = await Promise.all([followHost(), Promise.all(names.map(followGuest))]);
   return {
     ...times,
@@ -163,6 +178,7 @@ async function cutPower(
 
 async function bootAndReadmit(lab: Lab, host: string): Promise<void> {
   await lab.boot(host);
+
   // The command is refused until all daemons of the node run.
   const readmit = async (): Promise<true | NotYet> => {
     const { code, stderr } = await lab.exec('h1', ['gnt-ha', 'readmit', host], {
@@ -173,6 +189,7 @@ async function bootAndReadmit(lab: Lab, host: string): Promise<void> {
   };
   await lab.waitFor(`${host} set online`, readmit, 120_000, 1_000);
   await waitForSameConfiguration(lab);
+
   if (!lab.hasBlockStorage) return;
   await waitForDrbd(lab, host, /ds:UpToDate\/UpToDate/, 120_000);
   await Promise.all([waitForAhead(lab, []), waitForGuards(lab)]);

@@ -7,23 +7,32 @@ import { waitForOffline } from '../timeline.ts';
 import type { Failures, FailureTimes, Output } from './figures.ts';
 import { showCluster, waitForSameConfiguration, waitForStart } from './steps.ts';
 
-/** An emulated machine needs minutes for each instance. So each host that dies has only one. */
+/**
+ * The only instance on h3. Each victim has just one, because an emulated machine needs minutes per instance.
+ */
 const ON_PLAIN_NODE: NewInstance = { name: 'shop', template: 'drbd', host: 'h3', secondary: 'h2' };
 const ON_MASTER: NewInstance = { name: 'blog', template: 'sharedfile', host: 'h1' };
 
-/** The machines are removed at the end, also after a failure. Only machines that were up before stay. */
+/**
+ * Runs the demo on virtual machines. They are removed at the end, even after a failure, unless they were
+ * already up.
+ */
 export async function runMachineDemo(output: Output): Promise<Failures> {
   output.step('bringing up three hosts: corosync, Pacemaker, Ganeti, and our package');
   const wasUp = labAt().hosts.length > 0;
   const lab = wasUp ? labAt() : await openMachines(3, 'setup');
+
   try {
     output.step('creating an instance on h3 and one on h1');
     await addInstances(lab, [ON_PLAIN_NODE, ON_MASTER]);
     await showCluster(lab, 'h1', output);
+
     const plain = await killHostOf(lab, ON_PLAIN_NODE, output);
     await showCluster(lab, 'h1', output);
+
     output.step('h3 boots again; an administrator re-adds it');
     await bringBack(lab, 'h3');
+
     const master = await killHostOf(lab, ON_MASTER, output);
     await showCluster(lab, master.masterHost ?? 'h2', output);
     return { plain, master };
@@ -36,19 +45,22 @@ export async function runMachineDemo(output: Output): Promise<Failures> {
 async function killHostOf(lab: Lab, instance: NewInstance, output: Output): Promise<FailureTimes> {
   const { name, template, host: victim } = instance;
   await waitForPing(lab, name, true, output);
+
   const killed = Date.now() / 1000;
   await lab.kill(victim);
   output.step(`${victim} loses its power`);
   await waitForPing(lab, name, false, output);
+
   const times = await waitForOffline(lab, victim, killed, 120_000);
   output.step(`${victim} is fenced, and marked offline in Ganeti`);
+
   const { at: started, host } = await waitForStart(lab, name, victim, killed);
   output.step(`${name} (${template}) runs on ${host}`);
   await waitForPing(lab, name, true, output);
   return { ...times, killed, started, heard: Date.now() / 1000 };
 }
 
-/** h2 survives the whole demo. */
+/** Waits until an instance starts or stops answering pings from h2, which survives the whole demo. */
 async function waitForPing(lab: Lab, name: string, shouldAnswer: boolean, output: Output): Promise<void> {
   const description = `${name} ${shouldAnswer ? 'answers' : 'does not answer'} ping`;
   const ping = () => lab.exec('h2', ['ping', '-c', '1', '-W', '1', name], { check: false });
@@ -60,15 +72,19 @@ async function waitForPing(lab: Lab, name: string, shouldAnswer: boolean, output
 async function bringBack(lab: Lab, host: string): Promise<void> {
   const succeeds = async (argv: readonly string[]): Promise<true | NotYet> =>
     (await lab.exec(host, argv, { check: false })).code === 0 || new NotYet(argv.join(' '));
+
   await lab.boot(host);
   const hasStarted = () => succeeds(['test', '-e', '/run/ganeti-ha/node.started']);
   await lab.waitFor(`ganeti-node started on ${host}`, hasStarted, 60_000);
+
   // Ganeti's init script must not start daemons while `gnt-node add` restarts them.
   await succeeds(['systemctl', 'is-system-running', '--wait']);
   const readd = ['gnt-node', 'add', '--readd', '--no-ssh-key-check', fullName(host)];
   await lab.exec('h1', readd, { timeoutMs: 120_000 });
+
   // `gnt-node add` leaves ConfD stopped. On a real cluster ganeti-watcher starts it within five minutes.
   const startConfd = () => succeeds(['/usr/lib/ganeti/daemon-util', 'start', 'ganeti-confd']);
   await lab.waitFor(`ConfD on ${host}`, startConfd, 30_000);
+
   await waitForSameConfiguration(lab);
 }

@@ -1,4 +1,5 @@
-// npm run demo: a node loses its power, then the master. With root this happens on real hosts, otherwise with stubs.
+// npm run demo: a node loses its power, then the master. With root this happens on real hosts, otherwise with
+// stubs.
 
 import { inspect } from 'node:util';
 import { openLog, redirectConsole } from '../../runner/log.ts';
@@ -35,7 +36,7 @@ const output: Output = {
   quote: (text) => log.print(text.trimEnd().replaceAll(/^/gm, ' '.repeat(13))),
 };
 
-/** Returns the exit code. */
+/** Runs the most realistic demo that this machine supports, and returns the exit code. */
 async function runDemo(): Promise<number> {
   const lack = findLackForLab();
   if (!isVagrant && lack === undefined) {
@@ -44,12 +45,14 @@ async function runDemo(): Promise<number> {
     log.print(`\n${formatTimes(failures)}\n\n${formatVerdict(verdict)}`);
     return isNothingLost(verdict) ? 0 : 1;
   }
+
   output.step('building the package');
   await buildPackage();
   if (isVagrant) {
     log.print(`\n${formatTimes(await runMachineDemo(output))}`);
     return 0;
   }
+
   output.step(`the real cluster is skipped: ${lack}. The compiled agents run against recorded stubs.`);
   const { runStubDemo } = await import('./stubs.ts');
   await runStubDemo(output.step);

@@ -7,7 +7,10 @@ import { projectDir } from '../paths.ts';
 import { movedAt } from '../running.ts';
 import type { Output } from './figures.ts';
 
-/** Returns the path of the package. The build blocks its process for long, so a child does it and the demo can show progress. */
+/**
+ * Builds the package and returns its path. The build blocks its process, so it runs in a child while the demo
+ * shows progress.
+ */
 export async function buildPackage(): Promise<string> {
   const options = { cwd: projectDir, env: userEnvironment(), timeoutMs: 600_000 };
   await runCommand([process.execPath, 'packaging/deb/package.ts'], options);
@@ -21,20 +24,30 @@ export async function showCluster(lab: Lab, master: string, output: Output): Pro
 }
 
 /** Waits until the hypervisor of another host has started the instance. Returns when and where. */
-export async function waitForStart(lab: Lab, name: string, victim: string, killed: number) {
+export async function waitForStart(
+  lab: Lab,
+  name: string,
+  victim: string,
+  killed: number,
+): Promise<{ readonly at: number; readonly host: string }> {
   return await lab.waitFor(`${name} running elsewhere`, () => movedAt(lab, name, victim, killed), 120_000);
 }
 
-/** On a slow machine Ganeti's own copies time out. With an old configuration no node takes the master role. */
+/**
+ * Redistributes Ganeti's configuration until all hosts have the same copy. Ganeti's own distribution times
+ * out on a slow machine, and a node with an old configuration does not take the master role.
+ */
 export async function waitForSameConfiguration(lab: Lab): Promise<void> {
   const sum = '! grep -q . /var/lib/ganeti/ssconf_offline_nodes && md5sum /var/lib/ganeti/config.data';
-  const spread = async (): Promise<boolean> => {
+  const redistribute = async (): Promise<boolean> => {
     const sums = await Promise.all(
       lab.hosts.map(async (host) => (await lab.exec(host, sum, { check: false })).stdout),
     );
     if (sums.every((sum) => sum !== '' && sum === sums[0])) return true;
+
     await lab.exec('h1', ['gnt-cluster', 'redist-conf']);
     return false;
   };
-  await lab.waitFor('the same configuration on all hosts', spread, 60_000);
+
+  await lab.waitFor('the same configuration on all hosts', redistribute, 60_000);
 }

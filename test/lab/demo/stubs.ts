@@ -12,8 +12,8 @@ const CAPTURES = join(import.meta.dirname, '..', '..', 'fixtures', 'crm_mon');
 const FENCED = { notify_type: 'post', notify_operation: 'stop', notify_key_operation: 'stonith' } as const;
 
 /**
- * Runs the demo without root. The compiled agents run with stub programs and recorded answers of Pacemaker. Throws if
- * an agent does not do what is expected.
+ * Runs the demo without root. The compiled agents run with stub programs and recorded answers of Pacemaker.
+ * Throws if an agent does not do what is expected.
  */
 export async function runStubDemo(print: Print): Promise<void> {
   process.env.GANETI_HA_TEST_BINARY = '1';
@@ -38,18 +38,21 @@ async function inWorld(
 async function plainNodeDies(world: World, print: Print): Promise<void> {
   print("h1 is Ganeti's master; Pacemaker starts ganeti-node and finds ganeti-master running");
   const luxid = await world.luxid();
-  answerAs(world, 'healthy');
-  expect(await world.run('ganeti-node', 'start'), 0, print);
-  expect(await world.run('ganeti-master', 'monitor', { meta: { interval: '0' } }), 0, print);
+  replayCapture(world, 'healthy');
+  expectExitCode(await world.run('ganeti-node', 'start'), 0, print);
+  expectExitCode(await world.run('ganeti-master', 'monitor', { meta: { interval: '0' } }), 0, print);
+
   print('h3 dies; its fencing is under way, and nothing is done without proof');
-  answerAs(world, 'fencing-pending');
-  expect(await world.run('ganeti-node', 'monitor'), 0, print);
+  replayCapture(world, 'fencing-pending');
+  expectExitCode(await world.run('ganeti-node', 'monitor'), 0, print);
+
   print('the fencing fails and is tried again; still nothing is done, and the reason is shown');
-  answerAs(world, 'fencing-failed');
-  expect(await world.run('ganeti-node', 'monitor'), 190, print);
+  replayCapture(world, 'fencing-failed');
+  expectExitCode(await world.run('ganeti-node', 'monitor'), 190, print);
+
   print('h3 is fenced; Pacemaker notifies the clone');
-  answerAs(world, 'fenced');
-  expect(
+  replayCapture(world, 'fenced');
+  expectExitCode(
     await world.run('ganeti-node', 'notify', { meta: { ...FENCED, notify_stop_uname: 'h3' } }),
     0,
     print,
@@ -59,21 +62,30 @@ async function plainNodeDies(world: World, print: Print): Promise<void> {
 
 async function masterDies(world: World, print: Print): Promise<void> {
   print('now seen from h2: h1, the master, dies and is fenced; Pacemaker starts ganeti-master here');
-  expect(await world.run('ganeti-node', 'start'), 0, print);
+  expectExitCode(await world.run('ganeti-node', 'start'), 0, print);
   const luxid = await world.luxid();
+
   world.pacemaker({ nodes: [{ name: 'h1', online: false }], fencings: [{ target: 'h1' }] });
-  expect(await world.run('ganeti-master', 'start', { meta: { timeout: '300000', interval: '0' } }), 0, print);
+  expectExitCode(
+    await world.run('ganeti-master', 'start', { meta: { timeout: '300000', interval: '0' } }),
+    0,
+    print,
+  );
+
   print(`ssconf_master_node is ${world.read('/var/lib/ganeti/ssconf_master_node')?.trim()} now`);
   printJobs(luxid, 'h1.lab.test', print);
 }
 
-/** Makes crm_mon print a recorded output. The first line changes the membership to match it. */
-function answerAs(world: World, capture: 'healthy' | 'fencing-pending' | 'fencing-failed' | 'fenced'): void {
+/** Makes crm_mon print a recorded output, and changes the membership to match. */
+function replayCapture(
+  world: World,
+  capture: 'healthy' | 'fencing-pending' | 'fencing-failed' | 'fenced',
+): void {
   world.pacemaker(capture === 'healthy' ? {} : { nodes: [{ name: 'h3', online: false }] });
   world.put('/answers/crm_mon', readFileSync(join(CAPTURES, `${capture}.xml`)));
 }
 
-function expect(run: AgentRun, code: number, print: Print): void {
+function expectExitCode(run: AgentRun, code: number, print: Print): void {
   print(`  exit ${run.code}${run.reason === '' ? '' : `: ${run.reason}`}`);
   if (run.code !== code) throw new Error(`exit ${run.code} where ${code} was right: ${run.stderr}`);
 }

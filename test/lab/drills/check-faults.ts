@@ -1,5 +1,5 @@
-// For each line of `gnt-ha check`: how to cause its fault in a real cluster, and how to mend it.
-// The rules have unit tests for their other cases. A line has more faults here only where a real program answers.
+// For each line of `gnt-ha check`: how to cause its fault in a real cluster, and how to undo it. Unit tests
+// cover the other cases. A line has several faults here only if they depend on a real program's answer.
 
 import assert from 'node:assert/strict';
 import type { CheckStatus } from '../../../src/check/rules/finding.ts';
@@ -11,16 +11,18 @@ import { check } from './setup-assertions.ts';
 
 const MAINTD_PID = `$(cut -d' ' -f1 /run/ganeti-ha/maintd.pid)`;
 
+/** A change to the cluster: a shell script for the master h1, or a function. */
 export type Change = string | ((lab: Lab) => Promise<unknown>);
 
 interface Fault {
   readonly id: string;
   readonly status: Exclude<CheckStatus, 'ok'>;
-  /** It tells the faults of one line apart. */
+  /** A label that distinguishes several faults of the same check. */
   readonly title?: string;
-  /** Shell lines for the master h1, or a function. */
-  readonly make: Change;
-  readonly mend: Change;
+  /** The change that causes the fault. */
+  readonly inject: Change;
+  /** The change that removes the fault. */
+  readonly undo: Change;
 }
 
 const BACKEND = '/usr/share/ganeti/default/ganeti/backend.py';
@@ -29,12 +31,13 @@ const RAPI = '/var/lib/ganeti/rapi.pem';
 const MAIL_RECEIVER = '/etc/ganeti-ha/notify.d/setup-mail-00000000';
 const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha';
 
+/** Returns a change that runs the script on the hosts, whose names are separated by spaces. */
 export const runOn = (hosts: string, script: string) => (lab: Lab) =>
   Promise.all(hosts.split(' ').map((host) => lab.exec(host, script, { timeoutMs: 60_000 })));
 
 const restartNoded = `${DAEMON_UTIL} stop ganeti-noded; ${DAEMON_UTIL} start ganeti-noded`;
 
-const certificate = (days: number): string =>
+const replaceCertificate = (days: number): string =>
   `cp -p ${RAPI} /root/rapi.pem
   openssl req -x509 -newkey rsa:2048 -nodes -days ${days} -subj /CN=lab -keyout /root/key -out /root/cert
   cat /root/key /root/cert > ${RAPI}`;
@@ -60,113 +63,114 @@ export const FAULTS: readonly Fault[] = [
   {
     id: 'dns',
     status: 'warning',
-    make: runOn('h2', 'cp /etc/hosts /root/hosts; grep -v gcluster /root/hosts >/etc/hosts'),
-    mend: runOn('h2', 'cat /root/hosts >/etc/hosts'),
+    inject: runOn('h2', 'cp /etc/hosts /root/hosts; grep -v gcluster /root/hosts >/etc/hosts'),
+    undo: runOn('h2', 'cat /root/hosts >/etc/hosts'),
   },
   {
     id: 'notifications',
     status: 'warning',
-    make: async (lab) => {
+    inject: async (lab) => {
       await runOn('h1', `gnt-cluster command -- install -m 755 /bin/true ${MAIL_RECEIVER}`)(lab);
       assert.match(JSON.stringify(await check(lab)), /h2\.lab\.test: sendmail is missing/);
     },
-    mend: `gnt-cluster command rm ${MAIL_RECEIVER}`,
+    undo: `gnt-cluster command rm ${MAIL_RECEIVER}`,
   },
   {
     id: 'fencing',
     status: 'critical',
-    make: 'pcs property set stonith-enabled=false',
-    mend: 'pcs property set stonith-enabled=true',
+    inject: 'pcs property set stonith-enabled=false',
+    undo: 'pcs property set stonith-enabled=true',
   },
   {
     id: 'fencing-device',
     status: 'critical',
-    make: 'pcs constraint location fence-h3 avoids h1 h2',
-    mend: 'pcs constraint remove location-fence-h3-h1--INFINITY location-fence-h3-h2--INFINITY',
+    inject: 'pcs constraint location fence-h3 avoids h1 h2',
+    undo: 'pcs constraint remove location-fence-h3-h1--INFINITY location-fence-h3-h2--INFINITY',
   },
   {
     id: 'fencing-answer',
     status: 'critical',
-    make: 'pcs stonith update fence-h3 username=wrong',
-    mend: 'pcs stonith update fence-h3 username=u; crm_resource --cleanup',
+    inject: 'pcs stonith update fence-h3 username=wrong',
+    undo: 'pcs stonith update fence-h3 username=u; crm_resource --cleanup',
   },
   {
     id: 'fencing-answer',
     status: 'warning',
     title: 'a device without a monitor',
-    make: `cibadmin --modify --xml-text '<op id="fence-h3-monitor-interval-60s" enabled="false"/>'`,
-    mend: `cibadmin --modify --xml-text '<op id="fence-h3-monitor-interval-60s" enabled="true"/>'`,
+    inject: `cibadmin --modify --xml-text '<op id="fence-h3-monitor-interval-60s" enabled="false"/>'`,
+    undo: `cibadmin --modify --xml-text '<op id="fence-h3-monitor-interval-60s" enabled="true"/>'`,
   },
   {
     id: 'fencing-device',
     status: 'critical',
-    // The fencers take the deletion of an operation for that of its device, which crm_mon still shows as started.
+    // The fencers mistake the deletion of an operation for the deletion of its device, which crm_mon still
+    // shows as started.
     title: 'a device that the fencers have forgotten',
-    make: `cibadmin --delete --xpath '//primitive[@id="fence-h3"]/operations'`,
-    mend: 'pcs stonith update fence-h3 op monitor interval=60s',
+    inject: `cibadmin --delete --xpath '//primitive[@id="fence-h3"]/operations'`,
+    undo: 'pcs stonith update fence-h3 op monitor interval=60s',
   },
   {
     id: 'fencing-power',
     status: 'warning',
-    make: 'gnt-cluster remove-tags ocf:check:accept:bmc-only',
-    mend: 'gnt-cluster add-tags ocf:check:accept:bmc-only',
+    inject: 'gnt-cluster remove-tags ocf:check:accept:bmc-only',
+    undo: 'gnt-cluster add-tags ocf:check:accept:bmc-only',
   },
   {
     id: 'fencing-wait',
     status: 'warning',
-    make: 'gnt-cluster remove-tags ocf:check:accept:no-fencing-wait',
-    mend: 'gnt-cluster add-tags ocf:check:accept:no-fencing-wait',
+    inject: 'gnt-cluster remove-tags ocf:check:accept:no-fencing-wait',
+    undo: 'gnt-cluster add-tags ocf:check:accept:no-fencing-wait',
   },
   {
     id: 'fencing-secret',
     status: 'warning',
-    make: 'pcs stonith update fence-h3 password=p',
-    mend: 'pcs stonith update fence-h3 password=',
+    inject: 'pcs stonith update fence-h3 password=p',
+    undo: 'pcs stonith update fence-h3 password=',
   },
   {
     id: 'fencing-last',
     status: 'warning',
-    make: async (lab) => {
+    inject: async (lab) => {
       await lab.bmc({ fail: true });
       await lab.exec('h1', 'stonith_admin --fence h3 --timeout 5', { check: false, timeoutMs: 60_000 });
       await lab.bmc({ fail: false });
     },
-    mend: 'stonith_admin --cleanup --history h3',
+    undo: 'stonith_admin --cleanup --history h3',
   },
   {
     id: 'detection',
     status: 'unknown',
-    make: 'chmod -x /usr/sbin/corosync-cmapctl',
-    mend: 'chmod +x /usr/sbin/corosync-cmapctl',
+    inject: 'chmod -x /usr/sbin/corosync-cmapctl',
+    undo: 'chmod +x /usr/sbin/corosync-cmapctl',
   },
   {
     id: 'links',
     status: 'warning',
-    make: 'gnt-cluster remove-tags ocf:check:accept:single-link',
-    mend: 'gnt-cluster add-tags ocf:check:accept:single-link',
+    inject: 'gnt-cluster remove-tags ocf:check:accept:single-link',
+    undo: 'gnt-cluster add-tags ocf:check:accept:single-link',
   },
   {
     id: 'agents',
     status: 'critical',
-    make: 'pcs resource create second ocf:ganeti:ganeti-node --disabled',
-    mend: 'pcs resource delete second',
+    inject: 'pcs resource create second ocf:ganeti:ganeti-node --disabled',
+    undo: 'pcs resource delete second',
   },
   {
     id: 'clone-notify',
     status: 'warning',
-    make: 'pcs resource meta ganeti-node-clone notify=',
-    mend: 'pcs resource meta ganeti-node-clone notify=true',
+    inject: 'pcs resource meta ganeti-node-clone notify=',
+    undo: 'pcs resource meta ganeti-node-clone notify=true',
   },
   {
     id: 'timeouts',
     status: 'warning',
-    make: 'pcs resource update ganeti-master op start timeout=60s',
-    mend: 'pcs resource update ganeti-master op start timeout=300s',
+    inject: 'pcs resource update ganeti-master op start timeout=60s',
+    undo: 'pcs resource update ganeti-master op start timeout=300s',
   },
   {
     id: 'monitors',
     status: 'warning',
-    make: async (lab) => {
+    inject: async (lab) => {
       // A monitor that is degraded from its start keeps a pending record, also after it was cancelled.
       await runOn(
         'h1',
@@ -176,178 +180,187 @@ export const FAULTS: readonly Fault[] = [
         'h1',
         'gnt-ha pause --reason drill; until crm_mon -1 | grep -q GNH320; do sleep 1; done',
       )(lab);
+
       const record = `cibadmin --query --xpath '//lrm_rsc_op[@id="ganeti-node_monitor_20000"]'`;
-      // ganeti-maintd would mend the monitor before anybody has seen the loss.
+      // Suspend ganeti-maintd, which would restore the monitor before the check sees that it is lost.
       await runOn('h1', `kill -STOP ${MAINTD_PID}`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=false; ${SETTLE}`)(lab);
+
       const { stdout } = await lab.exec('h2', 'gnt-ha status', { check: false });
       assert.match(stdout, /GNH381 Pacemaker no longer monitors ganeti-node on h1/);
     },
-    mend: `kill -CONT ${MAINTD_PID}; gnt-ha resume --yes; pcs resource cleanup; ${SETTLE}`,
+    undo: `kill -CONT ${MAINTD_PID}; gnt-ha resume --yes; pcs resource cleanup; ${SETTLE}`,
   },
   {
     id: 'constraints',
     status: 'warning',
-    make: 'pcs constraint order remove ganeti-master',
-    mend: 'pcs constraint order start ganeti-node-clone then start ganeti-master kind=Optional',
+    inject: 'pcs constraint order remove ganeti-master',
+    undo: 'pcs constraint order start ganeti-node-clone then start ganeti-master kind=Optional',
   },
   {
     id: 'two-nodes',
     status: 'critical',
-    make: "sed -i.good 's/^quorum {/&\\n  two_node: 1/' /etc/corosync/corosync.conf",
-    mend: 'mv /etc/corosync/corosync.conf.good /etc/corosync/corosync.conf',
+    inject: "sed -i.good 's/^quorum {/&\\n  two_node: 1/' /etc/corosync/corosync.conf",
+    undo: 'mv /etc/corosync/corosync.conf.good /etc/corosync/corosync.conf',
   },
   {
     id: 'names',
     status: 'critical',
-    make: 'crm_attribute --node h3 --name ganeti-name --update h2.lab.test',
-    mend: 'crm_attribute --node h3 --name ganeti-name --delete',
+    inject: 'crm_attribute --node h3 --name ganeti-name --update h2.lab.test',
+    undo: 'crm_attribute --node h3 --name ganeti-name --delete',
   },
   {
     id: 'successor',
     status: 'critical',
-    make: 'pcs resource ban ganeti-master h2; pcs resource ban ganeti-master h3',
-    mend: 'pcs resource clear ganeti-master',
+    inject: 'pcs resource ban ganeti-master h2; pcs resource ban ganeti-master h3',
+    undo: 'pcs resource clear ganeti-master',
   },
   {
     id: 'master',
     status: 'critical',
-    make: `pcs resource ban ganeti-master h2; pcs resource ban ganeti-master h3
+    inject: `pcs resource ban ganeti-master h2; pcs resource ban ganeti-master h3
       pcs resource disable ganeti-master; crm_resource --wait`,
-    mend: 'pcs resource enable ganeti-master; crm_resource --wait; pcs resource clear ganeti-master',
+    undo: 'pcs resource enable ganeti-master; crm_resource --wait; pcs resource clear ganeti-master',
   },
   {
     id: 'pause',
     status: 'critical',
-    make: 'gnt-ha pause --reason drill',
-    mend: 'gnt-ha resume --yes',
+    inject: 'gnt-ha pause --reason drill',
+    undo: 'gnt-ha resume --yes',
   },
   {
     id: 'job-queue',
     status: 'critical',
-    make: 'gnt-cluster queue drain',
-    mend: 'gnt-cluster queue undrain',
+    inject: 'gnt-cluster queue drain',
+    undo: 'gnt-cluster queue undrain',
   },
   {
     id: 'maintenance-daemon',
     status: 'critical',
-    make: 'pcs resource unmanage ganeti-master --monitor; kill "$(cut -d" " -f1 /run/ganeti-ha/maintd.pid)"',
-    mend: 'pcs resource manage ganeti-master --monitor',
+    inject:
+      'pcs resource unmanage ganeti-master --monitor; kill "$(cut -d" " -f1 /run/ganeti-ha/maintd.pid)"',
+    undo: 'pcs resource manage ganeti-master --monitor',
   },
   {
     id: 'instances',
     status: 'warning',
-    make: async (lab) => {
+    inject: async (lab) => {
       const free = await lab.exec('h1', 'gnt-node list --no-headers --units=m -o mfree h1.lab.test');
       const memory = Math.floor(Number(free.stdout) * 0.6);
       const big = lab.hosts.map((host) => ({ name: `big-${host}`, template: 'sharedfile', host, memory }));
       await addInstances(lab, big as Parameters<typeof addInstances>[1]);
     },
-    mend: 'for host in h1 h2 h3; do gnt-instance remove --force big-$host.lab.test; done',
+    undo: 'for host in h1 h2 h3; do gnt-instance remove --force big-$host.lab.test; done',
   },
   {
     id: 'clocks',
     status: 'critical',
-    make: runOn(
+    inject: runOn(
       'h3',
       `sed -i.good 's/SplitTime(time.time())/SplitTime(time.time() + 200)/' ${BACKEND}; ${restartNoded}`,
     ),
-    mend: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
+    undo: runOn('h3', `mv ${BACKEND}.good ${BACKEND}; ${restartNoded}`),
   },
-  { id: 'certificates', status: 'critical', make: certificate(5), mend: `cp -p /root/rapi.pem ${RAPI}` },
+  {
+    id: 'certificates',
+    status: 'critical',
+    inject: replaceCertificate(5),
+    undo: `cp -p /root/rapi.pem ${RAPI}`,
+  },
   {
     id: 'versions',
     status: 'warning',
-    make: runOn(
+    inject: runOn(
       'h3',
       `cp -p ${PROGRAM} /root/new; echo >> /root/new; mv ${PROGRAM} /root/old; mv /root/new ${PROGRAM}`,
     ),
-    mend: runOn('h3', `mv /root/old ${PROGRAM}`),
+    undo: runOn('h3', `mv /root/old ${PROGRAM}`),
   },
   {
     id: 'drbd',
     status: 'warning',
-    make: "gnt-cluster modify --disk-parameters drbd:disk-custom=''",
-    mend: "gnt-cluster modify --disk-parameters drbd:disk-custom='--fencing=resource-and-stonith'",
+    inject: "gnt-cluster modify --disk-parameters drbd:disk-custom=''",
+    undo: "gnt-cluster modify --disk-parameters drbd:disk-custom='--fencing=resource-and-stonith'",
   },
   {
     id: 'tags',
     status: 'warning',
-    make: 'gnt-cluster add-tags ocf:node-offline:evidnce:lost',
-    mend: 'gnt-cluster remove-tags ocf:node-offline:evidnce:lost',
+    inject: 'gnt-cluster add-tags ocf:node-offline:evidnce:lost',
+    undo: 'gnt-cluster remove-tags ocf:node-offline:evidnce:lost',
   },
   {
     id: 'failover',
     status: 'critical',
     title: 'a rule that keeps the role on its node',
-    make: `cibadmin -C -o constraints -X '<rsc_location id="stay" rsc="ganeti-master"><rule id="stay-r" score="-INFINITY"><expression id="stay-e" attribute="#uname" operation="ne" value="h1"/></rule></rsc_location>'`,
-    mend: `cibadmin -D -X '<rsc_location id="stay"/>'`,
+    inject: `cibadmin -C -o constraints -X '<rsc_location id="stay" rsc="ganeti-master"><rule id="stay-r" score="-INFINITY"><expression id="stay-e" attribute="#uname" operation="ne" value="h1"/></rule></rsc_location>'`,
+    undo: `cibadmin -D -X '<rsc_location id="stay"/>'`,
   },
   {
     id: 'fencing-device',
     status: 'critical',
     title: "a device with another node's BMC",
-    make: setOption('fence-h3', 'ipport', '9622'),
-    mend: setOption('fence-h3', 'ipport', '9623'),
+    inject: setOption('fence-h3', 'ipport', '9622'),
+    undo: setOption('fence-h3', 'ipport', '9623'),
   },
   {
     id: 'failover',
     status: 'critical',
     title: 'nodes that are too small for the role',
-    make: 'crm_attribute -z -N h1 -n cpu -v 2; crm_resource -z -r ganeti-master -p cpu -v 1; crm_attribute -n placement-strategy -v utilization',
-    mend: 'crm_attribute -n placement-strategy -D',
+    inject:
+      'crm_attribute -z -N h1 -n cpu -v 2; crm_resource -z -r ganeti-master -p cpu -v 1; crm_attribute -n placement-strategy -v utilization',
+    undo: 'crm_attribute -n placement-strategy -D',
   },
   {
     id: 'isolation',
     status: 'warning',
     title: 'no-quorum-policy=ignore',
-    make: 'crm_attribute -n no-quorum-policy -v ignore',
-    mend: 'crm_attribute -n no-quorum-policy -v stop',
+    inject: 'crm_attribute -n no-quorum-policy -v ignore',
+    undo: 'crm_attribute -n no-quorum-policy -v stop',
   },
   {
     id: 'fencing-device',
     status: 'critical',
     title: 'a device of a machine that is off',
-    make: async (lab) => {
+    inject: async (lab) => {
       await runOn('h1 h2 h3', SPARE_AGENT)(lab);
       await runOn('h1', addDevice('spare', 'fence_spare'))(lab);
     },
-    mend: 'pcs stonith delete spare',
+    undo: 'pcs stonith delete spare',
   },
   {
     id: 'failover',
     status: 'critical',
     title: 'candidates with a short host name',
-    make: runOn(
+    inject: runOn(
       'h2 h3',
       'cp /etc/hosts /root/hosts; { echo "127.0.1.1 $(hostname)"; cat /root/hosts; } >/etc/hosts',
     ),
-    mend: runOn('h2 h3', 'cat /root/hosts >/etc/hosts'),
+    undo: runOn('h2 h3', 'cat /root/hosts >/etc/hosts'),
   },
   {
     id: 'job-queue',
     status: 'unknown',
     title: 'a job filter for failovers',
-    make: `gnt-filter add --action=PAUSE '--predicates=[["opcode", ["=~", "OP_ID", "FAILOVER"]]]'`,
-    mend: 'gnt-filter delete $(gnt-filter list --no-headers -o uuid)',
+    inject: `gnt-filter add --action=PAUSE '--predicates=[["opcode", ["=~", "OP_ID", "FAILOVER"]]]'`,
+    undo: 'gnt-filter delete $(gnt-filter list --no-headers -o uuid)',
   },
   {
     id: 'failover',
     status: 'unknown',
     title: 'candidates that cannot reach each other',
-    make: runOn(
+    inject: runOn(
       'h2 h3',
       `nft 'add table ip cut; add chain ip cut out { type filter hook output priority 0; }; add rule ip cut out oif != lo tcp dport 1811 reject'`,
     ),
-    mend: runOn('h2 h3', 'nft delete table ip cut'),
+    undo: runOn('h2 h3', 'nft delete table ip cut'),
   },
   {
     id: 'fencing-answer',
     status: 'critical',
     title: 'a password that only the node itself has',
-    make: runOn('h1 h2', `mv ${BMC_PASSWORD_FILE} /root/moved`),
-    mend: async (lab) => {
+    inject: runOn('h1 h2', `mv ${BMC_PASSWORD_FILE} /root/moved`),
+    undo: async (lab) => {
       await runOn('h1 h2', `mv /root/moved ${BMC_PASSWORD_FILE}`)(lab);
       await runOn('h1', CLEANUP)(lab);
     },
@@ -356,39 +369,39 @@ export const FAULTS: readonly Fault[] = [
     id: 'job-queue',
     status: 'critical',
     title: 'a queue in which no job starts',
-    make: `mv ${JOB_PROGRAM} /root/moved`,
-    mend: `mv /root/moved ${JOB_PROGRAM}`,
+    inject: `mv ${JOB_PROGRAM} /root/moved`,
+    undo: `mv /root/moved ${JOB_PROGRAM}`,
   },
   {
     id: 'instances',
     status: 'warning',
     title: 'nodes without the bridge of the instance',
-    make: runOn('h1 h2', 'ip link set gnt-br0 down; ip link set gnt-br0 name gone'),
-    mend: runOn('h1 h2', 'ip link set gone name gnt-br0; ip link set gnt-br0 up'),
+    inject: runOn('h1 h2', 'ip link set gnt-br0 down; ip link set gnt-br0 name gone'),
+    undo: runOn('h1 h2', 'ip link set gone name gnt-br0; ip link set gnt-br0 up'),
   },
   {
     id: 'offline',
     status: 'critical',
-    make: 'gnt-cluster add-tags ocf:node-offline:max:0',
-    mend: 'gnt-cluster remove-tags ocf:node-offline:max:0',
+    inject: 'gnt-cluster add-tags ocf:node-offline:max:0',
+    undo: 'gnt-cluster remove-tags ocf:node-offline:max:0',
   },
   {
     id: 'simulations',
     status: 'critical',
-    make: runOn('h2 h3', `touch ${SIMULATE_DIR}/ganeti-master.start-fails`),
-    mend: runOn('h2 h3', `rm ${SIMULATE_DIR}/*`),
+    inject: runOn('h2 h3', `touch ${SIMULATE_DIR}/ganeti-master.start-fails`),
+    undo: runOn('h2 h3', `rm ${SIMULATE_DIR}/*`),
   },
   {
     id: 'maintenance',
     status: 'warning',
-    make: 'gnt-ha maintenance h2',
-    mend: 'gnt-ha readmit h2',
+    inject: 'gnt-ha maintenance h2',
+    undo: 'gnt-ha readmit h2',
   },
   {
     id: 'quorum',
     status: 'critical',
     title: 'more expected votes than there are nodes',
-    make: 'corosync-quorumtool -e 5',
-    mend: 'corosync-quorumtool -e 3',
+    inject: 'corosync-quorumtool -e 5',
+    undo: 'corosync-quorumtool -e 3',
   },
 ];

@@ -31,17 +31,17 @@ function apply(change: Change): Promise<unknown> {
   return typeof change === 'string' ? runOn('h1', change)(lab) : change(lab);
 }
 
-for (const { id, status, title = 'its fault', make, mend } of FAULTS) {
+for (const { id, status, title = 'its fault', inject, undo } of FAULTS) {
   test(`the line ${id} says ${status} for ${title}`, async () => {
     if (!fine.includes(id)) await waitForLine(lab, id, 'ok');
     fine = [];
-    await apply(make);
+    await apply(inject);
     try {
       const { results } = await waitForLine(lab, id, status);
       fine = results.flatMap((result) => (result.status === 'ok' ? [result.id] : []));
       if (status === 'critical') assert.notEqual((await readStatus(lab)).health, 'ok');
     } finally {
-      await apply(mend);
+      await apply(undo);
     }
   });
 }

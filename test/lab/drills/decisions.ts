@@ -1,4 +1,5 @@
-// Reads the decisions in event logs, to compare a drill with its scenario. The names of the hosts do not matter.
+// Reads the decisions in event logs, to compare a drill with its scenario. The names of the hosts do not
+// matter.
 
 import type { LogEvent } from '../../../src/state/event-log.ts';
 
@@ -15,43 +16,51 @@ export interface EventLine {
   readonly outcome?: string | undefined;
 }
 
+/** A decision or action, in the form in which a drill and its scenario are compared. */
 export interface Decision {
   readonly what: string;
   /**
-   * For a move of the master role: the old and the new master. Otherwise a sorted set, because decisions about
-   * several nodes may come in any order.
+   * The hosts concerned. A move of the master role lists the old and the new master. All other lists are
+   * sorted, because decisions about several nodes may come in any order.
    */
   readonly hosts: readonly string[];
 }
 
 /**
- * Reasons to wait that disappear by themselves. Whether a pass sees them depends on timing, so they are not compared.
+ * Reasons to wait that disappear by themselves. Whether a pass sees them depends on timing, so they are not
+ * compared.
  */
-const PASSING_RULES: readonly string[] = ['fencing', 'unknown', 'answers', 'no-quorum', 'master'];
+const TRANSIENT_RULES: readonly string[] = ['fencing', 'unknown', 'answers', 'no-quorum', 'master'];
+
 /**
- * A pass may run between the loss of a node and its fencing. It then logs that evidence is missing. This is ignored
- * if the next decision follows within this time.
+ * The time within which a later decision supersedes "evidence is missing". A pass logs that if it runs
+ * between the loss of a node and its fencing.
  */
-const PASSING_MS = 5_000;
+const TRANSIENT_MS = 5_000;
+
 export const MASTER_MOVES = 'the master role moves';
 
 /**
- * Returns the decisions in the event logs of all hosts. Nodes were marked offline, drained, set online or blocked, or
- * the master role moved. The result of each repair follows at the end.
+ * Returns the decisions in the event logs of all hosts. Nodes were marked offline, drained, set online or
+ * blocked, or the master role moved. The result of each repair follows at the end.
  */
 export function decisionsOf(entries: readonly EventLine[]): readonly Decision[] {
   const ordered = entries.toSorted((a, b) => a.at - b.at);
-  const persistent = ordered.filter((entry, index) => !passes(entry, ordered.slice(index + 1)));
-  const all = persistent.flatMap((entry) => decisionOf(entry) ?? []);
+  const persistent = ordered.filter((entry, index) => !isTransient(entry, ordered.slice(index + 1)));
+
+  const all = persistent.map(toDecision).filter((decision) => decision !== undefined);
   const unrepeated = all.filter((decision, index) => !isRepeated(decision, all.slice(0, index)));
-  return [...unrepeated.reduce<readonly Decision[]>(together, []), ...repairsEnded(ordered)];
+  const merged = unrepeated.reduce(appendOrMerge, []);
+
+  return [...merged, ...listRepairOutcomes(ordered)];
 }
 
 /**
- * Sorted, because the order of repairs depends on how long Ganeti's jobs take. Instances whose names differ only in a
- * final number count as one, because the drill may need more of them.
+ * Returns the outcome of each repair. The list is sorted, because the order depends on how long Ganeti's jobs
+ * take. Instances whose names differ only in a final number count as one, because a drill may need more of
+ * them.
  */
-function repairsEnded(entries: readonly EventLine[]): readonly Decision[] {
+function listRepairOutcomes(entries: readonly EventLine[]): readonly Decision[] {
   const ended = entries.filter(({ event }) => event === 'repair-ended');
   const outcomes = ended.map(
     ({ instance, outcome }) => `${hostOf(instance).replace(/\d+$/, '')} (${outcome})`,
@@ -59,22 +68,23 @@ function repairsEnded(entries: readonly EventLine[]): readonly Decision[] {
   return [...new Set(outcomes)].sort().map((outcome) => ({ what: `repair: ${outcome}`, hosts: [] }));
 }
 
-function decisionOf(entry: EventLine): Decision | undefined {
-  const decisionOf = (what: string): Decision => ({ what, hosts: [hostOf(entry.node)] });
+function toDecision(entry: EventLine): Decision | undefined {
+  const aboutNode = (what: string): Decision => ({ what, hosts: [hostOf(entry.node)] });
+
   // Another version may log events that are unknown here.
   const event = entry.event as LogEvent['event'];
   switch (event) {
     case 'offline-submitted':
     case 'readmit-submitted':
-      return decisionOf(event.replace('-submitted', ''));
+      return aboutNode(event.replace('-submitted', ''));
     case 'power-submitted':
-      return decisionOf(entry.power ?? 'power');
+      return aboutNode(entry.power ?? 'power');
     case 'blocked':
-      return decisionOf(`blocked (${entry.rule ?? ''})`);
+      return aboutNode(`blocked (${entry.rule ?? ''})`);
     case 'incident':
-      return decisionOf(`fault ${entry.outcome ?? ''}`);
-    // If `from` and `to` are equal, the role stayed here or an administrator moved it. Pacemaker's start action shows
-    // that.
+      return aboutNode(`fault ${entry.outcome ?? ''}`);
+    // If `from` and `to` are equal, the role stayed here or an administrator moved it. Pacemaker's start
+    // action shows that.
     case 'master-taken':
       return entry.from === entry.to
         ? undefined
@@ -82,13 +92,13 @@ function decisionOf(entry: EventLine): Decision | undefined {
     case 'queue-drained':
     case 'queue-undrained':
       return { what: event, hosts: [] };
-    // `master-taken` follows.
+    // A handover is counted by the `master-taken` event that follows it.
     case 'master-handed-over':
     // If a job follows, the job is the decision.
     case 'decided':
     // An isolated master may lose its power before it steps down.
     case 'master-stepped-down':
-    // These depend on timing: how a job ends, which pass runs first, and what it reports.
+    // Timing decides how a job ends, which pass runs first, and what that pass reports.
     case 'job-ended':
     case 'problem':
     case 'mass-failure':
@@ -101,16 +111,17 @@ function decisionOf(entry: EventLine): Decision | undefined {
     case 'job-blocked':
     case 'redist-submitted':
     case 'master-ip-submitted':
-    // Only the result of a repair is compared, see repairsEnded. Its steps depend on the results of Ganeti's jobs.
+    // Only the result of a repair is compared, see listRepairOutcomes. Its steps depend on the results of
+    // Ganeti's jobs.
     case 'repair-started':
     case 'repair-submitted':
     case 'repair-ended':
     case 'repair-blocked':
     case 'repair-cancelled':
     case 'balanced':
-    // It is what a person has asked for.
+    // A request is the administrator's decision.
     case 'request':
-    // It is about an instance, and no decision on a node.
+    // Instance events are not decisions about a node.
     case 'crashed':
     case 'instance':
       return undefined;
@@ -124,20 +135,23 @@ function hostOf(node = ''): string {
   return node.split('.')[0] ?? node;
 }
 
-function passes({ event, rule = '', node, at }: EventLine, later: readonly EventLine[]): boolean {
+/** Whether an entry reports a block that clears by itself. */
+function isTransient({ event, rule = '', node, at }: EventLine, later: readonly EventLine[]): boolean {
   if (event !== 'blocked') return false;
-  if (PASSING_RULES.includes(rule)) return true;
-  const next = later.find((entry) => entry.node === node && decisionOf(entry) !== undefined);
-  return rule === 'evidence' && next !== undefined && next.at - at < PASSING_MS;
+  if (TRANSIENT_RULES.includes(rule)) return true;
+
+  const next = later.find((entry) => entry.node === node && toDecision(entry) !== undefined);
+  return rule === 'evidence' && next !== undefined && next.at - at < TRANSIENT_MS;
 }
 
-/** The same decision as the last one for these hosts. It was retried, or another host logged it, too. */
+/** Whether a decision repeats the last one for the same hosts, as a retry or in another host's log. */
 function isRepeated({ what, hosts }: Decision, before: readonly Decision[]): boolean {
   const last = before.findLast((earlier) => earlier.hosts.join() === hosts.join());
   return last?.what === what;
 }
 
-function together(all: readonly Decision[], decision: Decision): readonly Decision[] {
+/** Appends a decision, or adds its hosts to the last decision if both are of the same kind. */
+function appendOrMerge(all: readonly Decision[], decision: Decision): readonly Decision[] {
   const last = all.at(-1);
   if (last?.what !== decision.what || decision.what === MASTER_MOVES) return [...all, decision];
   return [...all.slice(0, -1), { what: decision.what, hosts: [...last.hosts, ...decision.hosts].sort() }];
@@ -148,31 +162,34 @@ function together(all: readonly Decision[], decision: Decision): readonly Decisi
  * scenario.
  */
 export function agree(left: readonly Decision[], right: readonly Decision[]): boolean {
-  const names = namesIn(left);
-  const others = namesIn(right);
+  const names = listHosts(left);
+  const others = listHosts(right);
+  if (names.length !== others.length) return false;
+
   const wanted = JSON.stringify(right);
-  return (
-    names.length === others.length &&
-    permutationsOf(others).some(
-      (order) => JSON.stringify(renamed(left, new Map(zip(names, order)))) === wanted,
-    )
-  );
+  return permutationsOf(others).some((order) => {
+    const aliases = new Map(zip(names, order));
+    return JSON.stringify(renameHosts(left, aliases)) === wanted;
+  });
 }
 
-/** Returns one line per decision, for people. Hosts are called "node 1", "node 2" and so on. */
+/** Formats one line per decision. Hosts are called "node 1", "node 2" and so on. */
 export function decisionLines(decisions: readonly Decision[]): readonly string[] {
-  const names = namesIn(decisions);
+  const names = listHosts(decisions);
   const aliases = new Map(names.map((name, index) => [name, `node ${index + 1}`]));
-  return renamed(decisions, aliases).map(
+  return renameHosts(decisions, aliases).map(
     ({ what, hosts }) => `${what}${hosts.length === 0 ? '' : ': '}${hosts.join(', ')}`,
   );
 }
 
-function namesIn(decisions: readonly Decision[]): readonly string[] {
+function listHosts(decisions: readonly Decision[]): readonly string[] {
   return [...new Set(decisions.flatMap(({ hosts }) => hosts))];
 }
 
-function renamed(decisions: readonly Decision[], names: ReadonlyMap<string, string>): readonly Decision[] {
+function renameHosts(
+  decisions: readonly Decision[],
+  names: ReadonlyMap<string, string>,
+): readonly Decision[] {
   return decisions.map(({ what, hosts }) => {
     const given = hosts.map((host) => names.get(host) ?? host);
     return { what, hosts: what === MASTER_MOVES ? given : given.sort() };

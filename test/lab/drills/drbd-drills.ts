@@ -1,4 +1,5 @@
-// What the drills of DRBD's fence-peer handler share. Each has the guest db, and ends with all records on both copies.
+// Helpers for the drills of DRBD's fence-peer handler. Each drill has the guest db, and must end with all
+// records on both copies.
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,6 +13,7 @@ import { type GuestScene, guestDrillsOn, type Hosts, readStatusText, waitForStat
 import type { Expected } from './invariants.ts';
 import { assertTwoCopies } from './mirror-copies.ts';
 
+/** The context of a DRBD drill, with the nodes that db has at its start. */
 export type MirrorScene = Scene & GuestScene & { readonly primary: string; readonly secondary: string };
 
 type Steps = (scene: MirrorScene) => Promise<Expected>;
@@ -22,7 +24,7 @@ type Place = 'master' | 'other';
 /** Returns the function that defines a drill. */
 export function drbdDrillsOn(
   options: { readonly hosts?: number; readonly hasSlowMigrations?: boolean } = {},
-) {
+): (title: string, steps: Steps, place?: Place) => void {
   const { drill } = guestDrillsOn({ hasSlowMigrations: false, ...options, blockStorage: true });
   return (title: string, steps: Steps, place: Place = 'other'): void =>
     drill(
@@ -31,6 +33,7 @@ export function drbdDrillsOn(
       async (scene) => {
         await Promise.all([waitForGuards(scene.lab), waitForAhead(scene.lab, [])]);
         const { host: primary = '', secondary = '' } = (await instances(scene.lab)).get('db') ?? {};
+
         const expected = await steps({ ...scene, primary, secondary });
         await assertTwoCopies(scene, 'db');
         return expected;
@@ -38,21 +41,31 @@ export function drbdDrillsOn(
     );
 }
 
-/** Keeps db on its nodes as far as possible, because each move takes half a minute. */
+/**
+ * Chooses the primary and secondary node of db. It prefers the current ones, because a move takes half a
+ * minute.
+ */
 async function chooseNodes(lab: Lab, place: Place): Promise<readonly [keyof Hosts, keyof Hosts]> {
   const master = await masterOf(lab);
   const [second, third] = lab.hosts.filter((host) => host !== master);
-  const { host = third ?? second, secondary = third === undefined ? master : second } =
-    (await instances(lab, master)).get('db') ?? {};
-  const toRole = (name: string | undefined): keyof Hosts =>
-    name === master ? 'master' : name === second ? 'second' : 'third';
-  if ((host === master) === (place === 'master')) return [toRole(host), toRole(secondary)];
+  const toRole = (name: string | undefined): keyof Hosts => {
+    if (name === master) return 'master';
+    return name === second ? 'second' : 'third';
+  };
+
+  const current = (await instances(lab, master)).get('db');
+  const host = current?.host ?? third ?? second;
+  const secondary = current?.secondary ?? (third === undefined ? master : second);
+
+  const isInPlace = (host === master) === (place === 'master');
+  if (isInPlace) return [toRole(host), toRole(secondary)];
   return [place === 'master' ? 'master' : toRole(secondary), toRole(host)];
 }
 
+/** Matches a disconnected primary with suspended I/O in /proc/drbd. */
 export const SUSPENDED = /cs:\w+ ro:Primary\/Unknown ds:\S+ . s/;
 
-/** What ganeti-ha says of a copy that the other node has left behind. */
+/** The pattern of ganeti-ha's message about an outdated copy. */
 export const OLD_COPY = 'its copy on \\S+ lacks the writes since \\d';
 
 const WRITES_ALONE = /cs:\w+ ro:Primary\/Unknown ds:\S+ . r/;
@@ -66,6 +79,7 @@ export async function waitUntilWritesAlone({ lab, client, primary }: MirrorScene
 /** Waits until the I/O of db is suspended, and checks that its client then hears nothing new. */
 export async function assertSuspended({ lab, client, primary }: MirrorScene): Promise<void> {
   await waitForDrbd(lab, primary, SUSPENDED);
+
   const count = (): number | undefined => client.verdict().guests.get('db')?.acknowledged;
   const before = count();
   await sleep(3_000);
@@ -73,14 +87,16 @@ export async function assertSuspended({ lab, client, primary }: MirrorScene): Pr
   await waitForDrbd(lab, primary, SUSPENDED, 5_000);
 }
 
-/** The primary node is dead, and has written alone. Checks that db waits for a person, then brings that node back. */
+/** Checks that db stays down after its primary node wrote alone and died, then brings that node back. */
 export async function assertWaitsForPrimary(scene: MirrorScene, reason: RegExp): Promise<void> {
   const { lab, client, primary, secondary } = scene;
   await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
   assert.match(await waitForStatus(lab, /GNH434 .*--accept-old-copy/, 180_000), reason);
   assert.deepEqual(await qemuStates(lab, 'db'), {});
+
   const { lost = 0 } = client.verdictOnCopy(secondary, 'db').guests.get('db') ?? {};
   assert.ok(lost > 0, 'a failover would have lost records');
+
   await bringBack(lab, primary);
   await client.waitUntilHeard('db', { on: primary });
 }

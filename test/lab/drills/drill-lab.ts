@@ -1,4 +1,5 @@
-// Runs drills in a real lab. Each begins with healthy hosts and resources. After a failure the evidence is saved.
+// Runs drills in a real lab. Each begins with healthy hosts and resources. After a failure the evidence is
+// saved.
 
 import { after, type TestContext, test } from 'node:test';
 import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
@@ -17,19 +18,22 @@ import { agreesWithScenario } from './scenario-comparison.ts';
 export interface DrillOptions extends ClusterKind {
   /** Arguments of `pcs resource update NAME`, for example `{ 'ganeti-node': ['debug=true'] }`. */
   readonly update?: Readonly<Record<string, readonly string[]>>;
-  /** False: the drills are not compared with scenarios, because they check the data of their instances. */
+  /** False to skip the comparison with scenarios, for drills that check their instances' data instead. */
   readonly hasScenarios?: false;
 }
 
 const MONITOR = ['op', 'monitor', 'interval=5s', 'timeout=30s', 'meta', 'migration-threshold=20'];
 
-/** For drills that wait for several monitors, or let several of them fail. The snippet has 20 s and three failures. */
+/**
+ * Resource settings for drills that wait for several monitors, or let several fail. The documented snippet
+ * has an interval of 20 s and allows three failures.
+ */
 export const QUICK_MONITORS = { 'ganeti-node': MONITOR, 'ganeti-master': MONITOR };
 
-/** Longer than the interval of `QUICK_MONITORS`, so that every agent has run. */
+/** The time within which every agent has run a monitor under `QUICK_MONITORS`. */
 export const QUICK_ROUND_MS = 8_000;
 
-/** What a drill can use. */
+/** The context that is passed to the steps of a drill. */
 export interface Scene {
   readonly lab: Lab;
   readonly t: TestContext;
@@ -41,52 +45,62 @@ export interface Scene {
 
 export interface Drills {
   /**
-   * Defines a drill. `steps` returns what must have happened at its end. By default no host was fenced or marked
-   * offline. The decisions and Pacemaker's actions must match the scenario of the same title, see agreement.ts.
+   * Defines a drill. `steps` returns what must have happened by its end; by default, no host may be fenced or
+   * marked offline. The decisions and Pacemaker's actions must match the scenario of the same title (see
+   * scenario-comparison.ts).
    */
   drill(title: string, steps: (scene: Scene) => Promise<Expected | undefined>): void;
 }
 
 /** The lab of this file, as long as the next drill can use it. `kind` identifies its options. */
-let kept: { readonly lab: Lab; readonly kind: string } | undefined;
+let reusable: { readonly lab: Lab; readonly kind: string } | undefined;
 
-async function closeKept(): Promise<void> {
-  const lab = kept?.lab;
-  kept = undefined;
+async function closeReusableLab(): Promise<void> {
+  const lab = reusable?.lab;
+  reusable = undefined;
   if (lab !== undefined) await closeLab(lab);
 }
 
 /**
- * Each drill stands alone. It takes over the lab of the drill before it if that one has the same options, has passed,
- * and has left a healthy cluster. Otherwise it gets a new lab.
+ * Returns the function that defines independent drills on one kind of cluster. A drill reuses the previous
+ * drill's lab if that drill had the same options, passed, and left the cluster healthy.
  */
 export function drillsOn(options: DrillOptions): Drills {
   const { update = {}, hasScenarios: _, ...cluster } = options;
   const kind = JSON.stringify([cluster, update]);
-  after(closeKept);
+  after(closeReusableLab);
+
   const open = async (t: TestContext): Promise<Lab> => {
     const beganMs = performance.now();
-    await closeKept();
+    await closeReusableLab();
     const lab = await prepare(await openCluster(cluster), async (opened) => {
       for (const [name, settings] of Object.entries(update)) {
         await opened.exec('h1', ['pcs', 'resource', 'update', name, ...settings]);
       }
     });
+
     t.diagnostic(`${OPENED} ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
     return lab;
   };
+
   const drill: Drills['drill'] = (title, steps) => {
     test(title, async (t) => {
-      if (kept?.kind !== kind) kept = { lab: await open(t), kind };
+      if (reusable?.kind !== kind) reusable = { lab: await open(t), kind };
+
       let isReusable = false;
       try {
-        const { offlineNow = [], isUndone, isLabSpent } = await runDrill(kept.lab, t, title, steps, options);
+        const {
+          offlineNow = [],
+          isUndone,
+          isLabSpent,
+        } = await runDrill(reusable.lab, t, title, steps, options);
         isReusable = offlineNow.length === 0 && !isUndone && !isLabSpent;
       } finally {
-        if (!isReusable) await closeKept();
+        if (!isReusable) await closeReusableLab();
       }
     });
   };
+
   return { drill };
 }
 
@@ -99,17 +113,21 @@ async function runDrill(
 ): Promise<Expected> {
   const beganSeconds = Date.now() / 1000;
   let mark = markNow(lab);
+
   try {
     await waitUntilHealthy(lab);
     mark = markNow(lab);
     const master = await lab.ganetiMaster();
+
     const check = (expected: Expected = {}) => checkInvariants(lab, mark, expected);
     const expected = (await steps({ lab, t, mark, check })) ?? {};
+
     if (expected.isUndone) {
       checkHistory(lab, mark, expected);
     } else {
       await check(expected);
     }
+
     if (hasScenarios !== false) {
       await agreesWithScenario(expected.scenario ?? title, master, outcomeSince(lab, mark), expected.decided);
     }
@@ -123,7 +141,10 @@ async function runDrill(
   }
 }
 
-/** Only the end of a drill would show whether a real guest has lost a write, so with those each failure is final. */
+/**
+ * Whether a drill merely timed out and may be repeated. With real guests every failure is final, because only
+ * the end of the drill would show a lost write.
+ */
 function isOnlySlow(lab: Lab, mark: Mark, error: unknown): boolean {
   const isTimeout = error instanceof WaitTimeout || (error instanceof CommandFailed && error.result.timedOut);
   return isTimeout && !lab.hasRealGuests && !hasDamage(lab, mark);
@@ -149,8 +170,10 @@ async function checkHealth(lab: Lab): Promise<Attempt> {
   const all = lab.hosts.join(' ');
   const hostsOn = (await lab.hostsOn()).join(' ');
   if (hostsOn !== all) return failure(`hosts on: ${hostsOn}`);
+
   const members = (await lab.membersOnline()).join(' ');
   if (members !== all) return failure(`members: ${members}`);
+
   const xml = await lab.crmMon();
   // crm_mon lists a degraded monitor (190) as a failure, too. It disappears together with its reason.
   const failures = [...xml.matchAll(/<failure [^>]*>/g)].filter(([tag]) => !tag.includes('exitcode="190"'));
@@ -158,27 +181,29 @@ async function checkHealth(lab: Lab): Promise<Attempt> {
     await forgetFailures(lab, await lab.reachableHost());
     return failure('failures on record, cleaned up');
   }
+
   const nodes = startedOn(xml, 'ganeti-node').toSorted().join(' ');
   const masters = startedOn(xml, 'ganeti-master');
   if (nodes !== all || masters.length !== 1) {
     return failure(`ganeti-node on ${nodes}, ganeti-master on ${masters.join(' ')}`);
   }
+
   const roles = [...(await lab.gntNodeFlags(masters[0])).values()];
   const wrong = roles.filter(({ role }) => role !== 'master' && role !== 'candidate');
   return wrong.length === 0 ? DONE : failure(wrong.map(({ name, role }) => `${name} is ${role}`).join(', '));
 }
 
 /**
- * Waits until Pacemaker has nothing to do. If the first result of a monitor is "degraded", Pacemaker 3.0 keeps it as
- * pending, and `crm_resource --wait` never ends. So an idle controller counts, too.
+ * A script that waits until Pacemaker has nothing to do. An idle controller also counts: if a monitor's first
+ * result is "degraded", Pacemaker 3.0 keeps it pending, and `crm_resource --wait` never ends.
  */
 export const SETTLE = `until crm_resource --wait --timeout=3s ||
   crmadmin --status "$(crmadmin --quiet --dc_lookup)" | grep -q S_IDLE; do sleep 0.2; done`;
 
 /**
- * Cleans up failures, but not while Pacemaker is recovering. The cleanup removes the resource from the executor. A
- * start at that moment fails with "Internal communication failure (No such device)". Afterwards it waits until the
- * failed resources have started again.
+ * Cleans up failures, but not while Pacemaker is recovering. The cleanup removes the resource from the
+ * executor. A start at that moment fails with "Internal communication failure (No such device)". Afterwards
+ * it waits until the failed resources have started again.
  */
 export async function forgetFailures(lab: Lab, host: string): Promise<void> {
   const settle = () => lab.exec(host, SETTLE, { check: false });
@@ -196,6 +221,7 @@ export async function bootAndWait(lab: Lab, host: string, timeoutMs = 90_000): P
       const xml = await lab.crmMon();
       const nodes = startedOn(xml, 'ganeti-node');
       if (!nodes.includes(host)) return new NotYet(`ganeti-node on ${nodes.join(' ')}`);
+
       const noded = await lab.exec(host, [DAEMON_UTIL, 'check', 'ganeti-noded'], { check: false });
       return noded.code === 0 || new NotYet('noded is not running');
     },
@@ -204,8 +230,8 @@ export async function bootAndWait(lab: Lab, host: string, timeoutMs = 90_000): P
 }
 
 /**
- * Waits until ganeti-node has stopped on an isolated host, by that host's own crm_mon. This takes seconds. If the
- * host is connected again too early, it does not stop ganeti-node at all.
+ * Waits until ganeti-node has stopped on an isolated host, by that host's own crm_mon. This takes seconds. If
+ * the host is connected again too early, it does not stop ganeti-node at all.
  */
 export async function waitForNodeRoleStopped(lab: Lab, host: string): Promise<void> {
   await lab.waitFor(
@@ -229,9 +255,9 @@ export async function agentLogged(lab: Lab, mark: Mark, host: string, pattern: s
 }
 
 /**
- * Waits until a host may become master again. While its files are stale or the node is drained, the agent lets
- * Pacemaker keep the role off it. A later monitor ends that. It can take a minute, because a monitor may reuse the
- * previous result if nothing has changed in Pacemaker.
+ * Waits until a host may become master again. While its files are stale or the node is drained, the agent
+ * lets Pacemaker keep the role off it. A later monitor ends that. It can take a minute, because a monitor may
+ * reuse the previous result if nothing has changed in Pacemaker.
  */
 export async function waitForCandidacy(lab: Lab, host: string): Promise<void> {
   await lab.waitFor(
@@ -247,10 +273,14 @@ export async function waitForCandidacy(lab: Lab, host: string): Promise<void> {
 
 export const DAEMON_UTIL = '/usr/lib/ganeti/daemon-util';
 
-/** Sets repaired nodes online in Ganeti and cleans up failures, as an administrator would. The nodes must be up. */
+/**
+ * Sets repaired nodes online in Ganeti and cleans up failures, as an administrator would. The nodes must be
+ * up.
+ */
 export async function readmit(lab: Lab, ...hosts: readonly string[]): Promise<void> {
   const master = await lab.waitFor('a Ganeti master', () => lab.ganetiMaster(), 30_000);
   for (const host of hosts) await setOnline(lab, master, host);
+
   await forgetFailures(lab, master);
   await waitUntilHealthy(lab);
 }
@@ -290,11 +320,13 @@ function printTimeline(lab: Lab, t: TestContext, beganSeconds: number): void {
   const seen = new Set<string>();
   for (const { t: at, host, by, event, value } of readTimeline(lab)) {
     if (at < beganSeconds || !PRINTED_EVENTS.has(event)) continue;
+
     const description = `${event} ${value ?? '(unreadable)'}`.trimEnd();
     const isLocal = by === 'lab' || event === 'luxid';
     const key = isLocal ? `${host} ${description} ${at}` : `${description} ${Math.round(at / 5)}`;
     if (seen.has(key)) continue;
     seen.add(key);
+
     t.diagnostic(`${(at - beganSeconds).toFixed(1).padStart(6)} s  ${host}  ${description}`);
   }
 }

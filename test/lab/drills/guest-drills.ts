@@ -25,7 +25,7 @@ export interface Hosts {
   readonly third: string;
 }
 
-/** Key: name of the guest. A pair names the primary and the secondary node of a guest on DRBD. */
+/** The host of each guest, by guest name. A pair names the primary and secondary node of a guest on DRBD. */
 export type Placement = Readonly<Record<string, keyof Hosts | readonly [keyof Hosts, keyof Hosts]>>;
 
 export interface GuestScene extends Hosts {
@@ -35,11 +35,11 @@ export interface GuestScene extends Hosts {
 
 interface GuestOptions {
   readonly hasSlowMigrations: boolean;
-  /** Default: 3. With two, `third` is empty. */
+  /** The number of hosts. Default: 3. With two hosts, `third` is empty. */
   readonly hosts?: number;
-  /** For guests on DRBD. */
+  /** Whether the hosts have LVM and DRBD. */
   readonly blockStorage?: boolean;
-  /** False: cron runs no ganeti-watcher. */
+  /** False to keep cron from running ganeti-watcher. */
   readonly watcher?: false;
 }
 
@@ -51,7 +51,10 @@ interface GuestDrills {
   ): void;
 }
 
-/** Like `drillsOn`, in a cluster that the README's `gnt-ha setup` has made. The checker replaces the scenario. */
+/**
+ * Returns the function that defines drills with real guests, on a cluster made by the README's `gnt-ha
+ * setup`. These drills check the guests' records instead of comparing with a scenario.
+ */
 export function guestDrillsOn({ hasSlowMigrations, ...options }: GuestOptions): GuestDrills {
   const drills = drillsOn({ hosts: 3, ...options, realGuests: true, snippet: 'setup', hasScenarios: false });
   return {
@@ -64,7 +67,9 @@ export function guestDrillsOn({ hasSlowMigrations, ...options }: GuestOptions): 
   };
 }
 
-/** Places the guests, runs the steps, and then checks the guests. Prints the verdict, also after a failure. */
+/**
+ * Places the guests, runs the steps, and then checks the guests. Prints the verdict, also after a failure.
+ */
 export async function withGuests<T>(
   lab: Lab,
   t: TestContext,
@@ -73,6 +78,7 @@ export async function withGuests<T>(
 ): Promise<T> {
   const hosts = await placeGuests(lab, placement);
   const client = listenToGuests(lab);
+
   try {
     const result = await steps({ lab, client, ...hosts });
     await waitUntilSettled(lab, client, Object.keys(placement));
@@ -86,7 +92,10 @@ export async function withGuests<T>(
 
 const FAILOVER = ['gnt-instance', 'failover', '-f', '--shutdown-timeout=0'];
 
-/** A guest on DRBD can move only to its secondary node. */
+/**
+ * Moves a DRBD guest to the wanted nodes. The mirror moves first, because a guest can fail over only to its
+ * secondary.
+ */
 async function placeMirror(
   lab: Lab,
   master: string,
@@ -97,6 +106,7 @@ async function placeMirror(
   const mirrorTo = async (host: string) => {
     if ((await find())?.secondary !== host) await run(['gnt-instance', 'replace-disks', '-n', host]);
   };
+
   if ((await find())?.host !== wanted.host) {
     await mirrorTo(wanted.host);
     await run(FAILOVER);
@@ -104,11 +114,15 @@ async function placeMirror(
   await mirrorTo(wanted.secondary);
 }
 
-/** Creates the missing guests, moves the existing ones to their hosts, and removes all others. Returns when all write. */
+/**
+ * Creates the missing guests, moves the existing ones to their hosts, and removes all others. Returns when
+ * all write.
+ */
 export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts> {
   const master = await masterOf(lab);
   const [second = '', third = ''] = lab.hosts.filter((host) => host !== master);
   const hosts = { master, second, third };
+
   const existing = await instances(lab, master);
   const wanted = Object.entries(placement).map(
     ([name, role]): NewGuest =>
@@ -116,12 +130,15 @@ export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts
         ? { name, host: hosts[role] }
         : { name, host: hosts[role[0]], secondary: hosts[role[1]] },
   );
+
   await removeInstances(
     lab,
     [...existing.keys()].filter((name) => !(name in placement)),
   );
+
   const created = wanted.filter(({ name }) => !existing.has(name));
   if (created.length > 0) await addGuests(lab, created);
+
   for (const { name, host, secondary } of wanted) {
     if (secondary !== undefined && existing.has(name)) {
       await placeMirror(lab, master, { name, host, secondary });
@@ -129,6 +146,7 @@ export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts
       await lab.exec(master, [...FAILOVER, '-n', fullName(host), fullName(name)], { timeoutMs: 90_000 });
     }
   }
+
   const client = listenToGuests(lab);
   try {
     await Promise.all(wanted.map(({ name, host }) => client.waitUntilHeard(name, { on: host })));
@@ -146,9 +164,11 @@ export async function waitUntilSettled(
   timeoutMs = 180_000,
 ): Promise<void> {
   await Promise.all(names.map((name) => client.waitUntilHeard(name, { timeoutMs })));
+
   const findDifference = async (): Promise<true | NotYet> => {
     const master = await masterOf(lab);
     const configured = await instances(lab, master);
+
     for (const name of names) {
       const states = JSON.stringify(await qemuStates(lab, name));
       const primary = configured.get(name)?.host ?? '';
@@ -156,21 +176,27 @@ export async function waitUntilSettled(
         return new NotYet(`${name} belongs on ${primary}, and QEMU says ${states}`);
       }
     }
+
     const { stdout } = await lab.exec(master, ['gnt-ha', 'status', '--all'], { check: false });
     return stdout.includes(`repairs: none needed\n`) || new NotYet(stdout);
   };
+
   await lab.waitFor('each guest on its primary node, and healthy', findDifference, timeoutMs, 2_000);
 }
 
-/** A live migration keeps the boot. So one boot shows that the guest was never restarted. */
+/** Asserts that all of a guest's records have the same boot ID. A live migration keeps that ID. */
 export function assertNeverRestarted(client: GuestClient, name: string): void {
   const { runs = [] } = client.verdict().guests.get(name) ?? {};
   assert.equal(new Set(runs.map(({ boot }) => boot)).size, 1, `boots of ${name}`);
 }
 
-/** A client hears four records a second. A migration pauses them for a second, or for a few on a busy machine. */
+/**
+ * The longest acceptable gap between acknowledgements. A guest sends four per second, and a migration pauses
+ * them for a second, or for a few on a busy machine.
+ */
 export const MAX_PAUSE_SECONDS = 6;
 
+/** Asserts that a guest never restarted and never paused for more than `MAX_PAUSE_SECONDS`. */
 export function assertNeverAway(client: GuestClient, name: string): void {
   assertNeverRestarted(client, name);
   const { absences = [] } = client.verdict().guests.get(name) ?? {};
@@ -203,7 +229,7 @@ export async function readStatusText(lab: Lab, host: string): Promise<string> {
   return stdout.replaceAll(/\n {9,}/g, ' ');
 }
 
-/** Waits until `readStatusText` on the master shows this, and returns that text. */
+/** Waits until `gnt-ha status` on the master matches the pattern, and returns its output. */
 export async function waitForStatus(lab: Lab, wanted: RegExp, timeoutMs = 90_000): Promise<string> {
   const ask = async (): Promise<string | NotYet> => {
     const stdout = await readStatusText(lab, await masterOf(lab));
@@ -212,14 +238,17 @@ export async function waitForStatus(lab: Lab, wanted: RegExp, timeoutMs = 90_000
   return await lab.waitFor(`${wanted} in gnt-ha status`, ask, timeoutMs, 2_000);
 }
 
-/** As cron does every five minutes. On an old master the watcher hangs, because luxid wins no vote. */
+/**
+ * Runs ganeti-watcher, as cron does every five minutes. On an old master it hangs, because luxid wins no
+ * vote.
+ */
 export async function runWatcher(lab: Lab, host: string): Promise<void> {
   await lab.exec(host, ['ganeti-watcher'], { check: false, timeoutMs: 20_000 });
 }
 
 const KERNEL = '/boot/guest-kernel';
 
-/** No guest starts on this host until `allowStarts`. Guests that run there are not disturbed. */
+/** Makes guest starts fail on the host until `allowStarts`. Running guests are not affected. */
 export async function breakStarts(lab: Lab, host: string): Promise<void> {
   await lab.exec(host, `[ ! -e ${KERNEL} ] || mv ${KERNEL} ${KERNEL}.away`);
 }

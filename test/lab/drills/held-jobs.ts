@@ -9,18 +9,24 @@ interface HeldJobs {
   readonly opcode: string;
 }
 
-const FILTER = '11111111-1111-4111-8111-111111111111';
+const FILTER_UUID = '11111111-1111-4111-8111-111111111111';
 
-/** From now on a job filter pauses each job with this opcode. */
+/** Adds a job filter that pauses every job with the opcode. */
 export async function holdJobs(lab: Lab, master: string, opcode: string): Promise<HeldJobs> {
   const predicates = JSON.stringify([['opcode', ['=', 'OP_ID', opcode]]]);
-  await lab.exec(master, ['gnt-filter', 'replace', '--action=PAUSE', `--predicates=${predicates}`, FILTER]);
+  await lab.exec(master, [
+    'gnt-filter',
+    'replace',
+    '--action=PAUSE',
+    `--predicates=${predicates}`,
+    FILTER_UUID,
+  ]);
   return { lab, master, opcode };
 }
 
 /**
- * Waits for a paused job, runs the command, and lets the job go on. The daemon is stopped meanwhile, because it would
- * cancel the job. Returns `gnt-job info` of the ended job.
+ * Waits for a paused job, runs the command, and lets the job go on. The daemon is stopped meanwhile, because
+ * it would cancel the job. Returns `gnt-job info` of the ended job.
  */
 export async function releaseWithoutDaemon(held: HeldJobs, command: readonly string[]): Promise<string> {
   const { lab, master, opcode } = held;
@@ -30,15 +36,20 @@ export async function releaseWithoutDaemon(held: HeldJobs, command: readonly str
     return job?.id ?? new NotYet(`no job with ${opcode} is queued`);
   };
   const id = await lab.waitFor('a paused job', findJob, 120_000, 1_000);
+
   await withoutDaemon(lab, master, async () => {
     await lab.exec(master, command, { timeoutMs: 90_000 });
-    await lab.exec(master, ['gnt-filter', 'delete', FILTER]);
+    await lab.exec(master, ['gnt-filter', 'delete', FILTER_UUID]);
     await lab.exec(master, ['gnt-job', 'watch', id], { check: false, timeoutMs: 60_000 });
   });
+
   return (await lab.exec(master, ['gnt-job', 'info', id])).stdout;
 }
 
-/** Stops the daemon with a signal meanwhile. The monitor is off, because it would start a new daemon. */
+/**
+ * Runs `act` while the maintenance daemon is suspended. The monitor is disabled, because it would start a new
+ * daemon.
+ */
 export async function withoutDaemon(lab: Lab, master: string, act: () => Promise<void>): Promise<void> {
   const pid = `$(cut -d' ' -f1 ${MAINTD_PID_FILE})`;
   await lab.exec(master, `pcs resource unmanage ganeti-master --monitor && sleep 2 && kill -STOP ${pid}`);

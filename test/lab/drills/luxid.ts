@@ -10,20 +10,24 @@ async function luxidAnswers(lab: Lab, host: string): Promise<boolean | NotYet> {
 }
 
 /**
- * Runs `work` in maintenance mode, where Pacemaker runs no monitors. A monitor would fail while luxid is restarting.
- * Also, only the command in `work` can then have started the daemons again.
+ * Runs `work` in maintenance mode, where Pacemaker runs no monitors. A monitor would fail while luxid is
+ * restarting. Also, only the command in `work` can then have started the daemons again.
  */
 export async function inMaintenance(lab: Lab, host: string, work: () => Promise<void>): Promise<void> {
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=true']);
   // Pacemaker must have cancelled the monitors. A degraded one can take 90 s: see docs/explanation/limits.md.
   await lab.exec(host, SETTLE, { timeoutMs: 150_000 });
+
   await work();
+
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=false']);
-  // Otherwise a monitor that was degraded never runs again.
+  // Without a cleanup, a monitor that was degraded never runs again.
   await forgetFailures(lab, host);
 }
 
-/** Runs a command that restarts luxid, and waits until a new luxid answers. `description` is for the messages. */
+/**
+ * Runs a command that restarts luxid, and waits until a new luxid answers. `description` is for the messages.
+ */
 export async function restartLuxidBy(
   lab: Lab,
   host: string,
@@ -32,8 +36,10 @@ export async function restartLuxidBy(
 ): Promise<void> {
   const pid = async (): Promise<string> =>
     (await lab.exec(host, ['cat', '/var/run/ganeti/ganeti-luxid.pid'])).stdout;
+
   const before = await pid();
   await lab.exec(host, command, { timeoutMs: 60_000, check: false });
+
   await lab.waitFor(`luxid answers after a restart ${description}`, () => luxidAnswers(lab, host), 30_000);
   assert.notEqual(await pid(), before, `luxid was restarted ${description}`);
 }
@@ -41,6 +47,7 @@ export async function restartLuxidBy(
 export const RESTART =
   "for step in 'stop ganeti-luxid' 'start ganeti-luxid'; do /usr/lib/ganeti/daemon-util $step; done";
 
+/** Restarts luxid in maintenance mode. `occasion` appears in the failure messages. */
 export async function restartLuxid(lab: Lab, host: string, occasion: string): Promise<void> {
   await inMaintenance(lab, host, () => restartLuxidBy(lab, host, RESTART, occasion));
 }

@@ -6,13 +6,15 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { builtPackage } from '../layer/build.ts';
 
-/** Our package as its next version, without compression. */
+/** Repacks our package in `folder` with a higher version and no compression, and returns its path. */
 export function packNewer(folder: string): string {
   const tree = join(folder, 'tree');
   const deb = join(folder, 'newer.deb');
   execFileSync('dpkg-deb', ['--raw-extract', builtPackage() ?? assert.fail('no package'), tree]);
+
   const control = join(tree, 'DEBIAN/control');
   writeFileSync(control, readFileSync(control, 'utf8').replace(/^Version: .*/m, '$&+1'));
+
   execFileSync('dpkg-deb', ['--build', '-Znone', tree, deb]);
   return deb;
 }

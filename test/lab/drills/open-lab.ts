@@ -14,21 +14,25 @@ import { cacheDir, hashFiles, labPaths, newHash, projectDir } from '../paths.ts'
 
 export interface ClusterKind extends Pick<UpOptions, 'realGuests' | 'blockStorage'> {
   readonly hosts: number;
-  /** The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default: pcs. */
+  /**
+   * The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default:
+   * pcs.
+   */
   readonly snippet?: 'pcs' | 'crmsh' | 'pcs-promotable' | 'setup';
-  /** False: cron runs no ganeti-watcher, not even beside real guests. */
+  /** False to keep cron from running ganeti-watcher, even with real guests. */
   readonly watcher?: false;
 }
 
-/** Each drill file has its own lab folder, so that two files can run at the same time. */
+/** Returns the lab folder of the running drill file. Each file has its own, so that two can run at once. */
 function ownFolder(): string {
   const [, file = 'drill'] = process.argv;
   return join(labPaths().dir, basename(file).replace(/\..*$/, ''));
 }
 
 /**
- * Opens a lab without resources in the folder of this drill file. By default cron runs ganeti-watcher only beside real
- * guests. The other drills count jobs, or keep a daemon stopped, and the watcher would come at a random moment.
+ * Opens a lab without resources in the folder of this drill file. By default cron runs ganeti-watcher only
+ * beside real guests. The other drills count jobs, or keep a daemon stopped, and the watcher would come at a
+ * random moment.
  */
 export async function openOwnLab(
   hosts: number,
@@ -42,9 +46,11 @@ export async function openOwnLab(
       `a lab is up in ${dir}: \`LAB_DIR=${dir} npm run lab -- down\` first, or set another LAB_DIR`,
     );
   }
+
   // A killed run may have left disks, and the new lab would use them.
   await closeLab(old);
   if (snapshot !== undefined) await runCommand(['cp', '--archive', `${snapshot}/.`, dir]);
+
   try {
     return await openLab({ watcher: options.realGuests ?? false, ...options, hosts, dir, tied: true });
   } catch (error) {
@@ -54,8 +60,8 @@ export async function openOwnLab(
 }
 
 /**
- * Opens a lab whose resources run, with h1 as the master. Only `npm run drills` uses snapshots, because making one
- * takes longer than a single lab gains.
+ * Opens a lab whose resources run, with h1 as the master. Only `npm run drills` uses snapshots, because
+ * making one takes longer than a single lab gains.
  */
 export async function openCluster(kind: ClusterKind): Promise<Lab> {
   const { hosts, snippet = 'pcs', ...options } = kind;
@@ -63,13 +69,16 @@ export async function openCluster(kind: ClusterKind): Promise<Lab> {
   if (!isCommon || process.env.DRILL_SNAPSHOTS !== '1') {
     return await prepare(await openOwnLab(hosts, options), (lab) => configure(lab, snippet));
   }
-  return await prepare(await openOwnLab(hosts, options, await findSnapshot(kind)), async (lab) => {
+
+  return await prepare(await openOwnLab(hosts, options, await ensureSnapshot(kind)), async (lab) => {
     await lab.exec('h1', [...DEADTIME, '--delete']);
     await waitForResources(lab);
   });
 }
 
-/** Returns the lab. If `work` fails, the evidence is saved and the lab is closed. */
+/**
+ * Runs `work` on a new lab and returns the lab. If `work` fails, the evidence is saved and the lab is closed.
+ */
 export async function prepare(lab: Lab, work: (lab: Lab) => Promise<void>): Promise<Lab> {
   try {
     await work(lab);
@@ -91,10 +100,10 @@ async function configure(lab: Lab, snippet: NonNullable<ClusterKind['snippet']>)
   }
 }
 
-/** By default a cluster idles for 20 s after its start. */
+/** The command that changes how long a cluster idles after its start. The default is 20 s. */
 const DEADTIME = ['crm_attribute', '--name', 'dc-deadtime'];
 
-/** What shapes the disks, beside the packages. */
+/** The sources that determine the contents of a snapshot, besides the packages. */
 const SOURCES = [
   'host',
   'guests',
@@ -108,7 +117,7 @@ const SOURCES = [
 ];
 
 /** Returns a folder with the disks of this kind of cluster, and makes it if necessary. */
-async function findSnapshot(kind: ClusterKind): Promise<string> {
+async function ensureSnapshot(kind: ClusterKind): Promise<string> {
   const { hosts, snippet = 'pcs', realGuests = false, blockStorage = false } = kind;
   const name = `${snippet}${realGuests ? '-guests' : ''}${blockStorage ? '-drbd' : ''}`;
   const key = hashFiles(newHash(), SOURCES)
@@ -117,16 +126,19 @@ async function findSnapshot(kind: ClusterKind): Promise<string> {
     .update(readFileSync(join(projectDir, 'docs/how-to/drbd.md')));
   const parent = join(cacheDir, 'clusters', name);
   const dir = join(parent, key.digest('hex').slice(0, 16));
+
   await withLock(`${parent}.lock`, async () => {
     if (existsSync(dir)) return;
     mkdirSync(parent, { recursive: true });
     removeStale(parent, 1);
+
     const lab = await openOwnLab(hosts, { realGuests, blockStorage, watcher: true });
     await prepare(lab, async () => {
       await configure(lab, snippet);
       await shutDown(lab);
     });
     await closeLab(lab, { keep: true });
+
     const unfinished = join(parent, `${UNFINISHED_PREFIX}disks`);
     mkdirSync(unfinished);
     await runCommand(['cp', '--archive', '--parents', 'disks', 'run/config.json', unfinished], {
@@ -134,16 +146,19 @@ async function findSnapshot(kind: ClusterKind): Promise<string> {
     });
     renameSync(unfinished, dir);
   });
+
   return markUsed(dir);
 }
 
-/** The master stops last, so that it keeps its role. */
+/** Shuts all hosts down and clears their logs. The master stops last, so that it keeps its role. */
 async function shutDown(lab: Lab): Promise<void> {
   await lab.exec('h1', [...DEADTIME, '--update', '4s']);
+
   const stop = (host: string) => lab.exec(host, 'systemctl stop pacemaker', { timeoutMs: 90_000 });
   await Promise.all(lab.hosts.slice(1).map(stop));
   await stop('h1');
   await Promise.all(lab.hosts.map((host) => lab.shutdown(host)));
+
   for (const host of lab.hosts) {
     const logs = join(lab.paths.disks, host, 'upper/var/log');
     for (const log of ['journal', 'pacemaker/pacemaker.log']) rmSync(join(logs, log), { recursive: true });

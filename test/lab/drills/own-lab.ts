@@ -3,7 +3,9 @@
 import { after, afterEach, type TestContext, test } from 'node:test';
 import { closeLab, type Lab } from '../lab.ts';
 
-/** Node documents `passed`, but its types lack it. */
+/**
+ * Saves the lab's evidence unless the test passed. Node.js documents `passed`, but its types lack the field.
+ */
 async function saveEvidence(lab: Lab, t: TestContext & { readonly passed?: boolean }): Promise<void> {
   if (t.passed !== true) t.diagnostic(`evidence in ${await lab.collect(t.name)}`);
 }
@@ -22,7 +24,10 @@ export function testInLab(
   });
 }
 
-/** For the lab that a `before` hook has opened for all tests of a file or suite. */
+/**
+ * Registers hooks that save evidence after each failure and finally close the lab that a `before` hook
+ * opened.
+ */
 export function closeAfterTests(getLab: () => Lab): void {
   afterEach((t) => saveEvidence(getLab(), t as TestContext));
   after(() => closeLab(getLab()));

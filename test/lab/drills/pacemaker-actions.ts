@@ -1,7 +1,9 @@
-// Reads what Pacemaker did with our resources, from the pacemaker.log of a drill or from the log of a scenario.
+// Reads what Pacemaker did with our resources, from the pacemaker.log of a drill or from the log of a
+// scenario.
 
 import type { LogLine } from '../../simulator/world/world.ts';
 
+/** The result of one action of a resource agent. */
 export interface Action {
   readonly at: number;
   readonly host: string;
@@ -13,58 +15,72 @@ export interface Action {
   readonly reason: string | undefined;
 }
 
-/** Fencing has cut the power of a host. */
+/** A power cut caused by fencing. */
 export interface PowerCut {
   readonly at: number;
   readonly host: string;
 }
 
-/** Success, promoted, and both in their degraded form, which is a success with a reason. */
-const FINE: readonly (number | undefined)[] = [0, 8, 190, 191];
+/** The successful OCF exit codes: success, promoted, and the degraded form of each. */
+const SUCCESS_CODES: readonly (number | undefined)[] = [0, 8, 190, 191];
 
+/** Whether an action succeeded. A probe may also report "not running" (7). */
 export function isFine({ action, code }: Pick<Action, 'action' | 'code'>): boolean {
-  return FINE.includes(code) || (action === 'probe' && code === 7);
+  return SUCCESS_CODES.includes(code) || (action === 'probe' && code === 7);
 }
 
-const LOGGED =
+const RESULT_LINE =
   /^(\w+ +\d+ [\d:.]+) .*\t(\w+): Result of (\w+) operation for (ganeti-\w+)(?::\d+)? on (\S+): (.*)/;
 
 /**
- * Reads the results of our resources in a pacemaker.log. It uses exit codes, because each Pacemaker version has other
- * words for the results. The log has local time without a year, so the year comes from `sinceMs`.
+ * Reads the results of our resources in a pacemaker.log. It uses exit codes, because each Pacemaker version
+ * has other words for the results. The log has local time without a year, so the year comes from `sinceMs`.
  */
 export function resultsInLog(lines: readonly string[], sinceMs: number): readonly Action[] {
-  return lines.flatMap((line) => {
-    const [, stamp = '', level, action = '', resource = '', host = '', result = ''] = LOGGED.exec(line) ?? [];
-    // Pacemaker logs only one result with level `info`: a recurring monitor that was cancelled, as before each stop.
-    if (resource === '' || level === 'info') return [];
-    const code = / rc=(\d+)$/.exec(result)?.[1];
-    const at = timestampOf(stamp, sinceMs);
-    return [
-      { at, host, resource, action, code: code === undefined ? code : Number(code), reason: gnh(result) },
-    ];
-  });
+  const results: Action[] = [];
+  for (const line of lines) {
+    const [, stamp = '', level, action = '', resource = '', host = '', result = ''] =
+      RESULT_LINE.exec(line) ?? [];
+    // The only result at level `info` is the cancellation of a recurring monitor, as before each stop.
+    if (resource === '' || level === 'info') continue;
+
+    const digits = / rc=(\d+)$/.exec(result)?.[1];
+    const code = digits === undefined ? undefined : Number(digits);
+    results.push({
+      at: parseTimestamp(stamp, sinceMs),
+      host,
+      resource,
+      action,
+      code,
+      reason: findReasonCode(result),
+    });
+  }
+  return results;
 }
 
-/** Returns only actions that a scenario logs, too. It logs no probes and no notifications. */
+/**
+ * Returns the actions in a pacemaker.log that a scenario also logs, which excludes probes and notifications.
+ */
 export function actionsInLog(lines: readonly string[], sinceMs: number): readonly Action[] {
   const compared = ['start', 'stop', 'promote', 'demote', 'monitor'];
   return resultsInLog(lines, sinceMs).filter(({ action }) => compared.includes(action));
 }
 
-function timestampOf(stamp: string, sinceMs: number): number {
+function parseTimestamp(stamp: string, sinceMs: number): number {
   const [month = '', day = '', time = ''] = stamp.split(/ +/);
   const inYear = (year: number): number => Date.parse(`${day} ${month} ${year} ${time}`);
   const year = new Date(sinceMs).getUTCFullYear();
   const atMs = inYear(year);
-  // The log lines are from after the start of the drill. If a time seems to be much older, a new year has begun.
+
+  // The log lines are from after the start of the drill. If a time seems to be much older, a new year has
+  // begun.
   return atMs < sinceMs - 86_400_000 ? inYear(year + 1) : atMs;
 }
 
 const SUCCESS_LINE = /^pacemaker: (ganeti-\w+) (started|stopped|promoted|demoted)$/;
-const DEGRADED = /^pacemaker: (ganeti-\w+) degraded: (.*)/;
-const FAILED = /^pacemaker: (ganeti-\w+) (start|stop|promote|demote|monitor) failed: (\d+)(.*)/;
-const ENDED: Readonly<Record<string, string>> = {
+const DEGRADED_LINE = /^pacemaker: (ganeti-\w+) degraded: (.*)/;
+const FAILURE_LINE = /^pacemaker: (ganeti-\w+) (start|stop|promote|demote|monitor) failed: (\d+)(.*)/;
+const ACTION_BY_RESULT: Readonly<Record<string, string>> = {
   started: 'start',
   stopped: 'stop',
   promoted: 'promote',
@@ -72,32 +88,53 @@ const ENDED: Readonly<Record<string, string>> = {
 };
 
 /**
- * Reads the log of a scenario from the time when the cluster was up. The simulator does not log successful monitors.
+ * Reads the log of a scenario from the time when the cluster was up. The simulator does not log successful
+ * monitors.
  */
 export function actionsInScenario(lines: readonly LogLine[]): readonly Action[] {
-  return lines.flatMap(({ ms: at, host = '', text }) => {
-    const [, resource, ended = ''] = SUCCESS_LINE.exec(text) ?? [];
-    const action = ENDED[ended];
-    if (resource !== undefined && action !== undefined) {
-      return [{ at, host, resource, action, code: 0, reason: undefined }];
-    }
-    const [, sick, degradedReason = ''] = DEGRADED.exec(text) ?? [];
-    if (sick !== undefined) {
-      return [{ at, host, resource: sick, action: 'monitor', code: 190, reason: gnh(degradedReason) }];
-    }
-    const [, broken, failedAction = '', code, reason = ''] = FAILED.exec(text) ?? [];
-    if (broken === undefined) return [];
-    return [{ at, host, resource: broken, action: failedAction, code: Number(code), reason: gnh(reason) }];
-  });
+  return lines.map(parseScenarioAction).filter((action) => action !== undefined);
+}
+
+function parseScenarioAction({ ms: at, host = '', text }: LogLine): Action | undefined {
+  const [, resource, ended = ''] = SUCCESS_LINE.exec(text) ?? [];
+  const action = ACTION_BY_RESULT[ended];
+  if (resource !== undefined && action !== undefined) {
+    return { at, host, resource, action, code: 0, reason: undefined };
+  }
+
+  const [, degraded, degradedReason = ''] = DEGRADED_LINE.exec(text) ?? [];
+  if (degraded !== undefined) {
+    return {
+      at,
+      host,
+      resource: degraded,
+      action: 'monitor',
+      code: 190,
+      reason: findReasonCode(degradedReason),
+    };
+  }
+
+  const [, failed, failedAction = '', code, reason = ''] = FAILURE_LINE.exec(text) ?? [];
+  if (failed === undefined) return undefined;
+  return {
+    at,
+    host,
+    resource: failed,
+    action: failedAction,
+    code: Number(code),
+    reason: findReasonCode(reason),
+  };
 }
 
 export function powerCutsInScenario(lines: readonly LogLine[]): readonly PowerCut[] {
-  return lines.flatMap(({ ms: at, text }) => {
+  const cuts: PowerCut[] = [];
+  for (const { ms: at, text } of lines) {
     const host = /^fencing: (?:off|reboot) (\S+) done$/.exec(text)?.[1];
-    return host === undefined ? [] : [{ at, host }];
-  });
+    if (host !== undefined) cuts.push({ at, host });
+  }
+  return cuts;
 }
 
-function gnh(text: string): string | undefined {
+function findReasonCode(text: string): string | undefined {
   return /\bGNH\d{3}\b/.exec(text)?.[0];
 }

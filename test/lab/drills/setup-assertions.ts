@@ -1,4 +1,5 @@
-// What a cluster promises after its setup: `gnt-ha check` finds nothing, and instances survive their node.
+// Asserts what a cluster guarantees after setup: `gnt-ha check` finds nothing, and instances survive their
+// node.
 
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
@@ -12,6 +13,7 @@ import { fullName, shortName } from '../network.ts';
 import { ranTwice, runsOn } from '../running.ts';
 import { waitForOffline } from '../timeline.ts';
 
+/** Runs `gnt-ha check` on h1, asserts that its exit code matches its report, and returns the report. */
 export async function check(
   lab: Lab,
   ...words: readonly string[]
@@ -20,21 +22,29 @@ export async function check(
     check: false,
     timeoutMs: 90_000,
   });
+
   const report = v.parse(CHECK_SHAPE, JSON.parse(stdout));
   assert.equal(code, HEALTH_STATES.indexOf(report.status));
   return report;
 }
 
-/** The lab has one network, and most labs have no mail server. The snippets make no fencing levels. */
+/**
+ * The lab's known weaknesses: it has one network, usually no mail server, and the snippets create no fencing
+ * levels.
+ */
 const WEAKNESSES = ['single-link', 'bmc-only', 'no-notifications', 'no-fencing-wait'];
 
 const ACCEPTED = WEAKNESSES.map((weakness) => ACCEPT_PREFIX + weakness);
 
-/** The first call may run setup. Make it before a fault, if setup could repair that fault and so hide a bug. */
+/**
+ * Makes `gnt-ha check` accept the lab's weaknesses. The first call may run setup, so it must come before any
+ * fault that setup could repair, which would hide a bug.
+ */
 export async function acceptWeaknesses(lab: Lab): Promise<void> {
   const tags = (await lab.exec('h1', 'cat /var/lib/ganeti/ssconf_cluster_tags')).stdout.split('\n');
   if (ACCEPTED.some((tag) => !tags.includes(tag))) {
-    // After a setup, a tag that is added by hand would be drift. Setup's own check may come too early to pass.
+    // After a setup, a tag that is added by hand would be drift. Setup's own check may come too early to
+    // pass.
     const bySetup = `gnt-ha setup --yes --set accept+=${WEAKNESSES.join()} | grep ^Done`;
     const script = `if [ -e ${SETUP_RECORD} ]; then ${bySetup}; else gnt-cluster add-tags ${ACCEPTED.join(' ')}; fi`;
     await lab.exec(await masterOf(lab), script, { timeoutMs: 240_000 });
@@ -56,7 +66,7 @@ export async function waitUntilReady(lab: Lab): Promise<void> {
   );
 }
 
-/** Waits until the question has this answer, because Pacemaker and Ganeti need a moment. Returns the whole check. */
+/** Waits until the check `id` has the wanted status, and returns the whole report. */
 export async function waitForLine(lab: Lab, id: string, wanted: CheckStatus): ReturnType<typeof check> {
   const ask = async () => {
     const report = await check(lab);
@@ -66,10 +76,10 @@ export async function waitForLine(lab: Lab, id: string, wanted: CheckStatus): Re
   return await lab.waitFor(`${id}: ${wanted}`, ask, 90_000, 500);
 }
 
-/** What `gnt-ha setup` says if it has nothing to do. */
+/** Matches the output of `gnt-ha setup` when it has nothing to do. */
 export const IS_SET_UP = /Everything is set up/;
 
-/** Ganeti's own tag. Without it no instance is moved. */
+/** Ganeti's autorepair tag that allows failovers. Without it no instance is moved. */
 export const MAY_FAIL_OVER = 'ganeti:watcher:autorepair:failover';
 
 /** Waits until the instance runs on another host, where Ganeti has it. `sinceSeconds`: when `dead` died. */
@@ -84,44 +94,66 @@ export async function waitUntilMoved(
     () => runsOn(lab, name).some((host) => host !== dead),
     120_000,
   );
+
   assert.deepEqual(runsOn(lab, name), [(await instances(lab)).get(name)?.host]);
   assert.deepEqual(ranTwice(lab, sinceSeconds), [], 'instances that ran on two hosts at once');
 }
 
-/** Kills the hosts. Then everything must happen that `gnt-ha check --fail` has said, and no other instance may move. */
+/**
+ * Kills the hosts, and asserts that the prediction of `gnt-ha check --fail` comes true and no other instance
+ * moves.
+ */
 export async function killAsPredicted(lab: Lab, victims: readonly string[]): Promise<void> {
   const { prediction = assert.fail('no prediction') } = await check(lab, '--fail', ...victims);
   const predicted = prediction.instances ?? assert.fail('the instances are not known');
   const before = await instances(lab);
+
   const sinceSeconds = Date.now() / 1_000;
   await Promise.all(victims.map((host) => lab.kill(host)));
   for (const host of victims) await waitForOffline(lab, host, sinceSeconds, 150_000);
+
   const master = await masterOf(lab);
   assert.equal(fullName(master), prediction.master);
   for (const { node, fencedBy, isMarkedOffline } of prediction.nodes) {
-    const { stdout } = await lab.exec(
-      master,
-      `stonith_admin --history ${shortName(node)} --verbose --output-as=xml`,
-    );
-    const events = [...stdout.matchAll(/status="success"[^>]* delegate="(\w+)" completed="([^"]+)"/g)];
-    const [, delegate = ''] =
-      events.toSorted(([, , first = ''], [, , second = '']) => first.localeCompare(second)).at(-1) ?? [];
-    assert.ok(fencedBy.includes(fullName(delegate)), `${node} was fenced by ${delegate}: ${stdout}`);
+    await assertLastFencedBy(lab, master, node, fencedBy);
     assert.ok(isMarkedOffline, node);
   }
+
   const expected = new Map([...before].map(([name, { host }]) => [name, host]));
   for (const { instance, from, to } of predicted) {
     if (to === null) continue;
     await waitUntilMoved(lab, shortName(instance), shortName(from), sinceSeconds);
     expected.set(shortName(instance), shortName(to));
   }
+
   const after = await instances(lab);
   assert.deepEqual(new Map([...after].map(([name, { host }]) => [name, host])), expected);
+
   const left = [...after.values()].filter(({ host, admin }) => admin === 'up' && victims.includes(host));
-  const named = predicted.flatMap(({ instance, to }) => (to === null ? [shortName(instance)] : []));
+  const named = predicted.filter(({ to }) => to === null).map(({ instance }) => shortName(instance));
   assert.deepEqual(left.map(({ name }) => name).sort(), named.sort(), 'the instances that stay down');
 }
 
+/** Asserts that one of the nodes in `fencedBy` carried out the last successful fencing of `node`. */
+async function assertLastFencedBy(
+  lab: Lab,
+  master: string,
+  node: string,
+  fencedBy: readonly string[],
+): Promise<void> {
+  const { stdout } = await lab.exec(
+    master,
+    `stonith_admin --history ${shortName(node)} --verbose --output-as=xml`,
+  );
+  const fencings = [...stdout.matchAll(/status="success"[^>]* delegate="(\w+)" completed="([^"]+)"/g)]
+    .map(([, delegate = '', completed = '']) => ({ delegate, completed }))
+    .sort((a, b) => a.completed.localeCompare(b.completed));
+
+  const delegate = fencings.at(-1)?.delegate ?? '';
+  assert.ok(fencedBy.includes(fullName(delegate)), `${node} was fenced by ${delegate}: ${stdout}`);
+}
+
+/** Runs `gnt-ha status` on a host, and returns its validated JSON output. */
 export async function readStatus(
   lab: Lab,
   host = 'h1',

@@ -11,6 +11,7 @@ export function createSteps(): Step {
   return (title, run) => {
     test(title, async (t) => {
       if (failed !== undefined) return t.skip(`"${failed}" has failed`);
+
       failed = title;
       await run(t);
       failed = undefined;

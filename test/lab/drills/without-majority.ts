@@ -4,10 +4,12 @@ import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { commandsOf, snippetText } from '../snippet.ts';
 
+/** Runs the documented commands that let `survivor` continue without the `dead` nodes. */
 export async function runWithoutMajority(lab: Lab, survivor: string, dead: readonly string[]): Promise<void> {
   const commands = commandsOf(snippetText('no-majority').replaceAll('node2 node3', dead.join(' ')));
   await lab.exec(survivor, commands.slice(0, -1).join(' && '), { timeoutMs: 400_000 });
-  // The guide asks for a repetition after this one refusal.
+
+  // The guide says to repeat the last command if it is refused because ganeti-node is not running.
   const confirm = async () => {
     const result = await lab.exec(survivor, `${commands.at(-1)} --yes`, { check: false, timeoutMs: 400_000 });
     return result.stderr.includes('not running ganeti-node') ? new NotYet(result.stderr) : result;

@@ -1,4 +1,5 @@
-// For drills on hosts without pcs and crmsh. They wait for `gnt-ha status`, and clean nothing up behind the product.
+// Helpers for drills on hosts without pcs and crmsh. They rely on `gnt-ha status`, and never clean up after
+// ganeti-ha.
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -10,7 +11,10 @@ import { checkHistory, type Expected, markNow } from './invariants.ts';
 import { openOwnLab } from './open-lab.ts';
 import { readStatus } from './setup-assertions.ts';
 
-/** Ganeti runs, and Pacemaker does not. No watcher starts a daemon that the product has forgotten. */
+/**
+ * Opens a lab with Ganeti but no Pacemaker cluster. ganeti-watcher is off, so it cannot start a daemon that
+ * ganeti-ha forgot.
+ */
 export async function openLabWithoutPcs(hosts: number): Promise<Lab> {
   const lab = await openOwnLab(hosts);
   await forgetPacemaker(lab);
@@ -18,7 +22,7 @@ export async function openLabWithoutPcs(hosts: number): Promise<Lab> {
   return lab;
 }
 
-/** Returns all that the script prints. */
+/** Runs a script, asserts its exit code, and returns its stdout and stderr. */
 export async function run(lab: Lab, host: string, script: string, expected = 0): Promise<string> {
   const options = { check: false, env: { DEBIAN_FRONTEND: 'noninteractive' }, timeoutMs: 240_000 };
   const { code, stdout, stderr } = await lab.exec(host, script, options);
@@ -29,6 +33,7 @@ export async function run(lab: Lab, host: string, script: string, expected = 0):
 /** Runs a command of Ganeti, and waits for the setup that its hook starts. */
 export async function changeNodes(lab: Lab, master: string, command: string): Promise<void> {
   assert.match(await run(lab, master, `rm -f ${SETUP_LOG}; ${command}`), /Pacemaker is being updated/);
+
   const hasEnded = async (): Promise<string | NotYet> => {
     const log = await run(lab, master, `cat ${SETUP_LOG}`);
     return /^Done|Nothing was changed|same command again/m.test(log) ? log : new NotYet(log);
@@ -43,11 +48,15 @@ export async function waitForHealth(lab: Lab, hosts: readonly string[]): Promise
     const { health, isActing, summary, problems } = await readStatus(lab, master);
     return (health === 'ok' && !isActing) || new NotYet(JSON.stringify({ summary, problems }));
   };
+
   await lab.waitFor('gnt-ha status says OK', isHealthy, 120_000, 2_000);
   assert.deepEqual(await lab.membersOnline(master), hosts);
 }
 
-/** Defines steps that build on each other. Unless a step returns another expectation, nothing is fenced and nothing fails. */
+/**
+ * Defines steps that build on each other. Unless a step returns another expectation, nothing is fenced and
+ * nothing fails.
+ */
 export function stepsOn(getLab: () => Lab) {
   return (title: string, act: (t: TestContext) => Promise<Expected | undefined>): void => {
     test(title, async (t) => {

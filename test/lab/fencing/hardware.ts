@@ -12,31 +12,35 @@ async function runWithFile(lab: Lab, script: string, name: string): Promise<void
   await Promise.all(lab.hosts.map((host) => lab.exec(host, script, { input })));
 }
 
-/** Also for later boots. A virtual machine has a watchdog already. */
+/** Gives each host a watchdog that persists across boots. A virtual machine already has one. */
 export async function addWatchdogs(lab: Lab): Promise<void> {
   if (!isVagrant) await runWithFile(lab, 'bash', 'add-watchdog.sh');
 }
 
-/** Each host hN then reports the BMC address 10.0.9.N, so setup refuses the addresses of `setupCommand`. */
+/** Makes each host hN report the BMC address 10.0.9.N. Setup then refuses the addresses of `setupCommand`. */
 export async function addBmcInterfaces(lab: Lab): Promise<void> {
   await runWithFile(lab, 'bash', 'add-bmc-interface.sh');
 }
 
-/** Returns the options of `gnt-ha setup` for two power strips. Each host has a cord in each. */
+/** Adds two power strips that both feed every host, and returns their options for `gnt-ha setup`. */
 export async function addPowerStrips(lab: Lab): Promise<string> {
   await runWithFile(lab, 'cd /usr/sbin && cat >fence_strip && chmod 755 fence_strip', 'fence_strip');
   await lab.exec('h1', 'echo strip-secret >/root/strip');
+
   const plugs = lab.hosts.map((host) => `nodes.${host}=192.0.2.201/${host}.1+192.0.2.202/${host}.2`);
   return ['agent=strip', 'password-file=/root/strip', ...plugs]
     .map((pair) => `--set fencing.devices.1.${pair}`)
     .join(' ');
 }
 
-/** Debian 12 has all fence agents in one package, Debian 13 has a package for each. */
+/**
+ * The apt pattern for the Redfish agent. Debian 12 has all fence agents in one package, Debian 13 has one for
+ * each.
+ */
 export const REDFISH_PACKAGE =
   '?or(?exact-name(fence-agents-redfish),?narrow(?exact-name(fence-agents),?version(^4.12)))';
 
-/** The stand-ins for all hosts run on h1, so only the others can be fenced with them. */
+/** Returns the address of a host's Redfish stand-in. All stand-ins run on h1, so they cannot fence h1. */
 export function redfishAddress(host: string): string {
   return `${hostAddress('h1')}:${8440 + hostNumber(host)}`;
 }
@@ -44,6 +48,7 @@ export function redfishAddress(host: string): string {
 /** Gives each BMC a stand-in for Redfish. `logins`: USER:PASSWORD, by host. */
 export async function addRedfish(lab: Lab, logins: Readonly<Record<string, string>>): Promise<void> {
   await runWithFile(lab, 'cat >/root/redfish-bmc', 'redfish-bmc');
+
   for (const [host, input] of Object.entries(logins)) {
     const [address, port] = redfishAddress(host).split(':');
     const start = `cat >/root/redfish-${host}; systemd-run python3 /root/redfish-bmc ${host} ${port}`;
@@ -60,7 +65,11 @@ export async function makeQuorumHost(lab: Lab, host: string): Promise<void> {
   await lab.exec('h1', `ssh-keyscan ${fullName(host)} >>/root/.ssh/known_hosts`);
 }
 
-/** A pulled plug: the host dies, and its BMC answers no more. `lab.bmc({ dead: [] })` ends that. False if it was off. */
+/**
+ * Cuts the power of a host and its BMC. The BMC stays silent until the lab's list of `dead` BMCs is cleared.
+ *
+ * @returns False if the host was already off.
+ */
 export async function pullPlug(lab: Lab, host: string): Promise<boolean> {
   await lab.bmc({ dead: [host] });
   return await lab.kill(host);

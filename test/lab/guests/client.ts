@@ -11,11 +11,11 @@ import { decideVerdict, type Observation, type Verdict } from './verdict.ts';
 export interface HearingOptions {
   /** The host that must have written the record. Default: any. */
   readonly on?: string;
-  /** Default: 120 s. */
+  /** The time after which the wait fails. Default: 120 s. */
   readonly timeoutMs?: number;
 }
 
-/** The client knows only what happens from now on. A lab may have several clients. */
+/** Returns a client that sees the guests' reports from now on. A lab may have several clients. */
 export function listenToGuests(lab: Lab): GuestClient {
   return new GuestClient(lab, 'now');
 }
@@ -29,6 +29,7 @@ export class GuestClient {
 
   constructor(lab: Lab, since: 'now' | 'first report') {
     if (!lab.hasRealGuests) throw new Error('this lab has no real guests: open it with `realGuests`');
+
     this.#lab = lab;
     this.#file = openSync(reportsFile(lab.paths), 'r');
     this.#offset = since === 'now' ? fstatSync(this.#file).size : 0;
@@ -39,30 +40,34 @@ export class GuestClient {
   async waitUntilHeard(name: string, options: HearingOptions = {}): Promise<string> {
     const { on, timeoutMs = 120_000 } = options;
     const known = this.#readReports().length;
+
     const findWriter = (): string | NotYet => {
-      const news = this.#readReports()
+      const newReports = this.#readReports()
         .slice(known)
         .filter(({ record }) => record.guest === name);
       const heard = new Set(
-        news.filter(({ kind }) => kind === 'acknowledged').map(({ record }) => record.text),
+        newReports.filter(({ kind }) => kind === 'acknowledged').map(({ record }) => record.text),
       );
-      const written = news.filter((report) => report.kind === 'written');
+
+      const written = newReports.filter((report) => report.kind === 'written');
       const wanted = written.findLast(
         ({ record, copy }) => heard.has(record.text) && copy.host === (on ?? copy.host),
       );
+
       const writers = [...new Set(written.map(({ copy }) => copy.host))].join(' ');
       return wanted?.copy.host ?? new NotYet(`${heard.size} acknowledgements, written on [${writers}]`);
     };
+
     return await this.#lab.waitFor(`${name} heard on ${on ?? 'any host'}`, findWriter, timeoutMs);
   }
 
-  /** Covers the time since `listenToGuests`. The guests may go on writing. */
+  /** Compares the reports since the client started with the guests' disks. The guests may keep writing. */
   verdict(): Verdict {
     const { length, ...heard } = this.#listHeard();
     return decideVerdict({ ...heard, disks: readDisks(this.#lab, length) });
   }
 
-  /** Like `verdict`, for one guest on DRBD. It reads the copy on this host, not that on the primary node. */
+  /** Returns the verdict for one DRBD guest, judged by the copy of its disk on the given host. */
   verdictOnCopy(host: string, name: string): Verdict {
     const { length, ...heard } = this.#listHeard();
     const disks = new Map([[name, readCopy(this.#lab, host, name, length) ?? Buffer.alloc(0)]]);
@@ -70,7 +75,7 @@ export class GuestClient {
     return decideVerdict({ ...heard, reports, disks });
   }
 
-  /** `length`: how many bytes of a disk these records fill. */
+  /** Returns the reports so far, and in `length` the number of disk bytes that their records fill. */
   #listHeard(): Omit<Observation, 'disks'> & { readonly length: number } {
     const untilSeconds = Date.now() / 1000;
     const reports = [...this.#readReports()];
@@ -82,15 +87,17 @@ export class GuestClient {
     closeSync(this.#file);
   }
 
-  /** Reads only the new lines, so that a wait stays cheap after an hour. */
+  /** Returns all reports. Only new lines are parsed, so that polling stays cheap in a long run. */
   #readReports(): readonly Report[] {
     const bytes = readBytes(
       reportsFile(this.#lab.paths),
       this.#offset,
       fstatSync(this.#file).size - this.#offset,
     );
+
     const completeLength = bytes.lastIndexOf('\n') + 1;
     this.#offset += completeLength;
+
     for (const line of bytes.toString('utf8', 0, completeLength).split('\n')) {
       // The first line may have been half written when the client began.
       if (line.startsWith('{"kind"')) this.#reports.push(JSON.parse(line) as Report);

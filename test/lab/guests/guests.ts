@@ -19,8 +19,8 @@ export {
 export type NewGuest = Pick<NewInstance, 'name' | 'host' | 'secondary' | 'tags'>;
 
 /**
- * Creates and starts all guests at the same time. Returns when each is heard. A guest with a `secondary` is on DRBD,
- * any other on shared storage.
+ * Creates and starts all guests at the same time. Returns when each is heard. A guest with a `secondary` is
+ * on DRBD, any other on shared storage.
  */
 export async function addGuests(lab: Lab, guests: readonly NewGuest[]): Promise<void> {
   const client = listenToGuests(lab);
@@ -35,20 +35,23 @@ export async function addGuests(lab: Lab, guests: readonly NewGuest[]): Promise<
   }
 }
 
-/** Makes a live migration last about 20 s, so that a drill can hit it. With less downtime it may never finish. */
+/**
+ * Makes a live migration last about 20 s, so that a drill can hit it. With less downtime it may never finish.
+ */
 export async function slowMigrations(lab: Lab): Promise<void> {
   const parameters = '--hypervisor-parameters=kvm:migration_bandwidth=5,migration_downtime=500';
   await lab.exec(await masterOf(lab), ['gnt-cluster', 'modify', parameters], { timeoutMs: 60_000 });
 }
 
-/** The guest switches itself off, as if its user had typed `poweroff`. Returns when it runs nowhere. */
+/** Makes a guest power itself off, as if its user had typed `poweroff`, and waits until it runs nowhere. */
 export async function shutDownFromInside(lab: Lab, name: string): Promise<void> {
-  // If ganeti-kvmd has missed the guest, the next pass of the maintenance daemon mends that.
+  // If ganeti-kvmd has missed the guest, the next pass of the maintenance daemon makes it connect.
   for (const host of Object.keys(await qemuStates(lab, name))) {
     const count = `grep -c '/${name}[.][^/]*kvmd$' /proc/net/unix`;
     const isWatched = async () => Number((await lab.exec(host, count)).stdout) > 1;
     await lab.waitFor(`ganeti-kvmd connected to ${name}`, isWatched, 20_000);
   }
+
   const isOff = async (): Promise<true | NotYet> => {
     const states = await qemuStates(lab, name);
     if (Object.values(states).every((status) => status === 'shutdown')) return true;

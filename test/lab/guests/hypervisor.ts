@@ -12,15 +12,19 @@ const PARAMETERS = [
   'vhost_net=false',
 ];
 
-/** The snapshot has the hypervisor `fake`. So one snapshot serves labs with and without real guests. */
+/**
+ * Switches the cluster to `kvm`. The snapshot uses `fake`, so that it serves labs with and without real
+ * guests.
+ */
 export async function switchToKvm(lab: Lab): Promise<void> {
   const { stdout } = await lab.exec('h1', ['cat', '/var/lib/ganeti/ssconf_hypervisor_list']);
   if (stdout.trim() === 'kvm') return;
+
   const settings = ['--enabled-hypervisors=kvm', `--hypervisor-parameters=kvm:${PARAMETERS.join(',')}`];
   await lab.exec('h1', ['gnt-cluster', 'modify', ...settings], { timeoutMs: 60_000 });
 }
 
-/** These save seconds of an emulated boot, or keep it from failing on a busy machine. */
+/** Kernel arguments that shorten an emulated boot, or keep it from failing on a busy machine. */
 const QUICK_BOOT = [
   'quiet mitigations=off no_timer_check cryptomgr.notests ipv6.disable=1',
   'initcall_blacklist=jent_mod_init,load_system_certificate_list,trace_eval_init,tracer_init_tracefs',

@@ -16,24 +16,27 @@ interface QmpAnswer {
 
 const ANSWER_TIMEOUT_MS = 3_000;
 
-const SOCKETS = '/run/lab-qemu';
+const SOCKET_DIR = '/run/lab-qemu';
 
 /**
- * Returns QEMU's status on each host that has a process for the guest. Examples: running, inmigrate, postmigrate,
- * shutdown. A process that does not answer, as on a frozen host, has `no-answer`.
+ * Returns QEMU's status on each host that has a process for the guest. Examples: running, inmigrate,
+ * postmigrate, shutdown. A process that does not answer, as on a frozen host, has `no-answer`.
  */
 export async function qemuStates(lab: Lab, name: string): Promise<Readonly<Record<string, string>>> {
   const states = await Promise.all(
     lab.hosts.map(async (host) => {
       const socket = (await findSockets(lab, host)).get(name);
-      const status = socket === undefined ? undefined : (await ask(socket, 'query-status'))?.status;
-      return status === undefined ? [] : [[host, status] as const];
+      const status = socket === undefined ? undefined : (await queryQmp(socket, 'query-status'))?.status;
+      return status === undefined ? undefined : ([host, status] as const);
     }),
   );
-  return Object.fromEntries(states.flat());
+  return Object.fromEntries(states.filter((state) => state !== undefined));
 }
 
-/** A second or two of a slow migration. By then Ganeti's job has begun to poll its progress. */
+/**
+ * The amount of memory that a slow migration transfers in a second or two. By then Ganeti's job polls its
+ * progress.
+ */
 const UNDER_WAY_BYTES = 8 * 1024 * 1024;
 
 /** Waits until a guest's memory is on its way from `sourceHost` to another host. Returns the guest's name. */
@@ -41,34 +44,37 @@ export async function waitForTransfer(lab: Lab, sourceHost: string, timeoutMs = 
   const findGuest = async (): Promise<string | NotYet> => {
     const seen: string[] = [];
     for (const [name, socket] of await findSockets(lab, sourceHost)) {
-      const { status = 'no migration', ram } = (await ask(socket, 'query-migrate')) ?? {};
+      const { status = 'no migration', ram } = (await queryQmp(socket, 'query-migrate')) ?? {};
       if (status === 'active' && (ram?.transferred ?? 0) >= UNDER_WAY_BYTES) return name;
       seen.push(`${name}: ${status}`);
     }
     return new NotYet(seen.join(', '));
   };
+
   return await lab.waitFor(`a live migration from ${sourceHost}`, findGuest, timeoutMs);
 }
 
 /** Returns the paths of the sockets by the names of their guests. A socket may have outlived its process. */
 async function findSockets(lab: Lab, host: string): Promise<ReadonlyMap<string, string>> {
   const init = await hostInit(lab.paths, host);
-  const folder = `/proc/${init}/root${SOCKETS}`;
+  const folder = `/proc/${init}/root${SOCKET_DIR}`;
   const names = init !== undefined && existsSync(folder) ? readdirSync(folder) : [];
   return new Map(names.map((name) => [name, join(folder, name)]));
 }
 
-/** Undefined if no process has the socket. */
-function ask(path: string, command: string): Promise<QmpAnswer | undefined> {
+/** Sends a QMP command and returns the answer, or undefined if no process listens on the socket. */
+function queryQmp(path: string, command: string): Promise<QmpAnswer | undefined> {
   const socket = connect(path);
   return new Promise<QmpAnswer | undefined>((resolve) => {
     const noAnswer = { status: 'no-answer' };
     setTimeout(resolve, ANSWER_TIMEOUT_MS, noAnswer).unref();
+
     // EAGAIN: the process lives, but has not accepted the earlier connections.
     socket.on('error', (error: NodeJS.ErrnoException) =>
       resolve(error.code === 'EAGAIN' ? noAnswer : undefined),
     );
     for (const event of ['end', 'close']) socket.on(event, () => resolve(undefined));
+
     const lines = createInterface({ input: socket }).on('error', () => undefined);
     lines.on('line', (line) => {
       // A process that is killed may leave half a line.
@@ -76,6 +82,7 @@ function ask(path: string, command: string): Promise<QmpAnswer | undefined> {
       const message = JSON.parse(line) as { readonly id?: string; readonly return?: QmpAnswer };
       if (message.id === command) resolve(message.return ?? noAnswer);
     });
+
     socket.write(`{"execute":"qmp_capabilities"}\n${JSON.stringify({ execute: command, id: command })}\n`);
   }).finally(() => socket.destroy());
 }

@@ -1,15 +1,15 @@
-// The records that guests write (image/init.c), and the file in which the lab notes each that it hears of.
+// The records that guests write (image/init.c), and the file in which the lab logs them.
 
 import { join } from 'node:path';
 import type { LabPaths } from '../paths.ts';
 
 export interface GuestRecord {
   readonly guest: string;
-  /** Changes when the guest boots. A live migration keeps it. */
+  /** The boot ID, which changes when the guest boots and survives a live migration. */
   readonly boot: string;
-  /** Also the number of its sector. */
+  /** The sequence number, which is also the number of the record's sector. */
   readonly number: number;
-  /** What the sector must begin with. */
+  /** The text with which the sector must begin. */
   readonly text: string;
 }
 
@@ -19,7 +19,10 @@ interface Copy {
   readonly host: string;
 }
 
-/** `acknowledged`: a client on the network has heard it. `written`: a console has shown it, also on an isolated host. */
+/**
+ * A sighting of a record: `acknowledged` to a client on the network, or shown as `written` on the guest's
+ * console, which works even on an isolated host.
+ */
 export type Report = { readonly atSeconds: number; readonly record: GuestRecord } & (
   | { readonly kind: 'acknowledged' }
   | { readonly kind: 'written'; readonly copy: Copy }
@@ -27,14 +30,16 @@ export type Report = { readonly atSeconds: number; readonly record: GuestRecord 
 
 export const SECTOR_BYTES = 512;
 
-/** Undefined for a message of the guest's kernel, and for a line that a power cut or a migration has split. */
+/**
+ * Parses a record. Returns undefined for a kernel message, or a line that a power cut or migration has split.
+ */
 export function parseRecord(line: string): GuestRecord | undefined {
   const [text, guest, boot, number] = /record (\S+) (\w+) \w+ (\d+);/.exec(line) ?? [];
   if (text === undefined || guest === undefined || boot === undefined) return undefined;
   return { guest, boot, number: Number(number), text };
 }
 
-/** One `Report` a line, as JSON, the oldest first. */
+/** Returns the path of the report log, which has one JSON `Report` per line, oldest first. */
 export function reportsFile(paths: LabPaths): string {
   return join(paths.run, 'guest-reports');
 }

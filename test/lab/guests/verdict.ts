@@ -1,12 +1,13 @@
-// The one checker for guests: records lost, two writers, and absences as a client sees them. It is a pure function.
+// The one checker for guests: records lost, two writers, and absences as a client sees them. It is a pure
+// function.
 
 import { type Report, SECTOR_BYTES } from './records.ts';
 
-/** All times are seconds since the epoch. */
+/** The input of `decideVerdict`. All times are in seconds since the epoch. */
 export interface Observation {
   readonly fromSeconds: number;
   readonly untilSeconds: number;
-  /** The oldest first. */
+  /** The guests' reports, oldest first. */
   readonly reports: readonly Report[];
   /** The start of each guest's disk. It must be read after the last report. */
   readonly disks: ReadonlyMap<string, Buffer>;
@@ -14,19 +15,19 @@ export interface Observation {
 
 export interface Verdict {
   readonly fromSeconds: number;
-  /** By name, sorted. */
+  /** The verdict for each guest, sorted by name. */
   readonly guests: ReadonlyMap<string, GuestVerdict>;
 }
 
 export interface GuestVerdict {
-  /** Records that a client has heard of. */
+  /** The number of records acknowledged to the client. */
   readonly acknowledged: number;
-  /** Those of them that are not on the disk. */
+  /** The number of acknowledged records that are not on the disk. */
   readonly lost: number;
   /** Seconds in which a copy wrote although another copy had written since its own last record. */
   readonly twoWritersSeconds: number;
   readonly absences: readonly Absence[];
-  /** In the order of their first records. */
+  /** The guest's runs, in the order of their first records. */
   readonly runs: readonly Run[];
 }
 
@@ -34,7 +35,7 @@ export interface Absence {
   /** When the client heard the guest last. */
   readonly fromSeconds: number;
   readonly seconds: number;
-  /** False: the guest is still away. */
+  /** Whether the guest has answered again. */
   readonly hasEnded: boolean;
 }
 
@@ -50,27 +51,32 @@ interface Run {
 
 type Written = Extract<Report, { kind: 'written' }>;
 
-/** A guest acknowledges four records a second. On a busy machine it may pause for a second. */
+/**
+ * The gap above which a guest counts as absent. It sends four records a second, but may pause for a second
+ * under load.
+ */
 const MIN_ABSENCE_SECONDS = 2;
 
-export function decideVerdict(observation: Observation): Verdict {
-  const { fromSeconds, reports, disks } = observation;
+/** Computes each guest's lost records, time with two writers, and absences. */
+export function decideVerdict(facts: Observation): Verdict {
+  const { fromSeconds, reports, disks } = facts;
   const names = new Set([...disks.keys(), ...reports.map(({ record }) => record.guest)]);
-  const guests = new Map([...names].sort().map((name) => [name, decideGuest(name, observation)]));
+  const guests = new Map([...names].sort().map((name) => [name, decideGuest(name, facts)]));
   return { fromSeconds, guests };
 }
 
-function decideGuest(name: string, observation: Observation): GuestVerdict {
-  const reports = observation.reports.filter(({ record }) => record.guest === name);
+function decideGuest(name: string, facts: Observation): GuestVerdict {
+  const reports = facts.reports.filter(({ record }) => record.guest === name);
   const acknowledged = reports.filter((report) => report.kind === 'acknowledged');
   const written = reports.filter((report) => report.kind === 'written');
-  const disk = observation.disks.get(name) ?? Buffer.alloc(0);
+  const disk = facts.disks.get(name) ?? Buffer.alloc(0);
   const runs = findRuns(written);
+
   return {
     acknowledged: acknowledged.length,
     lost: acknowledged.filter((report) => !isStored(report, disk)).length,
     twoWritersSeconds: countTwoWritersSeconds(written, runs),
-    absences: findAbsences(acknowledged, observation),
+    absences: findAbsences(acknowledged, facts),
     runs: [...runs.values()],
   };
 }
@@ -80,7 +86,9 @@ function isStored({ record }: Report, disk: Buffer): boolean {
   return disk.toString('latin1', start, start + record.text.length) === record.text;
 }
 
-/** A guest that reboots from inside stays in its process, but that is a new run. */
+/**
+ * Identifies a run by its process and boot ID. A reboot from inside keeps the process but starts a new run.
+ */
 function runKey({ copy, record }: Written): string {
   return `${copy.id} ${record.boot}`;
 }
@@ -96,39 +104,53 @@ function findRuns(written: readonly Written[]): ReadonlyMap<string, Run> {
   return runs;
 }
 
-/** After a failover or a migration the old copy never writes again. So each return to an earlier copy counts. */
+/**
+ * Counts the seconds in which an earlier copy wrote again. After a failover or migration, the old copy must
+ * never write.
+ */
 function countTwoWritersSeconds(written: readonly Written[], runs: ReadonlyMap<string, Run>): number {
   const seconds = new Set<number>();
   const begun: string[] = [];
   let lastWriter: string | undefined;
+
   for (const report of written) {
     const writer = runKey(report);
     if (!begun.includes(writer)) {
       begun.push(writer);
     } else if (writer !== lastWriter) {
-      const successors = begun.slice(begun.indexOf(writer) + 1).flatMap((key) => runs.get(key) ?? []);
+      const laterWriters = begun.slice(begun.indexOf(writer) + 1);
+      const successors = laterWriters.map((key) => runs.get(key)).filter((run) => run !== undefined);
       if (isOnlyReportedLate(report, successors)) continue;
       seconds.add(Math.floor(report.atSeconds));
     }
     lastWriter = writer;
   }
+
   return seconds.size;
 }
 
-/** Two consoles may be read in the wrong order. If all later copies began behind a record, it was written before. */
+/**
+ * Whether a record precedes the first records of all later copies. Two consoles may be read in the wrong
+ * order.
+ */
 function isOnlyReportedLate({ record }: Written, successors: readonly Run[]): boolean {
   return successors.length > 0 && successors.every(({ firstRecord }) => firstRecord > record.number);
 }
 
-function findAbsences(acknowledged: readonly Report[], observation: Observation): readonly Absence[] {
+function findAbsences(acknowledged: readonly Report[], facts: Observation): readonly Absence[] {
   const times = acknowledged.map(({ atSeconds }) => atSeconds);
-  return [observation.fromSeconds, ...times].flatMap((fromSeconds, index) => {
-    const seconds = (times[index] ?? observation.untilSeconds) - fromSeconds;
-    return seconds > MIN_ABSENCE_SECONDS ? [{ fromSeconds, seconds, hasEnded: index < times.length }] : [];
-  });
+  const gaps = [facts.fromSeconds, ...times].map((fromSeconds, index) => ({
+    fromSeconds,
+    seconds: (times[index] ?? facts.untilSeconds) - fromSeconds,
+    hasEnded: index < times.length,
+  }));
+  return gaps.filter(({ seconds }) => seconds > MIN_ABSENCE_SECONDS);
 }
 
-/** False if a record is lost, or if a guest had two writers. Also false without any record: that proves nothing. */
+/**
+ * Whether no record was lost and no guest had two writers. A verdict without records proves nothing, and
+ * fails.
+ */
 export function isNothingLost(verdict: Verdict): boolean {
   const { acknowledged, lost, twoWritersSeconds } = totalsOf(verdict);
   return acknowledged > 0 && lost === 0 && twoWritersSeconds === 0;
@@ -150,15 +172,20 @@ function totalsOf(verdict: Verdict): Pick<GuestVerdict, 'acknowledged' | 'lost' 
   };
 }
 
-/** A line for each guest, and the sum as the last line. A guest that came to harm also gets a line for each run. */
+/**
+ * Formats one line per guest, followed by the totals. A guest with lost records or two writers also gets one
+ * line per run.
+ */
 export function formatVerdict(verdict: Verdict): string {
   const lines = [...verdict.guests].flatMap(([name, guest]) => {
     const hosts = guest.runs.map(({ host }) => host).join(', ') || 'no host';
     const line = `${name} ran on ${hosts} and was ${formatAbsences(guest.absences)}`;
     if (guest.lost === 0 && guest.twoWritersSeconds === 0) return [line];
+
     const runs = guest.runs.map((run) => formatRun(run, verdict.fromSeconds));
     return [`${line}: ${formatCounts(guest)}`, ...runs];
   });
+
   return [...lines, formatCounts(totalsOf(verdict))].join('\n');
 }
 

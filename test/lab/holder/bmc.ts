@@ -1,4 +1,5 @@
-// The BMCs of all hosts. Each is an `ipmi_sim` of OpenIPMI, so the hosts fence each other with `fence_ipmilan`.
+// The BMCs of all hosts. Each is an `ipmi_sim` of OpenIPMI, so the hosts fence each other with
+// `fence_ipmilan`.
 
 // ipmi_sim and Ganeti's out-of-band program switch the power with host/lab-bmc. It sends one line to this server:
 //   status|off|on|reboot HOST                      the answer is "on", "off", "ok" or "error ..."
@@ -17,7 +18,10 @@ import { labSourceDir } from '../paths.ts';
 import type { BmcState } from './messages.ts';
 import type { Power } from './power.ts';
 
-/** ipmitool repeats a command after a second. So a slow action goes on after the answer, as in a real BMC. */
+/**
+ * The time after which a chassis command is answered, because ipmitool repeats it after a second. A slow
+ * action continues after the answer, as in a real BMC.
+ */
 const CHASSIS_ANSWER_MS = 600;
 
 export class Bmc {
@@ -29,12 +33,14 @@ export class Bmc {
     this.#power = power;
   }
 
-  /** Starts all BMCs. They end with this process. `folder` takes their files. */
+  /** Starts all BMCs, with their files in `folder`. They end with this process. */
   async start(folder: string): Promise<void> {
     await once(createServer((socket) => this.#serve(socket)).listen(bmcControlPort, bmcAddress), 'listening');
+
     mkdirSync(folder, { recursive: true });
     copyFileSync(join(labSourceDir, 'host', 'lab-bmc'), join(folder, 'lab-bmc'));
     writeFileSync(join(folder, 'bmc.emu'), EMULATION);
+
     for (const host of this.#power.config().hosts) {
       writeFileSync(join(folder, `${host}.conf`), lanConfiguration(host));
       const simulator = ['ipmi_sim', '-n', '-p', '-c', `${host}.conf`, '-f', 'bmc.emu', '-s', '.'];
@@ -46,11 +52,12 @@ export class Bmc {
     }
   }
 
-  /** Returns false if nothing changes. */
+  /** Applies new fault settings, and returns whether they differ from the old ones. */
   change(state: BmcState): boolean {
     const hasChanged = !isDeepStrictEqual(state, this.state);
     this.state = state;
     this.#power.withoutBmc = state.dead;
+
     for (const [host, simulator] of this.#simulators) {
       simulator.kill(state.dead.includes(host) ? 'SIGSTOP' : 'SIGCONT');
     }
@@ -60,11 +67,13 @@ export class Bmc {
   #serve(socket: Socket): void {
     // A host that switches itself off is gone before the answer.
     socket.on('error', () => undefined);
+
     const lines = createInterface({ input: socket }).on('error', () => undefined);
     lines.once('line', (line) => {
       const [action = '', name = '', ...args] = line.trim().split(/\s+/);
       const host = shortName(name);
-      (action === 'chassis' ? this.#chassis(args.join(' '), host) : this.#act(action, host)).then(
+      const reply = action === 'chassis' ? this.#chassis(args.join(' '), host) : this.#act(action, host);
+      reply.then(
         (answer) => socket.end(`${answer}\n`),
         (error: unknown) => socket.end(`error ${String(error)}\n`),
       );
@@ -76,6 +85,7 @@ export class Bmc {
       const saysOn = this.#power.hasPower(host) && !this.state.saysOff.includes(host);
       return `power:${saysOn ? 1 : 0}`;
     }
+
     const action = { 'set power 0': 'off', 'set power 1': 'on', 'set reset 1': 'reboot' }[command] ?? command;
     return await Promise.race([this.#act(action, host), sleep(CHASSIS_ANSWER_MS, 'ok')]);
   }
@@ -84,12 +94,14 @@ export class Bmc {
     if (!this.#power.config().hosts.includes(host)) return `error unknown host ${host}`;
     if (action === 'status') return this.#power.hasPower(host) ? 'on' : 'off';
     if (action !== 'off' && action !== 'on' && action !== 'reboot') return `error unknown action ${action}`;
+
     this.#power.note(host, 'bmc-asked', action);
     if (this.state.delaySeconds > 0) await sleep(this.state.delaySeconds * 1000);
     if (this.state.fail) {
       this.#power.note(host, 'bmc-refused', action);
       return 'error this BMC was told to fail';
     }
+
     if (action !== 'on') await this.#power.switchOff(host);
     if (action !== 'off') await this.#power.boot(host);
     this.#power.note(host, 'bmc-done', action);

@@ -1,4 +1,4 @@
-// Notes what the guests report: on their network, as a client hears it, and on their consoles.
+// Logs the records that guests acknowledge on their network and print on their consoles.
 
 import { randomUUID } from 'node:crypto';
 import { createSocket } from 'node:dgram';
@@ -28,19 +28,21 @@ export class GuestReports {
     });
     await once(this.#network.bind(guestNetwork.acknowledgementPort), 'listening');
     this.#network.setBroadcast(true);
+
     const consoles = createServer((socket) => this.#readConsole(socket));
     await once(consoles.listen(guestNetwork.consolePort, bmcAddress), 'listening');
   }
 
-  /** The guest does not get the message if its host is cut off. */
+  /** Broadcasts a shutdown request to a guest. The request is lost if the guest's host is cut off. */
   askToShutDown(guest: string): void {
     this.#network.send(`off ${guest}`, guestNetwork.orderPort, guestNetwork.broadcastAddress);
   }
 
-  /** Each QEMU process connects once: see guests/image/lab-qemu. */
+  /** Logs the console of one QEMU process. Each process connects once (see guests/image/lab-qemu). */
   #readConsole(socket: Socket): void {
     const host = hostNames(mostHosts).find((name) => hostAddress(name) === socket.remoteAddress) ?? 'unknown';
     const copy = { id: randomUUID().slice(0, 8), host };
+
     socket.on('error', () => undefined);
     const lines = createInterface({ input: socket }).on('error', () => undefined);
     lines.on('line', (line) => {

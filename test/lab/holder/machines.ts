@@ -1,4 +1,5 @@
-// Hosts that are virtual machines of Vagrant. The provider switches their power, and nftables cuts their network.
+// Hosts that are virtual machines of Vagrant. The provider switches their power, and nftables cuts their
+// network.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,7 +21,10 @@ import { type LabPaths, vagrantDir } from '../paths.ts';
 import type { Link } from './messages.ts';
 import { Power } from './power.ts';
 
-/** `vagrant` itself needs seconds to start, and a BMC must answer within one. ID stands for the machine. */
+/**
+ * The power commands of each provider, where ID stands for the machine. They bypass `vagrant`, which takes
+ * seconds to start, because a BMC must answer within one second.
+ */
 const PROVIDERS = {
   libvirt: {
     tool: 'virsh -c qemu:///system',
@@ -47,18 +51,19 @@ interface Machine {
   command(verb: Verb): readonly string[];
 }
 
-/** Undefined if Vagrant has no such machine. */
+/** Returns the virtual machine of a host, or undefined if Vagrant has none. */
 export function findMachine(host: string): Machine | undefined {
   for (const [name, provider] of Object.entries(PROVIDERS)) {
     const file = join(vagrantDir, '.vagrant', 'machines', host, name, 'id');
     if (!existsSync(file)) continue;
+
     const id = readFileSync(file, 'utf8').trim();
     return { id, command: (verb) => `${provider.tool} ${provider[verb].replace('ID', id)}`.split(' ') };
   }
   return undefined;
 }
 
-/** Ganeti gives the hosts new keys, so they are not checked. */
+/** The options for ssh. Host keys are not checked, because Ganeti replaces them. */
 const SSH_OPTIONS = [
   'StrictHostKeyChecking=no',
   'UserKnownHostsFile=/dev/null',
@@ -69,7 +74,9 @@ const SSH_OPTIONS = [
   'ServerAliveInterval=15',
 ].flatMap((option) => ['-o', option]);
 
-/** Returns the command line that runs `argv` in a machine. It shares the holder's connection, if there is one. */
+/**
+ * Returns the command line that runs `argv` in a machine. It shares the holder's connection, if there is one.
+ */
 export function sshCommand(
   paths: LabPaths,
   host: string,
@@ -109,37 +116,43 @@ export class Machines extends Power {
   }
 
   async setFrozen(host: string, isFrozen: boolean): Promise<void> {
-    await this.#tellProvider(host, isFrozen ? 'freeze' : 'thaw');
+    await this.#runProvider(host, isFrozen ? 'freeze' : 'thaw');
   }
 
   protected async start(host: string): Promise<void> {
-    await this.#tellProvider(host, 'start');
+    await this.#runProvider(host, 'start');
   }
 
   protected async stop(host: string): Promise<void> {
-    await this.#tellProvider(host, 'stop');
+    await this.#runProvider(host, 'stop');
     this.#connections.get(host)?.kill();
   }
 
   protected async setLink(host: string, link: Link): Promise<void> {
     if (link === 'no-carrier') throw new Error('only the lab in namespaces can take the carrier away');
+
     const input = link === 'cut' ? CUT : 'delete table netdev lab\n';
     await runCommand(sshCommand(this.paths, host, ['nft', '-f', '-']), { input });
   }
 
-  async #tellProvider(host: string, verb: Verb): Promise<void> {
+  async #runProvider(host: string, verb: Verb): Promise<void> {
     const machine = findMachine(host);
     if (machine === undefined) throw new Error(`Vagrant has no machine ${host}`);
+
     await runCommand(machine.command(verb), { env: userEnvironment() });
     this.#readPower(host);
   }
 
-  /** Synchronous, so that an old answer cannot overwrite a newer one. Without an answer, the last state stays. */
+  /**
+   * Updates a machine's power state from the provider, and keeps the last state if that fails. The query is
+   * synchronous, so that an old answer cannot overwrite a newer one.
+   */
   #readPower(host: string): void {
     const machine = findMachine(host);
     const [program = 'true', ...args] = machine?.command('running') ?? [];
     const { status, stdout } = spawnSync(program, args, { encoding: 'utf8', timeout: 10_000 });
     if (status !== 0) return;
+
     if (machine !== undefined && stdout.includes(machine.id)) {
       this.#off.delete(host);
     } else {
@@ -162,6 +175,7 @@ export class Machines extends Power {
     const [program = '', ...args] = sshCommand(this.paths, host, ['/etc/lab/mirror.py'], '-M');
     const ssh = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] });
     this.#connections.set(host, ssh);
+
     ssh.stdin.on('error', () => undefined);
     createInterface({ input: ssh.stdout }).on('line', (line) => {
       if (line === 'ready') {
@@ -170,6 +184,7 @@ export class Machines extends Power {
         this.#store(host, line);
       }
     });
+
     await once(ssh, 'close');
   }
 
@@ -177,11 +192,13 @@ export class Machines extends Power {
   #store(host: string, line: string): void {
     const [path = '', offset, base64] = line.split(' ');
     if (base64 === undefined) return;
+
     const file =
       path === '/lab/timeline'
         ? join(this.paths.shared, host, 'timeline')
         : join(this.paths.disks, host, 'upper', resolve('/', path));
     mkdirSync(dirname(file), { recursive: true });
+
     if (offset === '0') {
       const temporary = join(this.paths.run, 'mirrored');
       writeFileSync(temporary, base64, 'base64');

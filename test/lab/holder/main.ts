@@ -1,4 +1,5 @@
-// The holder is pid 1 of the lab's pid, mount and network namespaces. The switch, the BMCs and all hosts run in them.
+// The holder is pid 1 of the lab's pid, mount and network namespaces. The switch, the BMCs and all hosts run
+// in them.
 
 // When the holder ends, the kernel also ends all processes, mounts and network devices.
 // For virtual machines it is an ordinary process that runs the BMCs.
@@ -16,11 +17,13 @@ import { Namespaces } from './namespaces.ts';
 
 const [, , dir, cgroup = ''] = process.argv;
 if (dir === undefined) throw new Error('usage: holder/main.ts LAB_DIR [CGROUP]');
+
 const paths = labPaths(dir);
 const power = isVagrant ? new Machines(paths) : new Namespaces(paths, cgroup);
 const bmc = new Bmc(power);
 const guestReports = power.config().realGuests ? new GuestReports(paths) : undefined;
 
+/** Carries out a request, and returns whether it changed anything. */
 async function perform(request: HolderRequest): Promise<boolean> {
   switch (request.op) {
     case 'status':
@@ -70,6 +73,7 @@ function serve(socket: Socket): void {
 // The path of a unix socket may have 107 bytes. Relative names always fit.
 process.chdir(paths.run);
 rmSync('control.sock', { force: true });
+
 await power.prepare();
 await bmc.start(paths.bmc);
 await guestReports?.start();

@@ -1,7 +1,7 @@
 // Messages between the lab's commands and its holder, one JSON object per line on a unix socket.
 
 export interface BmcState {
-  /** Refuse power actions, like a broken BMC. `status` still works. */
+  /** Whether the BMCs refuse power actions. `status` still works. */
   readonly fail: boolean;
   /** Delay before each power action. */
   readonly delaySeconds: number;
@@ -32,20 +32,20 @@ export interface HolderStatus {
   readonly bmc: BmcState;
 }
 
-/** `changed` is false if the host already was in the requested state. */
+/** The holder's reply. `changed` is false if the host was already in the requested state. */
 export type HolderAnswer =
   | { readonly ok: true; readonly changed: boolean; readonly status: HolderStatus }
   | { readonly ok: false; readonly error: string };
 
-/** `up` writes this to run/config.json. The holder reads it at each boot of a host. */
+/** The contents of run/config.json, which `up` writes and the holder reads whenever a host boots. */
 export interface LabConfig {
   readonly hosts: readonly string[];
   /** Overlay layers of each host above the root file system, the topmost first. */
   readonly layers: Readonly<Record<string, readonly string[]>>;
-  /** Start corosync, Pacemaker and Ganeti at boot. */
+  /** Whether Corosync, Pacemaker and Ganeti start at boot. */
   readonly services: boolean;
-  /** The hosts have QEMU, and Ganeti uses the hypervisor `kvm`. */
+  /** Whether the hosts have QEMU and Ganeti uses the hypervisor `kvm`. */
   readonly realGuests?: boolean;
-  /** Each host has a storage kernel with LVM and DRBD. */
+  /** Whether each host has a storage kernel with LVM and DRBD. */
   readonly blockStorage?: boolean;
 }

@@ -1,4 +1,4 @@
-// Hosts that are namespaces. This runs in the lab's namespaces.
+// Runs the hosts in Linux namespaces. This module is loaded by the holder, inside the lab's own namespaces.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
@@ -12,37 +12,40 @@ import type { Link } from './messages.ts';
 import { Power } from './power.ts';
 import { childrenOf, startedAt } from './processes.ts';
 
-interface Running {
+interface RunningHost {
   readonly unshare: ChildProcess;
   readonly init: number;
   readonly ended: Promise<void>;
 }
 
 /** A root with the lab's packages, because the machine may not have them. start.sh mounts it. */
-const TOOLS = join(mountPoint, 'tools');
+const TOOLS_DIR = join(mountPoint, 'tools');
 
-/** A cut separates a host from these switches: that of the cluster, that of the guests, and that of DRBD's mirrors. */
+/** The switches from which `cut` disconnects a host: the networks of the cluster, the guests and DRBD. */
 const DATA_SWITCHES = [
   { bridge: 'br0', port: 'p', device: 'eth0' },
   { bridge: 'br2', port: 'g', device: 'guest0' },
   { bridge: 'br3', port: 'm', device: 'mirror0' },
 ] as const;
 
-/** Each host also has a port in the switch of the BMCs. */
+/** All switches, including the one for the BMCs. */
 const SWITCHES = [...DATA_SWITCHES, { bridge: 'br1', port: 'b', device: 'bmc0' }] as const;
 
-/** systemd starts none of these in a lab without services. */
+/** The units that are masked in a lab without services. */
 const SERVICES = ['corosync', 'pacemaker', 'ganeti'];
 
-/** The firmware of a real host needs minutes. Without any pause, a peer might not notice a reboot. */
+/**
+ * The pause during a reboot, which stands in for the firmware. Without it, a peer might not notice the
+ * reboot.
+ */
 const FIRMWARE_MS = 3_000;
 
 export class Namespaces extends Power {
-  readonly bmcPrefix = ['chroot', TOOLS, 'env', '-C', '/mnt'];
-  readonly #running = new Map<string, Running>();
+  readonly bmcPrefix = ['chroot', TOOLS_DIR, 'env', '-C', '/mnt'];
+  readonly #running = new Map<string, RunningHost>();
   readonly #cgroup: string;
 
-  /** `cgroup`: the folder below which each host gets its own. */
+  /** Creates the backend. Each host gets its own cgroup below the folder `cgroup`. */
   constructor(paths: LabPaths, cgroup: string) {
     super(paths);
     this.#cgroup = cgroup;
@@ -52,17 +55,21 @@ export class Namespaces extends Power {
   async prepare(): Promise<void> {
     const settings = ['type', 'bridge', 'stp_state', '0', 'forward_delay', '0', 'mcast_snooping', '0'];
     await ip(['link', 'set', 'lo', 'up']);
+
     // Without an address of its own, a bridge would change it whenever a host goes.
     for (const [index, { bridge }] of SWITCHES.entries()) {
       await ip(['link', 'add', bridge, 'up', 'address', macAddress(index, 0), ...settings]);
     }
     await ip(['address', 'add', `${bmcAddress}/24`, 'dev', 'br1']);
     await ip(['address', 'add', `${guestNetwork.clientAddress}/24`, 'dev', 'br2']);
-    // Otherwise we would still hear a guest through the port of a host that is cut off.
+
+    // Without reverse path filtering, a guest would still be heard through the port of a host that is cut
+    // off.
     for (const device of ['all', 'default']) {
       writeFileSync(`/proc/sys/net/ipv4/conf/${device}/rp_filter`, '1');
     }
-    await runCommand(['mount', '--bind', this.paths.bmc, join(TOOLS, 'mnt')]);
+
+    await runCommand(['mount', '--bind', this.paths.bmc, join(TOOLS_DIR, 'mnt')]);
   }
 
   isOn(host: string): boolean {
@@ -81,9 +88,11 @@ export class Namespaces extends Power {
     const { layers, services } = this.config();
     for (const part of ['upper', 'work']) mkdirSync(join(this.paths.disks, host, part), { recursive: true });
     mkdirSync(join(this.paths.shared, host), { recursive: true });
+
     const cgroup = join(this.#cgroup, host);
     await removeCgroup(cgroup);
     mkdirSync(cgroup, { recursive: true });
+
     const masks = services ? [] : SERVICES.map((name) => `systemd.mask=${name}.service`);
     const running = await this.#spawnHost(host, ['--log-target=journal', ...masks], {
       ...plainEnvironment,
@@ -98,6 +107,7 @@ export class Namespaces extends Power {
     });
     this.#running.set(host, running);
     await plugIn(host, running.init);
+
     // The machine's own systemd has this socket, too. Only the new root has the other file.
     const root = `/proc/${running.init}/root`;
     const hasSystemd = () =>
@@ -109,12 +119,13 @@ export class Namespaces extends Power {
   }
 
   /**
-   * SIGKILL for the init of the host's pid namespace ends every process in it. The kernel then closes their TCP
-   * connections. After a real power cut no peer hears that, so the network is cut first.
+   * Kills the host's init, which ends every process in its pid namespace. The network is cut first, because
+   * the kernel closes the TCP connections, and no peer sees that after a real power cut.
    */
   protected async stop(host: string): Promise<void> {
     const running = this.#running.get(host);
     if (running === undefined) return;
+
     // A host that switches itself off at this moment has no ports any more.
     await setPorts(host, 'cut').catch(() => undefined);
     if (startedAt(running.init) !== undefined) process.kill(running.init, 'SIGKILL');
@@ -125,13 +136,13 @@ export class Namespaces extends Power {
     await setPorts(host, link);
   }
 
-  /** A BMC that cuts the power meanwhile keeps the host off. */
+  /** Boots a host after the firmware pause, unless its BMC has cut the power meanwhile. */
   async #reboot(host: string): Promise<void> {
     await sleep(FIRMWARE_MS);
     if (this.hasPower(host)) await this.boot(host);
   }
 
-  async #spawnHost(host: string, args: readonly string[], env: Record<string, string>): Promise<Running> {
+  async #spawnHost(host: string, args: readonly string[], env: Record<string, string>): Promise<RunningHost> {
     const console = openSync(join(this.paths.run, `${host}.console`), 'a');
     const boot = join(labSourceDir, 'host', 'boot.sh');
     const namespaces = ['--mount', '--uts', '--ipc', '--net', '--pid', '--fork', '--kill-child'];
@@ -141,33 +152,38 @@ export class Namespaces extends Power {
       stdio: ['ignore', console, console],
     });
     closeSync(console);
+
     const ended = new Promise<void>((resolve, reject) => {
       unshare.once('error', reject);
       unshare.once('exit', (_code, signal) => {
-        // After reboot(2) in a pid namespace its init ends with SIGHUP, and after a power-off with SIGINT. unshare
-        // passes the signal on.
+        // After reboot(2) in a pid namespace its init ends with SIGHUP, and after a power-off with SIGINT.
+        // unshare passes the signal on.
         if (this.withoutBmc.includes(host)) {
           this.note(host, 'power-off', 'without-bmc');
         } else if (signal === 'SIGHUP' || signal === 'SIGINT') {
           this.note(host, 'power-off', 'by-itself');
         }
+
         if (signal === 'SIGHUP') {
           this.#reboot(host).catch((error: unknown) => this.note(host, 'no-boot', String(error)));
         }
-        // This also runs if the host has switched itself off. The veth pair disappears some time after the host's
-        // network namespace. The next boot needs its name, so it is deleted here.
+
+        // Delete the veth pairs however the host ended. They outlive its network namespace for a while, and
+        // the next boot needs their names.
         Promise.all(SWITCHES.map(({ port }) => ip(['link', 'del', `${port}-${host}`], false)))
           .finally(() => this.#running.delete(host))
           .then(() => resolve(), reject);
       });
     });
     ended.catch(() => undefined);
+
     const deadlineMs = Date.now() + 10_000;
     while (unshare.exitCode === null && Date.now() < deadlineMs) {
       const init = unshare.pid === undefined ? undefined : childrenOf(unshare.pid)[0];
       if (init !== undefined) return { unshare, init, ended };
       await sleep(5);
     }
+
     unshare.kill('SIGKILL');
     throw new Error(`${host} got no init: see ${host}.console in ${this.paths.run}`);
   }
@@ -180,7 +196,7 @@ async function plugIn(host: string, init: number): Promise<void> {
   }
 }
 
-/** Without its bridge, a port loses packets silently. */
+/** Sets the state of a host's data ports. A port that is detached from its bridge drops packets silently. */
 async function setPorts(host: string, link: Link): Promise<void> {
   await Promise.all(
     DATA_SWITCHES.map(({ bridge, port }) => {
@@ -195,5 +211,5 @@ function macAddress(network: number, host: number): string {
 }
 
 async function ip(args: readonly string[], mustSucceed = true): Promise<void> {
-  await runCommand(['chroot', TOOLS, 'ip', ...args], { check: mustSucceed, timeoutMs: 10_000 });
+  await runCommand(['chroot', TOOLS_DIR, 'ip', ...args], { check: mustSucceed, timeoutMs: 10_000 });
 }

@@ -4,11 +4,11 @@ import { readFileSync } from 'node:fs';
 
 export interface ProcessId {
   readonly pid: number;
-  /** Clock ticks after boot, from field 22 of /proc/PID/stat (proc(5)). */
+  /** The start time in clock ticks after boot, from field 22 of /proc/PID/stat (proc(5)). */
   readonly started: string;
 }
 
-/** Returns the start time of a running process. Undefined if there is none, or only a zombie. */
+/** Returns the start time of a process, or undefined if it does not exist or is a zombie. */
 export function startedAt(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');

@@ -5,7 +5,12 @@ import { basename, dirname, join } from 'node:path';
 import { markUsed, removeStale, UNFINISHED_PREFIX } from '../cache.ts';
 import { withLock } from '../lock.ts';
 
-/** The folder is made under another name and renamed when it is complete. So a crash leaves no incomplete layer. */
+/**
+ * Returns the cached folder `dir`, and calls `make` to build it if it is missing. The folder is built under
+ * another name and then renamed, so a crash leaves no incomplete layer.
+ *
+ * @param maxAgeDays The time after which unused folders beside `dir` are removed.
+ */
 export async function built(
   dir: string,
   maxAgeDays: number,
@@ -13,11 +18,13 @@ export async function built(
   make: (keep: string) => Promise<void>,
 ): Promise<string> {
   if (existsSync(dir)) return markUsed(dir);
+
   const parent = dirname(dir);
   await withLock(`${parent}.lock`, async () => {
     if (existsSync(dir)) return;
     mkdirSync(parent, { recursive: true });
     removeStale(parent, maxAgeDays);
+
     const startedMs = Date.now();
     const temporary = join(parent, `${UNFINISHED_PREFIX}${basename(dir)}`);
     await make(temporary);
@@ -28,7 +35,12 @@ export async function built(
   return dir;
 }
 
+/** Returns the proxy variables that are set in this process's environment. */
 export function proxies(): Record<string, string> {
-  const names = ['http_proxy', 'https_proxy', 'no_proxy'];
-  return Object.fromEntries(names.flatMap((name) => (process.env[name] ? [[name, process.env[name]]] : [])));
+  const variables: Record<string, string> = {};
+  for (const name of ['http_proxy', 'https_proxy', 'no_proxy']) {
+    const value = process.env[name];
+    if (value) variables[name] = value;
+  }
+  return variables;
 }

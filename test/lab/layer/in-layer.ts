@@ -1,4 +1,5 @@
-// Runs Debian's tools for the contract tests, in a temporary root. It also has our own package, if that was built.
+// Runs Debian's tools for the contract tests, in a temporary root. It also has our own package, if that was
+// built.
 
 import type { CommandResult } from '../command.ts';
 import { projectDir } from '../paths.ts';
@@ -6,15 +7,17 @@ import { agentsLayer, builtPackage, packageLayer } from './build.ts';
 import { type Bind, type EnterOptions, enterOverlay } from './enter.ts';
 
 export interface InLayerOptions extends Omit<EnterOptions, 'lower' | 'keep'> {
-  /** True: our package must be installed. False: it is left out. Default: it is installed if it was built. */
+  /**
+   * Whether our package is required (true) or left out (false). By default it is installed if it was built.
+   */
   readonly agents?: boolean;
   /** Debian packages that the lab itself does not need. */
   readonly tools?: readonly string[];
 }
 
 /**
- * Runs `argv` in a temporary overlay on the lab's layers, with the project read-only at /project. Written files are
- * lost. Throws CommandFailed for an exit code other than 0, unless `check` is false.
+ * Runs `argv` in a temporary overlay on the lab's layers, with the project read-only at /project. Written
+ * files are lost. Throws CommandFailed for an exit code other than 0, unless `check` is false.
  */
 export async function inLayer(argv: readonly string[], options: InLayerOptions = {}): Promise<CommandResult> {
   const { agents, tools, binds = [], ...rest } = options;
@@ -22,6 +25,7 @@ export async function inLayer(argv: readonly string[], options: InLayerOptions =
   if (deb === undefined && agents === true) {
     throw new Error('no build/ganeti-ha_*_amd64.deb: run `npm run package` first');
   }
+
   const base = await packageLayer(tools);
   const top = deb === undefined ? [] : (await agentsLayer(base, deb)).lower;
   const project: Bind = { source: projectDir, target: '/project' };

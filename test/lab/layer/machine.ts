@@ -3,11 +3,11 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The contents of the machine's files that decide it. */
+/** The state of the machine's package management, as input for `checkSystem`. */
 export interface MachineFacts {
   readonly osRelease: string;
   readonly dpkgStatus: string;
-  /** dpkg was killed. apt refuses all work until `dpkg --configure -a`. */
+  /** Whether dpkg was interrupted. apt then refuses all work until `dpkg --configure -a`. */
   readonly dpkgInterrupted: boolean;
   readonly aptSources: readonly string[];
   readonly aptPreferences: readonly string[];
@@ -21,18 +21,22 @@ interface Source {
 
 const DEFAULT_MIRROR = 'http://deb.debian.org/debian';
 
-/** Whether the lab can use a system. `reason` says why its packages cannot be installed, or would not be Debian's own. */
+/**
+ * Whether the lab can use a system. `reason` says why its packages cannot be installed, or would not be
+ * Debian's own.
+ */
 export type Cleanness = { readonly kind: 'clean' } | { readonly kind: 'unclean'; readonly reason: string };
 
-/** Only a Debian 12 or 13 can be clean. `wanted`: the lab's packages. */
+/** Checks that the system is a clean Debian 12 or 13 on which the `wanted` packages can be installed. */
 export function checkSystem(facts: MachineFacts, wanted: readonly string[]): Cleanness {
-  const os = variables(facts.osRelease);
+  const os = parseVariables(facts.osRelease);
   if (os.get('ID') !== 'debian' || !['12', '13'].includes(os.get('VERSION_ID') ?? '')) {
     return { kind: 'unclean', reason: `it is ${os.get('PRETTY_NAME') ?? 'no Debian'}` };
   }
   if (facts.dpkgInterrupted) return { kind: 'unclean', reason: 'dpkg was interrupted' };
+
   const codename = os.get('VERSION_CODENAME') ?? '';
-  const foreign = sourcesIn(facts.aptSources).filter((source) => !isDebians(source, codename));
+  const foreign = parseSources(facts.aptSources).filter((source) => !isDebianMirror(source, codename));
   const [reason] = [
     ...packageProblems(facts.dpkgStatus),
     ...foreign.map(({ uri, suites }) => `its apt uses ${uri} ${suites.join(' ')}`),
@@ -43,13 +47,13 @@ export function checkSystem(facts: MachineFacts, wanted: readonly string[]): Cle
 
 /** Returns the release for the lab's own root. It is trixie on Debian 13, otherwise bookworm. */
 export function releaseFor({ osRelease }: Pick<MachineFacts, 'osRelease'>): 'bookworm' | 'trixie' {
-  const os = variables(osRelease);
+  const os = parseVariables(osRelease);
   return os.get('ID') === 'debian' && os.get('VERSION_ID') === '13' ? 'trixie' : 'bookworm';
 }
 
 /** Returns the Debian mirror that the machine uses, or Debian's own. */
 export function debianMirror({ aptSources }: Pick<MachineFacts, 'aptSources'>): string {
-  const known = sourcesIn(aptSources).find(
+  const known = parseSources(aptSources).find(
     ({ uri, components }) => /^https?:.*\/debian\/?$/.test(uri) && components.includes('main'),
   );
   return known?.uri ?? DEFAULT_MIRROR;
@@ -63,6 +67,7 @@ export function machineFacts(): MachineFacts {
     list(dir)
       .filter((file) => name.test(file))
       .map((file) => read(join(dir, file)));
+
   return {
     osRelease: read('/etc/os-release'),
     dpkgStatus: read('/var/lib/dpkg/status'),
@@ -76,13 +81,13 @@ export function machineFacts(): MachineFacts {
 }
 
 /** Reads lines `NAME=value` and `NAME="value"`. */
-function variables(text: string): ReadonlyMap<string, string> {
+function parseVariables(text: string): ReadonlyMap<string, string> {
   const pairs = text.matchAll(/^(\w+)="?(.*?)"?$/gm);
   return new Map([...pairs].map(([, name = '', value = '']) => [name, value]));
 }
 
 /** Reads records of lines `Name: value`. A blank line separates two records. */
-function records(text: string): readonly ReadonlyMap<string, string>[] {
+function parseStanzas(text: string): readonly ReadonlyMap<string, string>[] {
   return text
     .replaceAll(/^#.*\n?/gm, '')
     .split(/\n\s*\n/)
@@ -92,35 +97,41 @@ function records(text: string): readonly ReadonlyMap<string, string>[] {
     });
 }
 
-function words(text = ''): readonly string[] {
+function splitWords(text = ''): readonly string[] {
   return text.split(/\s+/).filter((word) => word !== '');
 }
 
-/** Reads both formats of apt. Repositories of source packages do not matter. */
-function sourcesIn(files: readonly string[]): readonly Source[] {
+/** Parses the binary repositories in apt's source lists, in one-line or deb822 format. */
+function parseSources(files: readonly string[]): readonly Source[] {
   return files.flatMap((text) => {
     const lines = text.matchAll(/^deb\s+(?:\[[^\]]*\]\s*)?(\S+)\s+(\S+)(.*)$/gm);
-    const old = [...lines].map(([, uri = '', suite = '', rest]) => ({
+    const oneLineSources = [...lines].map(([, uri = '', suite = '', rest]) => ({
       uri,
       suites: [suite],
-      components: words(rest),
+      components: splitWords(rest),
     }));
-    const stanzas = records(text).filter(
-      (stanza) => words(stanza.get('Types')).includes('deb') && stanza.get('Enabled') !== 'no',
+
+    const stanzas = parseStanzas(text).filter(
+      (stanza) => splitWords(stanza.get('Types')).includes('deb') && stanza.get('Enabled') !== 'no',
     );
     const suitesOf = (stanza: ReadonlyMap<string, string>) => ({
-      suites: words(stanza.get('Suites')),
-      components: words(stanza.get('Components')),
+      suites: splitWords(stanza.get('Suites')),
+      components: splitWords(stanza.get('Components')),
     });
+
     return [
-      ...old,
-      ...stanzas.flatMap((stanza) => words(stanza.get('URIs')).map((uri) => ({ uri, ...suitesOf(stanza) }))),
+      ...oneLineSources,
+      ...stanzas.flatMap((stanza) =>
+        splitWords(stanza.get('URIs')).map((uri) => ({ uri, ...suitesOf(stanza) })),
+      ),
     ];
   });
 }
 
-/** A mirror of Debian may have any host name, but its folders have Debian's names. */
-function isDebians({ uri, suites, components }: Source, codename: string): boolean {
+/**
+ * Whether a source is a Debian mirror for this release. The host name may be anything, so the path decides.
+ */
+function isDebianMirror({ uri, suites, components }: Source, codename: string): boolean {
   return (
     !uri.startsWith('cdrom:') &&
     /\/debian[^/]*\/?$/.test(uri) &&
@@ -131,13 +142,12 @@ function isDebians({ uri, suites, components }: Source, codename: string): boole
 }
 
 /**
- * Describes each package that is on hold or not installed correctly. Other fields, such as `Essential`, may come before
- * `Status`.
+ * Describes each package that is on hold or not installed correctly. Other fields, such as `Essential`, may
+ * come before `Status`.
  */
 function* packageProblems(status: string): Generator<string> {
-  for (const [, name, selection, flag, state] of status.matchAll(
-    /^Package: (\S+)\n(?:\w+: .*\n)*?Status: (\S+) (\S+) (\S+)$/gm,
-  )) {
+  const packages = status.matchAll(/^Package: (\S+)\n(?:\w+: .*\n)*?Status: (\S+) (\S+) (\S+)$/gm);
+  for (const [, name, selection, flag, state] of packages) {
     if (selection === 'hold') {
       yield `its package ${name} is held`;
     } else if (flag !== 'ok') {
@@ -148,8 +158,8 @@ function* packageProblems(status: string): Generator<string> {
   }
 }
 
-/** A preference is harmless if it names a single package that the lab does not install. */
+/** Returns the apt pins that may affect the lab: patterns, and packages that the lab installs. */
 function harmfulPins(files: readonly string[], wanted: readonly string[]): readonly string[] {
-  const pinned = files.flatMap(records).flatMap((stanza) => words(stanza.get('Package')));
+  const pinned = files.flatMap(parseStanzas).flatMap((stanza) => splitWords(stanza.get('Package')));
   return pinned.filter((name) => wanted.includes(name) || /[*?/:]/.test(name));
 }

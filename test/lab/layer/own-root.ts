@@ -10,11 +10,12 @@ import { checkSystem, debianMirror, machineFacts, releaseFor } from './machine.t
 export const RELEASES: Readonly<Record<string, string>> = { '12': 'bookworm', '13': 'trixie' };
 
 /**
- * Sets LAB_BASE for this process and its children, unless it is set already. Empty means the machine's own system,
- * which is used if it is a clean Debian. Otherwise the lab makes its own Debian.
+ * Sets LAB_BASE for this process and its children, unless it is set already. Empty means the machine's own
+ * system, which is used if it is a clean Debian. Otherwise the lab makes its own Debian.
  */
 export async function chooseRoot(wanted: readonly string[]): Promise<void> {
   if (process.env.LAB_BASE !== undefined) return;
+
   const machine = machineFacts();
   const system = checkSystem(machine, wanted);
   const release = releaseFor(machine);
@@ -23,6 +24,7 @@ export async function chooseRoot(wanted: readonly string[]): Promise<void> {
       `lab: this machine's own system cannot be used (${system.reason}); the lab has a Debian ${release} of its own`,
     );
   }
+
   process.env.LAB_BASE = system.kind === 'clean' ? '' : await ownRoot(release);
 }
 

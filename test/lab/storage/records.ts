@@ -5,10 +5,11 @@ import type { Lab } from '../cluster.ts';
 import { shortName } from '../network.ts';
 import { NotYet } from '../wait.ts';
 
-/** `host`: whose copy of the CIB is read. Default: the first host that is on and connected. */
+/** Reads the DRBD records from a host's CIB, by default from the first host that is on and connected. */
 export async function readRecords(lab: Lab, host?: string): Promise<DrbdRecords> {
   const query = ['cibadmin', '--query', '--scope', 'crm_config'];
   const { stdout } = await lab.exec(host ?? (await lab.reachableHost()), query);
+
   const pairs = [...stdout.matchAll(/<nvpair [^>]*>/g)].map(([tag]) =>
     [/ name="(.*?)"/, / value="(.*?)"/].map((pattern) => pattern.exec(tag)?.[1] ?? ''),
   );
@@ -25,7 +26,10 @@ export async function waitForAhead(lab: Lab, hosts: readonly string[], askedHost
   await lab.waitFor(`the records of [${hosts.join(' ')}]`, ask, 90_000, 500);
 }
 
-/** Waits until each host has promised to write alone only after a record, as after a boot or a pause. */
+/**
+ * Waits until every host is `guarded`, so that it writes alone only after recording that. This takes a moment
+ * after a boot or a pause.
+ */
 export async function waitForGuards(lab: Lab): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
     const guarded = [...(await readRecords(lab)).guards].filter(([, guard]) => guard === 'guarded');

@@ -1,4 +1,5 @@
-// Reads the logical volumes of a host from the disk of its storage kernel. That also works while the host is off.
+// Reads the logical volumes of a host from the disk of its storage kernel. That also works while the host is
+// off.
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,6 +22,7 @@ function storageFile(lab: Lab, host: string, name: string): string {
 export function listVolumes(lab: Lab, host: string): ReadonlyMap<string, readonly number[]> {
   const backup = storageFile(lab, host, 'xenvg');
   const [, text = ''] = existsSync(backup) ? readFileSync(backup, 'utf8').split('logical_volumes') : [];
+
   const extentsOf = (volume: string) =>
     [...volume.matchAll(SEGMENT)].flatMap(([, count, first]) =>
       Array.from({ length: Number(count) }, (_, index) => Number(first) + index),
@@ -28,7 +30,7 @@ export function listVolumes(lab: Lab, host: string): ReadonlyMap<string, readonl
   return new Map([...text.matchAll(VOLUME)].map(([, name = '', volume = '']) => [name, extentsOf(volume)]));
 }
 
-/** Returns the first `length` bytes. Undefined if the host has no such volume. */
+/** Returns the first `length` bytes of a volume, or undefined if the host has no such volume. */
 export function readVolume(lab: Lab, host: string, name: string, length: number): Buffer | undefined {
   const disk = storageFile(lab, host, 'disk');
   const parts = listVolumes(lab, host)
