@@ -63,7 +63,7 @@ async function runInForeground(options: MaintenanceOptions): Promise<number> {
     lastView = view;
 
     // Treating unreadable tags as absent would open a port that a tag has closed.
-    const { ssconf } = readSsconf(env.files);
+    const ssconf = readSsconf(env.files).value;
     if (ssconf === undefined) return;
 
     const place = chooseHttpPlace(ssconf.clusterTags, options, { host: view.masterIp, port });
@@ -201,7 +201,7 @@ async function startInBackground(args: readonly string[], timeoutMs: number): Pr
     code = exitCode ?? 1;
   });
 
-  const isReady = (): boolean => env.files.read(MAINTD_PID_FILE).text?.startsWith(`${child.pid} `) === true;
+  const isReady = (): boolean => env.files.read(MAINTD_PID_FILE).value?.startsWith(`${child.pid} `) === true;
   while (code === undefined && !isReady() && performance.now() < timeoutMs) {
     await env.clock.sleep(POLL_MS);
   }

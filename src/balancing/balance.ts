@@ -89,12 +89,7 @@ async function listRestrictedInstances(
   const config = readGuestConfig(env);
   const online = groupOnlineNodes(nodes);
   const names = instances.map(({ name }) => name);
-  const survey = await surveyNodes(
-    env,
-    config.kind === 'known' ? config : undefined,
-    [...online.values()].flat(),
-    names,
-  );
+  const survey = await surveyNodes(env, config.value, [...online.values()].flat(), names);
 
   const canRunEverywhere = ({ name, primary }: RepairInstance): boolean => {
     const group = online.get(nodes.get(primary)?.group ?? '') ?? [];

@@ -43,7 +43,7 @@ export class BalanceTask implements Task<RepairPassReport> {
   }
 
   follow(outcome: PassOutcome<RepairPassReport>): void {
-    const pass = outcome.kind === 'done' ? outcome : undefined;
+    const pass = outcome.value;
     const settings = balanceSettings(pass?.facts.clusterTags ?? readClusterTags(this.#env.files));
     this.status = settings && this.#plan(settings, pass);
   }

@@ -66,7 +66,7 @@ async function askTogether(
   const failures: SimulatedFailure[] = [];
   for (const node of group) {
     const schedule = selectPlainSchedule(facts, answer, node);
-    if (schedule !== undefined) failures.push({ failed: [node], schedule });
+    if (schedule !== undefined) failures.push({ failed: [node], schedule: { kind: 'ok', value: schedule } });
   }
 
   return failures;
@@ -98,12 +98,12 @@ function selectPlainSchedule(facts: CibFacts, answer: ScheduleAnswer, node: stri
   const name = findNode(facts.snapshot.cluster, node).pacemaker?.name ?? '';
   if (answer.kind === 'unknown' || facts.placement === undefined) return undefined;
 
-  const { fenced, masters, withNodeRole } = answer;
+  const { fenced, masters, withNodeRole } = answer.value;
   const isMasterKept =
     masters.length === 1 &&
     masters.join() === findPacemakerMasters(facts.placement).join() &&
     masters.every((master) => withNodeRole.includes(master));
-  return isMasterKept && fenced.includes(name) ? { ...answer, fenced: [name] } : undefined;
+  return isMasterKept && fenced.includes(name) ? { ...answer.value, fenced: [name] } : undefined;
 }
 
 function findOnlineNodes({ snapshot }: CibFacts, nodes: readonly string[]): readonly PacemakerNode[] {
@@ -113,7 +113,7 @@ function findOnlineNodes({ snapshot }: CibFacts, nodes: readonly string[]): read
 
 function hasQuorumWithout({ snapshot, votes }: CibFacts, failed: readonly string[]): boolean {
   const gone = [...failed, ...listMayBeOff(snapshot)];
-  return votes.kind === 'known' && keepsQuorumWithout(votes, snapshot.cluster, gone);
+  return votes.kind === 'ok' && keepsQuorumWithout(votes.value, snapshot.cluster, gone);
 }
 
 async function runScheduler(

@@ -36,7 +36,7 @@ export function reportLookups(
   { files, host }: Pick<Env, 'files' | 'host'>,
   devices: readonly ConfiguredDevice[],
 ): Lookups | undefined {
-  const { ssconf } = readSsconf(files);
+  const ssconf = readSsconf(files).value;
   if (ssconf === undefined) return undefined;
 
   const entries = parseHosts(readText({ files }, HOSTS_FILE));

@@ -88,7 +88,7 @@ export class CheckTask implements Task<RepairSnapshot> {
     // If `gnt-ha repair` held the lock, this pass saw nothing, so keep the last list of instances.
     if (pass.kind === 'refused' && pass.code === Reason.repairsAlreadyRunning) return;
 
-    this.#pass = pass.kind === 'done' ? pass : undefined;
+    this.#pass = pass.value;
     this.#instanceBasis = writeInstanceList(this.#env, this.#pass);
   }
 
@@ -140,7 +140,7 @@ export class CheckTask implements Task<RepairSnapshot> {
     const { facts, atMs } = await this.#collectAnswers(status, { basis, last, isRecent });
     if (facts.master === undefined) return false;
 
-    const repairs = { kind: 'known', value: await loadRepairFacts(env, pass, facts) } as const;
+    const repairs = { kind: 'ok', value: await loadRepairFacts(env, pass, facts) } as const;
     const master = { ...facts.master, repairs };
     concludeCheck(env, status, { ...facts, snapshot: status.snapshot, problems, master }, atMs);
     return true;
@@ -181,13 +181,13 @@ export class CheckTask implements Task<RepairSnapshot> {
   ): Promise<CachedAnswers> {
     const env = this.#env;
     const read = readNeeds(env);
-    const needs = JSON.stringify(read.kind === 'known' && [...read.ofInstances]);
+    const needs = JSON.stringify(read.kind === 'ok' && [...read.value.ofInstances]);
 
     // The times differ if `gnt-ha check` has published a verdict since, which may rest on other answers.
     const cached = this.#answers?.basis === basis ? this.#answers : undefined;
     if (isRecent && cached?.needs === needs && cached.atMs === last?.askedMs) return cached;
 
-    const hasAllSchedules = cached?.facts.schedules.every(({ schedule }) => schedule.kind === 'known');
+    const hasAllSchedules = cached?.facts.schedules.every(({ schedule }) => schedule.kind === 'ok');
     const schedules = hasAllSchedules ? cached?.facts.schedules : undefined;
     const atMs = uptimeMs(env) ?? 0;
     const facts = await observeForCheck(env, status, { isDaemon: true, schedules });

@@ -80,8 +80,9 @@ export async function followRecovery(
  * Scenario: `recover-reports-that-the-quorum-was-lost-meanwhile`.
  */
 async function describeObstacles(env: Env): Promise<readonly string[]> {
-  const status = await observeStatus(env);
-  if (status.kind !== 'seen') return [];
+  const result = await observeStatus(env);
+  if (result.kind !== 'ok') return [];
+  const status = result.value;
 
   const obstacle = findClusterObstacle(status.health);
   return obstacle === undefined ? [] : [describeProblem(obstacle), ...describeFailedStarts(status)];
@@ -89,9 +90,9 @@ async function describeObstacles(env: Env): Promise<readonly string[]> {
 
 function readNodesToRecover(env: Env, nodes: readonly string[], { snapshot }: ClusterStatus): NodesToRecover {
   const config = readGuestConfig(env);
-  if (config.kind !== 'known') return { nodes, primaries: undefined, pending: nodes };
+  if (config.kind !== 'ok') return { nodes, primaries: undefined, pending: nodes };
 
-  const primariesOf = (node: string): readonly string[] => config.nodes.get(node)?.primaries ?? [];
+  const primariesOf = (node: string): readonly string[] => config.value.nodes.get(node)?.primaries ?? [];
   const pending = nodes.filter(
     (node) => !snapshot.ssconf.offlineNodes.includes(node) || primariesOf(node).length > 0,
   );
@@ -101,7 +102,7 @@ function readNodesToRecover(env: Env, nodes: readonly string[], { snapshot }: Cl
 /** Reads the progress from this host's files: ssconf, and the failure record that the master sends to each candidate. */
 function observeProgress(env: Env, lost: NodesToRecover, { snapshot, me }: ClusterStatus): RecoveryProgress {
   const { nodes, primaries, pending } = lost;
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return { done: [] };
 
   const { masterNode, masterCandidates, offlineNodes } = ssconf;

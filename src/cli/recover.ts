@@ -61,8 +61,9 @@ async function recover(
 ): Promise<number | Attempt> {
   if (env.host.uid !== 0) return failure(`Run this as root. ${NOTHING_DONE}`);
 
-  const status = await observeStatus(env);
-  if (status.kind !== 'seen') return failure(`${status.text}\n${NOTHING_DONE}`);
+  const result = await observeStatus(env);
+  if (result.kind !== 'ok') return failure(`${result.text}\n${NOTHING_DONE}`);
+  const status = result.value;
   if (!status.isSetUp) return failure(`${describeProblem(NOT_SET_UP)}\n${NOTHING_DONE}`);
 
   const nonGanetiNode = status.snapshot.cluster.notInGaneti.find((name) => name === typed.join());
@@ -136,7 +137,7 @@ async function confirmNonGanetiNode(
   const isGone =
     answer.kind === 'ok' &&
     isAllowed(situation, 'confirm-off') &&
-    answer.state.nodes.some((node) => node.name === name && !node.online && !node.pending);
+    answer.value.nodes.some((node) => node.name === name && !node.online && !node.pending);
   if (!isGone) return failure(`${name} is up, or this node has no quorum. ${NOTHING_DONE}`);
   if (dryRun) return failWith(io, NOTHING_DONE, 0);
 

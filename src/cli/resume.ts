@@ -41,10 +41,11 @@ async function resume(env: Env, command: Command, terminal: CommandIo): Promise<
   const io = yes || ids.length > 0 ? { ...terminal, confirm: async () => true } : terminal;
   if (acceptOldConfig) return await acceptOldConfigHere(env, io);
 
-  const overrides = await readOverrides(env);
-  if (overrides.kind === 'unknown') {
-    return failure(`Nothing was changed: ${overrides.message}. See: systemctl status pacemaker`);
+  const result = await readOverrides(env);
+  if (result.kind === 'unknown') {
+    return failure(`Nothing was changed: ${result.message}. See: systemctl status pacemaker`);
   }
+  const overrides = result.value;
 
   const nowMs = overrides.pauses.length === 0 ? 0 : await readMasterTime(env, io);
   const pauses = activePauses(overrides.pauses, nowMs).filter(
@@ -92,8 +93,8 @@ function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
 
 async function listSettings(env: Env, io: CommandIo): Promise<readonly Restraint[]> {
   const search = await findHindrances(env);
-  if (search.kind === 'done') {
-    return search.found.map((found) => ({ ...found, kind: 'setting', end: () => endHindrance(env, found) }));
+  if (search.kind === 'ok') {
+    return search.value.map((found) => ({ ...found, kind: 'setting', end: () => endHindrance(env, found) }));
   }
 
   io.warn(`Pacemaker's settings were not checked. ${search.message}\n`);

@@ -60,7 +60,7 @@ export async function gatherFacts(env: Env, status: ClusterStatus, typed?: strin
       : undefined,
   ]);
 
-  const repairs = observed?.kind === 'done' ? observed.facts : undefined;
+  const repairs = observed?.kind === 'ok' ? observed.value.facts : undefined;
   const { failures } = readLogbook(env);
   const incidents = status.repairs?.incidents ?? [];
   return { snapshot, plan, health, gaps, events, primaries, role, repairs, failures, incidents };
@@ -68,11 +68,11 @@ export async function gatherFacts(env: Env, status: ClusterStatus, typed?: strin
 
 /** Returns the primary node of each instance. A node that is not a master candidate knows only the instances' names. */
 function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
-  const config = readConfig(env);
+  const config = readConfig(env).value;
   const primaries = new Map<string, string | undefined>();
   for (const name of listSsconfLines(env.files, 'instance_list')) primaries.set(name, undefined);
 
-  if (config.kind === 'known') {
+  if (config !== undefined) {
     for (const { name, primary_node } of config.instances()) {
       primaries.set(name, config.nodes.get(primary_node)?.name);
     }
@@ -99,7 +99,7 @@ export function findClusterObstacle({ problems }: ClusterHealth): Problem | unde
 }
 
 /** The version marker of a bug report. Change it when the files of an older version can no longer be read. */
-const FORMAT = 'ganeti-ha facts 1';
+const FORMAT = 'ganeti-ha facts 2';
 
 /** The size limit of a bug report. Ten thousand instances need about 10 MiB. */
 const MAX_BYTES = 256 * 1024 * 1024;
@@ -129,13 +129,13 @@ export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyF
     failure(`${path} ${why}. To write a new one, run: gnt-ha report --bug FILE`);
 
   const read = files.read(path, MAX_BYTES);
-  if (read.kind !== 'text') {
+  if (read.kind !== 'ok') {
     return unusable(read.kind === 'missing' ? 'does not exist' : `cannot be read (${read.message})`);
   }
 
   try {
     // Nothing acts on these facts. Wrong content can only make `decide` or `use` throw.
-    const saved: WhyFacts & { format: unknown } = JSON.parse(read.text, fromJson);
+    const saved: WhyFacts & { format: unknown } = JSON.parse(read.value, fromJson);
     if (saved.format !== FORMAT) throw new Error('unknown format');
     return use({ ...saved, plan: decide(saved.snapshot) });
   } catch (error) {

@@ -128,12 +128,12 @@ async function assessHold(env: Env, node: string): Promise<HoldAssessment | unde
     readProperties(env, TIMEOUT_MS),
     queryPlacement(env, TIMEOUT_MS),
   ]);
-  if (answer.kind !== 'ok' || !answer.state.fenceHistoryKnown || properties.kind !== 'ok') return undefined;
+  if (answer.kind !== 'ok' || !answer.value.fenceHistoryKnown || properties.kind !== 'ok') return undefined;
 
-  const { state } = answer;
+  const state = answer.value;
   const nowMs = env.clock.now();
   const ring = ringSequence(env) ?? 0;
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   const clusterTags = ssconf?.clusterTags ?? [];
 
   // A record from an earlier absence of the node must not shorten this wait.
@@ -205,7 +205,7 @@ export async function predictHold(
   if (heldFor === undefined) return { atMs: sinceMs };
   if (heldFor !== 'pause') return { atMs: sinceMs + waitMs, heldFor };
 
-  const pauseEndsMs = overrides.kind === 'known' ? overrides.pauses.map(({ untilMs = 0 }) => untilMs) : [];
+  const pauseEndsMs = overrides.kind === 'ok' ? overrides.value.pauses.map(({ untilMs = 0 }) => untilMs) : [];
   return { atMs: Math.max(...pauseEndsMs), heldFor };
 }
 

@@ -45,9 +45,9 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
   const answer = await queryClusterState(env, CRM_MON_TIMEOUT_MS);
 
   const { ganetiNodes, simulatedUnproven } = request;
-  const names = mapNames(answer.kind === 'ok' ? answer.state.nodes : [], ganetiNodes);
+  const names = mapNames(answer.kind === 'ok' ? answer.value.nodes : [], ganetiNodes);
   const memory =
-    answer.kind === 'ok' ? await recordAnswer(env, answer.state, ring, request) : NOTHING_RECORDED;
+    answer.kind === 'ok' ? await recordAnswer(env, answer.value, ring, request) : NOTHING_RECORDED;
 
   const input = { ...memory, ganetiNodes, simulatedUnproven, names: names.byGaneti, cluster: answer };
   const states = toClusterNodes(determineNodeStates(input), answer, names);

@@ -58,7 +58,7 @@ export async function observeMastership(env: Env): Promise<Situation<'newer-mast
  * Scenario: `a-replaced-master-refuses-a-maintenance`.
  */
 async function askForNewerMaster(env: Env): Promise<Findings<'newer-master'>> {
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return { 'newer-master': undefined };
 
   const peers = await askOnlineCandidates(env, ssconf, new Set(ssconf.nodeList));

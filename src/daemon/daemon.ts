@@ -5,6 +5,7 @@ import { askPeers } from '../cluster/peers.ts';
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { majorityMaster } from '../cluster/rules/votes.ts';
 import { identifyMaster } from '../cluster/self.ts';
+import type { Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { messageOf, stackOf } from '../env/format.ts';
 import { EVENT_LOG_FILE, MAINTD_PID_FILE } from '../env/paths.ts';
@@ -115,7 +116,7 @@ async function isConfirmedByVote(env: Env): Promise<boolean> {
   for (let round = 0; round < VOTES.rounds; round++) {
     if (round > 0) await env.clock.sleep(VOTES.pauseMs);
 
-    const { ssconf } = readSsconf(env.files);
+    const ssconf = readSsconf(env.files).value;
     if (ssconf === undefined) continue;
 
     const { masterNode, nodeList } = ssconf;
@@ -220,19 +221,19 @@ async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): P
       ? { ...NO_REPAIRS, atMs, off: true }
       : summarizePass(last, outcome, atMs, faultsWithProblems);
 
-  const pass = outcome.kind === 'done' ? outcome : undefined;
+  const pass = outcome.value;
   const answers = [...(pass?.observation.answers ?? [])];
   const dead = answers.filter(([, answer]) => answer.kind === 'dead').map(([node]) => node);
   return { state: { ...summary, dead, balancing: tasks.balancing.status }, pass, problems };
 }
 
 interface RepairsAndFaults {
-  readonly outcome: RepairPassReport | PassRefusal | { readonly kind: 'off' };
+  readonly outcome: Result<RepairPassReport, PassRefusal | { readonly kind: 'off' }>;
   readonly faults?: FaultSummary;
   /**
    * The result of the repair pass if the reaction to faults has thrown afterwards. The tasks still need it.
    */
-  readonly repairs?: RepairPassReport | PassRefusal | undefined;
+  readonly repairs?: Result<RepairPassReport, PassRefusal> | undefined;
 }
 
 /** Repairs instances, then reacts to faults. An error in either is logged and returned as a refusal. */
@@ -242,7 +243,7 @@ async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): 
   const isEnabled = readSetting(readClusterTags(env.files), 'repairs.enabled');
   if (!isEnabled) return { outcome: { kind: 'off' } };
 
-  let repairs: RepairPassReport | PassRefusal | undefined;
+  let repairs: Result<RepairPassReport, PassRefusal> | undefined;
   try {
     repairs = await runRepairPass({
       env,
@@ -253,7 +254,7 @@ async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): 
     });
     if (repairs.kind === 'refused') return { outcome: repairs };
 
-    const faults = await reactToFaults(env, repairs, tasks.faults, last.incidents);
+    const faults = await reactToFaults(env, repairs.value, tasks.faults, last.incidents);
     return { outcome: repairs, faults };
   } catch (error) {
     env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);

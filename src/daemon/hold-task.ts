@@ -59,7 +59,7 @@ export class HoldTask implements Task {
 
   async run(): Promise<boolean> {
     const env = this.#env;
-    const { ssconf } = readSsconf(env.files);
+    const ssconf = readSsconf(env.files).value;
     if (ssconf === undefined) return false;
 
     const context = { env, simulations: readSimulations(env, 'ganeti-node') };
@@ -94,6 +94,6 @@ export class HoldTask implements Task {
 }
 
 function isOffline({ files }: Env, node: string): boolean {
-  const { ssconf } = readSsconf(files);
+  const ssconf = readSsconf(files).value;
   return ssconf !== undefined && resolveName(node, ssconf.offlineNodes) !== undefined;
 }

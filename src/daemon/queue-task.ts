@@ -28,7 +28,7 @@ export class QueueTask implements Task {
 
   async run(): Promise<boolean> {
     const { clock, files } = this.#env;
-    const serial = files.read(`${GANETI_DATA_DIR}/queue/serial`).text ?? '';
+    const serial = files.read(`${GANETI_DATA_DIR}/queue/serial`).value ?? '';
     if (serial === this.#settledSerial) return true;
 
     const answer = await withLuxi(this.#env, INTERVAL_MS / 2, (call) =>

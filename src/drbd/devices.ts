@@ -1,6 +1,6 @@
 // Reads the DRBD devices of this node, keeps their connection history, and disconnects fenced peers.
 
-import { type Failure, failure } from '../env/attempt.ts';
+import { failure, type Result } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_WITNESS, PACEMAKER_STOPPING } from '../env/paths.ts';
@@ -29,17 +29,15 @@ export const DEVICES_AT_ONCE = 8;
  */
 export function readDevices({ files }: Pick<Env, 'files'>): readonly Device[] | undefined {
   const read = files.read('/proc/drbd');
-  return read.kind === 'text' ? parseDevices(read.text) : undefined;
+  return read.kind === 'ok' ? parseDevices(read.value) : undefined;
 }
 
 /** The state of a DRBD device together with its configuration. */
 export type ConfiguredDrbdDevice = Device & DeviceSettings;
 
 /** Returns the state and the configuration of each DRBD device that Ganeti has created on this node. */
-export async function queryDevices(
-  env: Env,
-): Promise<{ readonly kind: 'ok'; readonly devices: readonly ConfiguredDrbdDevice[] } | Failure> {
-  if (readDevices(env)?.[0] === undefined) return { kind: 'ok', devices: [] };
+export async function queryDevices(env: Env): Promise<Result<readonly ConfiguredDrbdDevice[]>> {
+  if (readDevices(env)?.[0] === undefined) return { kind: 'ok', value: [] };
 
   // The output of `drbdsetup show` contains the connections' shared secrets, so it is never logged.
   const outcome = await env.run({ program: 'drbdsetup', args: ['show', 'all'], timeoutMs: TIMEOUT_MS });
@@ -54,7 +52,7 @@ export async function queryDevices(
     const settings = settingsByMinor.get(device.minor);
     if (settings !== undefined) devices.push({ ...device, ...settings });
   }
-  return { kind: 'ok', devices };
+  return { kind: 'ok', value: devices };
 }
 
 /** Returns the stored connection history of each device since this node booted. */
@@ -95,11 +93,11 @@ export async function disconnectFenced(env: Env, addresses: readonly string[]): 
     return;
   }
 
-  const stale = queried.devices.filter(
+  const stale = queried.value.filter(
     (device) => isConnected(device) && addresses.some((address) => hasPeer(device, address)),
   );
   const staleMinors = stale.map(({ minor }) => minor);
-  noteConnections(env, queried.devices, staleMinors);
+  noteConnections(env, queried.value, staleMinors);
 
   const situation = assessMode(env);
   const links = stale.map(({ link }) => link).filter((link) => link !== undefined);

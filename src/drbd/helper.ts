@@ -48,14 +48,14 @@ exit $code
 
 /** Returns the path of the helper that the kernel calls, or undefined if the DRBD module is not loaded. */
 export function readKernelHelper({ files }: Pick<Env, 'files'>): string | undefined {
-  return files.read(HELPER_PARAMETER_FILE).text?.trim();
+  return files.read(HELPER_PARAMETER_FILE).value?.trim();
 }
 
 /**
  * Returns the site's own helper, to which ours forwards each event, or undefined if ours is not installed.
  */
 export function readSiteHelper({ files }: Pick<Env, 'files'>): string | undefined {
-  return /^site=(.+)$/m.exec(files.read(DRBD_HELPER).text ?? '')?.[1];
+  return /^site=(.+)$/m.exec(files.read(DRBD_HELPER).value ?? '')?.[1];
 }
 
 async function setKernelHelper(env: Env, path: string): Promise<Attempt> {
@@ -76,7 +76,7 @@ export async function enableHandler(
     { path: MODPROBE_FILE, text: `options drbd usermode_helper=${DRBD_HELPER}\n`, mode: 0o644 },
   ];
   for (const { path, text, mode } of files) {
-    if (env.files.read(path).text === text) continue;
+    if (env.files.read(path).value === text) continue;
 
     const written = env.files.write(path, text, mode);
     if (written.kind === 'failed') return written;

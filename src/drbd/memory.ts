@@ -49,7 +49,7 @@ export function readMemory({ files }: Env): LocalDrbdState {
   const read = files.read(DRBD_STATE);
   if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {}, recorded: {}, rivals: [] };
 
-  return parseLocalState(read.kind === 'text' ? parseJson(read.text) : undefined);
+  return parseLocalState(read.kind === 'ok' ? parseJson(read.value) : undefined);
 }
 
 /**

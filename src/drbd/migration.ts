@@ -65,7 +65,7 @@ export async function endTransfer(env: Env, device: OwnDevice): Promise<void> {
 /** Returns KVM's migration port, which no instance can override (src/Ganeti/Constants.hs, hvcGlobals). */
 function readMigrationPort({ files }: Env): string {
   const read = readSsconfLines(files, 'hvparams_kvm');
-  const parameters = read.kind === 'lines' ? read.lines.join('\n') : '';
+  const parameters = read.kind === 'ok' ? read.value.join('\n') : '';
   return /^migration_port=(\d+)$/m.exec(parameters)?.[1] ?? DEFAULT_MIGRATION_PORT;
 }
 

@@ -32,7 +32,7 @@ async function syncIfChanged(env: Env): Promise<void> {
   const states = devices.map(({ percent, ...state }) => state);
   const fingerprint = JSON.stringify([states, cibIdentity(env), ringIdentity(env)]);
   const last = env.files.read(DRBD_SYNCED);
-  const isUnchanged = last.kind === 'text' && last.text === fingerprint;
+  const isUnchanged = last.kind === 'ok' && last.value === fingerprint;
   if (isUnchanged && Math.abs(env.clock.now() - last.mtimeMs) < REPEAT_MS) return;
 
   const { syncDrbd } = await import('./sync.ts');

@@ -62,7 +62,7 @@ async function prepareStop(env: Env): Promise<Attempt> {
   if (writeQuorum.kind !== 'ok') return synced;
 
   const isMajorityLeft = hasMajority(
-    writeQuorum.state,
+    writeQuorum.value,
     ({ name, shutdown }) => !shutdown && !isSameNode(name, env.host.nodename),
   );
   if (isMajorityLeft) return synced;

@@ -1,7 +1,7 @@
 // Reads and writes the DRBD records in Pacemaker's CIB, which needs neither a Ganeti master nor a job.
 
 import { findPacemakerNode } from '../cluster/rules/node.ts';
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { readProperties } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
@@ -21,7 +21,7 @@ export async function queryRecords(env: Env): Promise<DrbdRecords | undefined> {
 }
 
 /** Pacemaker's cluster state if this partition has write quorum, or else the reason why it has none. */
-export type Authority = { readonly kind: 'ok'; readonly state: ClusterState } | Failure;
+export type Authority = Result<ClusterState>;
 
 /** Checks that this partition has write quorum, so that all later masters will find a record stored now. */
 export async function checkAuthority(env: Env): Promise<Authority> {
@@ -34,9 +34,9 @@ export async function checkAuthority(env: Env): Promise<Authority> {
     return failure('Pacemaker does not answer on this node');
   }
 
-  const { state } = answer;
-  const why = findWhyNoAuthority({ state, hasQuorum: quorum.quorum, members: members.value });
-  return why === undefined ? { kind: 'ok', state } : failure(why);
+  const state = answer.value;
+  const why = findWhyNoAuthority({ state, hasQuorum: quorum.value, members: members.value });
+  return why === undefined ? { kind: 'ok', value: state } : failure(why);
 }
 
 /**
@@ -47,7 +47,7 @@ export async function checkAuthority(env: Env): Promise<Authority> {
 export async function commit(
   env: Env,
   properties: readonly (readonly [name: string, value: string])[],
-): Promise<{ readonly kind: 'done'; readonly records: DrbdRecords } | Failure> {
+): Promise<Result<DrbdRecords>> {
   const written = await setProperties(env, properties, CIB_TIMEOUT_MS);
   if (written.kind === 'failed') return written;
 
@@ -62,13 +62,13 @@ export async function commit(
   if (isOverwritten) return failure('the CIB of another node has replaced the record');
 
   const records = parseRecords(read.value);
-  const distrusted = await distrustAbsentNodes(env, writeQuorum.state, records);
+  const distrusted = await distrustAbsentNodes(env, writeQuorum.value, records);
   if (distrusted.kind === 'failed') return distrusted;
 
   // When partitions join, the CIB with the highest `admin_epoch` replaces the others. Only a confirmed write
   // raises that number, so a minority cannot win by having made more changes.
   const raised = await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
-  return raised.kind === 'failed' ? raised : { kind: 'done', records };
+  return raised.kind === 'failed' ? raised : { kind: 'ok', value: records };
 }
 
 /**
@@ -107,7 +107,7 @@ export async function releaseGuards(env: Env, only?: string): Promise<Attempt> {
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
   const names = guarded
-    .filter((node) => (only === undefined ? isOnline(writeQuorum.state, node, guarded) : node === only))
+    .filter((node) => (only === undefined ? isOnline(writeQuorum.value, node, guarded) : node === only))
     .map(guardProperty);
   if (names.length === 0) return DONE;
 

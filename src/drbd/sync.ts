@@ -2,7 +2,7 @@
 // Both the handler and the node agent run this code. See docs/internals/drbd-records.md.
 
 import { findOwnName } from '../cluster/self.ts';
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_LOCK, PACEMAKER_STOPPING } from '../env/paths.ts';
@@ -61,7 +61,6 @@ import {
 
 /** What one round has read from DRBD, the CIB and the local state file. */
 interface DrbdSnapshot extends DrbdNodeFacts {
-  readonly kind: 'ok';
   readonly calls: readonly Call[];
   /** All of Ganeti's devices on this node, including the diskless ones that `devices` leaves out. */
   readonly configured: readonly ConfiguredDrbdDevice[];
@@ -93,8 +92,9 @@ export async function syncDrbd(env: Env, scope: SyncScope): Promise<Attempt> {
 }
 
 async function runRound(env: Env, scope: SyncScope): Promise<Attempt> {
-  const snapshot = await observeDrbd(env);
-  if (snapshot.kind === 'failed') return holdDevices(env, snapshot.message);
+  const result = await observeDrbd(env);
+  if (result.kind === 'failed') return holdDevices(env, result.message);
+  const snapshot = result.value;
   const { me, devices, records, writeQuorum } = snapshot;
 
   noteConnections(env, snapshot.configured);
@@ -119,24 +119,24 @@ async function runRound(env: Env, scope: SyncScope): Promise<Attempt> {
   return [answered, cleaned, guarded].find(({ kind }) => kind === 'failed') ?? DONE;
 }
 
-async function observeDrbd(env: Env): Promise<DrbdSnapshot | Failure> {
+async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
   const ganeti = readSsconf(env.files);
   if (ganeti.kind !== 'ok') return failure(`${ganeti.file} is ${ganeti.kind}`);
 
   // List the calls first, so that the device states are at least as recent as the events behind the calls.
   const calls = listCalls(env);
   const [ownName, queried, cib, writeQuorum] = await Promise.all([
-    findOwnName(env, { onNode: undefined }, ganeti.ssconf.nodeList),
+    findOwnName(env, { onNode: undefined }, ganeti.value.nodeList),
     queryDevices(env),
     readProperties(env, CIB_TIMEOUT_MS),
     checkAuthority(env),
   ]);
-  if (ownName.kind !== 'known') return failure(ownName.text);
+  if (ownName.kind !== 'ok') return failure(ownName.text);
   if (queried.kind === 'failed') return queried;
 
-  const me = ownName.name;
+  const me = ownName.value;
   const nowMs = env.clock.now();
-  const devices = listDevicesWithDisk(queried.devices, calls);
+  const devices = listDevicesWithDisk(queried.value, calls);
 
   // While Pacemaker does not answer, the local state file stands in for the CIB.
   const local = readMemory(env);
@@ -148,18 +148,20 @@ async function observeDrbd(env: Env): Promise<DrbdSnapshot | Failure> {
   const facts = { me, nowMs, devices, records, unrecorded: recallUnrecorded(local, records, guardScope, me) };
 
   return {
-    ...facts,
     kind: 'ok',
-    unrecorded: listUnrecorded(facts),
-    recorded: hasCib ? listOwnRecords(facts) : local.recorded,
-    calls,
-    configured: queried.devices,
-    writeQuorum: hasCib ? writeQuorum : failure('Pacemaker does not answer on this node'),
-    guardScope,
-    isReleased:
-      (hasCib && hasActivePause(cib.value, nowMs)) ||
-      isForbiddenByMode(ganeti.ssconf.clusterTags, 'control-drbd') ||
-      env.files.stat(PACEMAKER_STOPPING).kind === 'file',
+    value: {
+      ...facts,
+      unrecorded: listUnrecorded(facts),
+      recorded: hasCib ? listOwnRecords(facts) : local.recorded,
+      calls,
+      configured: queried.value,
+      writeQuorum: hasCib ? writeQuorum : failure('Pacemaker does not answer on this node'),
+      guardScope,
+      isReleased:
+        (hasCib && hasActivePause(cib.value, nowMs)) ||
+        isForbiddenByMode(ganeti.value.clusterTags, 'control-drbd') ||
+        env.files.stat(PACEMAKER_STOPPING).kind === 'file',
+    },
   };
 }
 
@@ -273,7 +275,7 @@ async function storeRecords(
   if (writeQuorum.kind === 'failed') return { records, failure: writeQuorum.message };
 
   const committed = await commit(env, due.map(formatAhead));
-  return committed.kind === 'failed' ? { records, failure: committed.message } : committed;
+  return committed.kind === 'failed' ? { records, failure: committed.message } : { records: committed.value };
 }
 
 /**
@@ -359,7 +361,7 @@ async function syncGuard(env: Env, snapshot: DrbdSnapshot): Promise<Attempt> {
     return switched;
   }
 
-  const isGuardWanted = isHandlerWanted && !snapshot.isReleased && writeQuorum.state.stonithEnabled;
+  const isGuardWanted = isHandlerWanted && !snapshot.isReleased && writeQuorum.value.stonithEnabled;
   if (!isGuardWanted) return await releaseOwnGuard(env, snapshot);
 
   if (records.guards.get(me) === 'guarded' || !canReleaseLater(writeQuorum)) return DONE;
@@ -382,10 +384,10 @@ async function releaseOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise
 async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Attempt> {
   // Observe again, because a device may have lost its peer just before it got the policy.
   const latest = await observeDrbd(env);
-  if (latest.kind === 'failed' || Object.keys(latest.unrecorded).length > 0) {
+  if (latest.kind === 'failed' || Object.keys(latest.value.unrecorded).length > 0) {
     return failure('the writes of this node are not all recorded yet');
   }
-  if (!canReleaseLater(latest.writeQuorum)) return failure('the majority has just ended');
+  if (!canReleaseLater(latest.value.writeQuorum)) return failure('the majority has just ended');
 
   // Save the guard locally first, so that this node obeys it before any other node relies on it.
   const saved = remember(env, { duty: { kind: 'all', except: records.exempt } });
@@ -397,7 +399,7 @@ async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Att
 
 /** Whether a majority stays up, which this node needs to release its guard when its own Pacemaker stops. */
 function canReleaseLater(writeQuorum: Authority): boolean {
-  return writeQuorum.kind === 'ok' && hasMajority(writeQuorum.state, ({ shutdown }) => !shutdown);
+  return writeQuorum.kind === 'ok' && hasMajority(writeQuorum.value, ({ shutdown }) => !shutdown);
 }
 
 /**
@@ -409,7 +411,7 @@ export async function switchHandlerOff(env: Env): Promise<Attempt> {
     remember(env, { duty: { kind: 'none' } });
 
     const queried = await queryDevices(env);
-    return queried.kind === 'failed' ? queried : await disableHandler(env, queried.devices);
+    return queried.kind === 'failed' ? queried : await disableHandler(env, queried.value);
   });
   return attempt ?? failure('another process still works on the DRBD devices');
 }

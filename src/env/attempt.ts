@@ -23,9 +23,19 @@ export function failure(message: string): Failure {
   return { kind: 'failed', message };
 }
 
-/** A value, or why there is none. A caller that does not need the reason reads only `value`. */
-export type Result<T, F extends Failure = Failure> =
-  | { readonly kind: 'ok'; readonly value: T }
+/** The result of a read that has succeeded. */
+export interface Ok<T> {
+  readonly kind: 'ok';
+  readonly value: T;
+}
+
+/**
+ * A value, or why there is none. A caller that does not need the reason reads only `value`.
+ *
+ * `F` replaces `Failure` where callers tell failures apart, such as a missing file from an unreadable one.
+ */
+export type Result<T, F extends { readonly kind: string } = Failure> =
+  | Ok<T>
   | (F & { readonly value?: undefined });
 
 /**

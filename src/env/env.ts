@@ -86,13 +86,13 @@ export type Outcome =
   | { readonly kind: 'not-started'; readonly program: string; readonly message: string };
 
 /**
- * The content of a file, or why it could not be read. `missing` means that the file certainly does not exist
- * (ENOENT, ENOTDIR), and any other error is `unreadable`.
+ * A `Result` with the content of a file, and its modification time. `missing` means that the file certainly
+ * does not exist (ENOENT, ENOTDIR), and any other error is `unreadable`.
  */
 export type ReadResult =
-  | { readonly kind: 'text'; readonly text: string; readonly mtimeMs: number }
-  | { readonly kind: 'missing'; readonly text?: undefined }
-  | { readonly kind: 'unreadable'; readonly message: string; readonly text?: undefined };
+  | { readonly kind: 'ok'; readonly value: string; readonly mtimeMs: number }
+  | { readonly kind: 'missing'; readonly value?: undefined }
+  | { readonly kind: 'unreadable'; readonly message: string; readonly value?: undefined };
 
 /** The type and metadata of a file, or why they could not be read. */
 export type StatResult =

@@ -23,7 +23,7 @@ export function isOwnerRunning({ host }: Env, line: string): boolean {
 
 /** Returns the text of a file, or an empty text if it is missing or cannot be read. */
 export function readText({ files }: Pick<Env, 'files'>, path: string): string {
-  return files.read(path).text ?? '';
+  return files.read(path).value ?? '';
 }
 
 /**

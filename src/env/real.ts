@@ -83,7 +83,7 @@ function readAs(path: string, encoding: 'utf8' | 'base64', maxBytes = MAX_BYTES)
     if (content === undefined) {
       return { kind: 'unreadable', message: `${path} is larger than ${maxBytes} bytes` };
     }
-    return { kind: 'text', text: content.toString(encoding), mtimeMs: found.mtimeMs };
+    return { kind: 'ok', value: content.toString(encoding), mtimeMs: found.mtimeMs };
   } catch (error) {
     return isMissing(error) ? { kind: 'missing' } : { kind: 'unreadable', message: messageOf(error) };
   } finally {

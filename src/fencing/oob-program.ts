@@ -14,7 +14,7 @@ const GROUP = 181_100;
 /** Whether fence_ganeti has started this process, directly or through a script. */
 export function isCalledForFencing({ files }: Pick<Env, 'files'>): boolean {
   const status = files.read('/proc/self/status');
-  return status.kind === 'text' && new RegExp(`^Gid:\\s+${GROUP}\\s`, 'm').test(status.text);
+  return status.kind === 'ok' && new RegExp(`^Gid:\\s+${GROUP}\\s`, 'm').test(status.value);
 }
 
 /** The message that rejects shunning as a way to fence. The caller puts the program's name in front. */

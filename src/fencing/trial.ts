@@ -87,7 +87,7 @@ function addSecrets({ files }: Env, device: StoredDevice): StoredDevice {
     if (value !== IN_CIBSECRET) return [name, value];
 
     const secret = files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`);
-    return [name, secret.kind === 'text' ? secret.text.trimEnd() : value];
+    return [name, secret.kind === 'ok' ? secret.value.trimEnd() : value];
   });
   return { ...device, options: Object.fromEntries(options) };
 }

@@ -41,7 +41,7 @@ const TIMEOUT_MS = 8_000;
  */
 export async function reportSbd(env: Env): Promise<SbdReport> {
   const { files } = env;
-  const textOf = (path: string): string => files.read(path).text?.trim() ?? '';
+  const textOf = (path: string): string => files.read(path).value?.trim() ?? '';
   const settings = textOf(SBD_SETTINGS);
   const settingOf = (name: string): string | undefined =>
     [...settings.matchAll(new RegExp(`^\\s*${name}=["']?([^"'\\s]*)`, 'gm'))].at(-1)?.[1] || undefined;

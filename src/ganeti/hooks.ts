@@ -30,7 +30,7 @@ export function listMissingHooks(files: Files): string[] {
 
     const found = files.read(`${HOOKS_DIR}/${hook}`);
     const shipped = files.read(`${SHIPPED_HOOKS_DIR}/${hook}`);
-    return found.kind === 'text' && shipped.kind === 'text' && found.text === shipped.text;
+    return found.kind === 'ok' && shipped.kind === 'ok' && found.value === shipped.value;
   };
 
   return files

@@ -1,6 +1,6 @@
 // Finds the logical volumes that instances have left on a node.
 
-import type { Failure } from '../env/attempt.ts';
+import type { Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type GanetiConfig, readConfig } from './config.ts';
 import { listVolumesOn } from './noded.ts';
@@ -23,12 +23,12 @@ export async function findLeftoverVolumes(
   env: Env,
   node: string,
   address: string,
-): Promise<{ readonly kind: 'known'; readonly leftover: readonly LeftoverVolumes[] } | Failure> {
+): Promise<Result<readonly LeftoverVolumes[]>> {
   const config = readConfig(env);
   if (config.kind === 'failed') return config;
 
-  const owned = listOwnedVolumes(config);
-  if (owned.length === 0) return { kind: 'known', leftover: [] };
+  const owned = listOwnedVolumes(config.value);
+  if (owned.length === 0) return { kind: 'ok', value: [] };
 
   const found = await listVolumesOn({ env, address });
   if (found.kind === 'failed') return found;
@@ -38,7 +38,7 @@ export async function findLeftoverVolumes(
     instance,
     volumes: entries.map(({ volume }) => volume),
   }));
-  return { kind: 'known', leftover };
+  return { kind: 'ok', value: leftover };
 }
 
 interface OwnedVolume {

@@ -11,7 +11,7 @@ export function readMasterNetwork(env: Pick<Env, 'files'>): MasterNetwork | unde
     return undefined;
   }
 
-  const { master_netdev, master_netmask, primary_ip_family, use_external_mip_script } = config.cluster;
+  const { master_netdev, master_netmask, primary_ip_family, use_external_mip_script } = config.value.cluster;
   if (master_netmask === undefined || primary_ip_family === undefined) {
     return undefined;
   }

@@ -154,7 +154,7 @@ export class ProblemTask implements Task {
     const env = this.#env;
     this.#dueMs = env.clock.monotonic() + ASK_MS.normal;
 
-    const { ssconf } = readSsconf(env.files);
+    const ssconf = readSsconf(env.files).value;
     if (ssconf === undefined) return false;
 
     const online = [...ssconf.primaryIps].filter(([node]) => !ssconf.offlineNodes.includes(node));

@@ -158,7 +158,7 @@ function recordSurvivors(env: Env, file: string, killed: readonly number[]): voi
 
 function isAnyRunning(env: Env, file: string): boolean {
   const read = env.files.read(file);
-  return read.kind === 'text' && read.text.split('\n').some((line) => isOwnerRunning(env, line));
+  return read.kind === 'ok' && read.value.split('\n').some((line) => isOwnerRunning(env, line));
 }
 
 /**

@@ -27,7 +27,7 @@ export function readInstanceHookFacts(
   name: string,
 ): InstanceHookFacts {
   const instance = readLockedInstance(env);
-  const migrated = env.files.read(`${MIGRATIONS_DIR}/${name}`).text;
+  const migrated = env.files.read(`${MIGRATIONS_DIR}/${name}`).value;
 
   // An unknown uptime makes every assessment count as expired.
   const nowMs = uptimeMs(env) ?? Number.POSITIVE_INFINITY;

@@ -23,7 +23,7 @@ export function concludeMirror(
     secondary: secondaries[0] ?? '',
     answers,
     records,
-    hasMajority: cluster?.answer.kind === 'ok' && hasMajority(cluster.answer.state),
+    hasMajority: cluster?.answer.kind === 'ok' && hasMajority(cluster.answer.value),
   };
   const hasGuest = !guests.every(isLeftover);
   return observeMirror(facts, hasGuest);

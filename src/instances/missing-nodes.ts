@@ -38,7 +38,7 @@ export async function listSilentNodes(
 }
 
 async function canListGuests({ env, config }: NodeAccess, node: string): Promise<boolean> {
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   const address = ssconf?.primaryIps.get(node);
   if (address === undefined) return false;
 

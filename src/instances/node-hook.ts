@@ -42,7 +42,7 @@ export async function answerGuestsRequest(
     case 'report-master':
       return {
         isMasterStopped: VOTING_DAEMONS.every((daemon) => readDaemonState(env, daemon).kind === 'stopped'),
-        hasMasterIp: env.host.addresses().includes(readSsconf(env.files).ssconf?.masterIp ?? ''),
+        hasMasterIp: env.host.addresses().includes(readSsconf(env.files).value?.masterIp ?? ''),
       };
   }
 }
@@ -74,7 +74,7 @@ export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guest
 export const PROBE_MS = 2_000;
 
 async function probeNode(env: Env, node: string): Promise<string | null> {
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return 'its addresses cannot be read';
 
   const { findSignOfLife } = await import('../cluster/peers.ts');
@@ -97,6 +97,6 @@ function listPoweredOff({ files }: Env): string[] {
     if (files.stat(`${KVM_DIR}/pid/${name}`).kind !== 'missing') return false;
 
     const log = files.read(`/var/log/ganeti/kvm/${name}.log`);
-    return log.kind === 'text' && !log.text.includes('terminating on signal');
+    return log.kind === 'ok' && !log.value.includes('terminating on signal');
   });
 }

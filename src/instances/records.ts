@@ -68,8 +68,8 @@ export async function tendRecords(
   const { access, records, instances } = snapshot;
   if (records === undefined) return;
 
-  const config = access?.config ?? readGuestConfig(env);
-  if (config.kind !== 'known') return;
+  const config = access?.config ?? readGuestConfig(env).value;
+  if (config === undefined) return;
 
   const orphaned = records.ahead.filter(
     ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),

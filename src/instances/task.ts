@@ -64,9 +64,9 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
    * Adopts the configuration and the answers of a pass, so that later polls are compared with what it saw.
    */
   follow(pass: PassOutcome<{ readonly observation: PassAnswers }>): void {
-    if (pass.kind !== 'done') return;
+    if (pass.kind !== 'ok') return;
 
-    const { access, answers } = pass.observation;
+    const { access, answers } = pass.value.observation;
     this.#access = access;
     this.#hasSilentNode = [...answers.values()].some(({ kind }) => kind === 'no-reply');
     for (const [node, answer] of answers) this.#remember(node, answer);

@@ -208,7 +208,7 @@ async function observeReturningInstances(
   group: string,
 ): Promise<readonly ReturningInstance[]> {
   const search = await findLeftoverVolumes(env, node, ssconf.primaryIps.get(node) ?? '');
-  const leftovers = search.kind === 'known' ? search.leftover : [];
+  const leftovers = search.kind === 'ok' ? search.value : [];
   const volumesByInstance = new Map(leftovers.map(({ instance, volumes }) => [instance, volumes]));
 
   const { nodes, instances } = snapshot.cluster;
@@ -217,7 +217,7 @@ async function observeReturningInstances(
   return instances.map((entry) => {
     const instance = toMaintainedInstance(entry, snapshot);
     const observed = snapshot.instances.get(entry.name);
-    const areVolumesKnown = search.kind === 'known' || instance.storage === 'shared';
+    const areVolumesKnown = search.kind === 'ok' || instance.storage === 'shared';
     return {
       ...instance,
       mirror: observed?.mirror ?? 'unknown',

@@ -1,7 +1,7 @@
 // The Pacemaker part of `gnt-ha resume`: removes manual settings that block ganeti-ha, and clears failures.
 
 import { observeForCommand } from '../cluster/observe.ts';
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readNodeUse } from '../ganeti/guest-config.ts';
 import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
@@ -17,7 +17,7 @@ import { type Hindrance, listHindrances } from './rules/cleanup.ts';
 
 const TIMEOUT_MS = 10_000;
 
-type Search = { readonly kind: 'done'; readonly found: readonly Hindrance[] } | Failure;
+type Search = Result<readonly Hindrance[]>;
 
 /**
  * Lists the Pacemaker settings that keep ganeti-ha from working. Needs no master. Fails if this host is in
@@ -27,7 +27,7 @@ export async function findHindrances(env: Env): Promise<Search> {
   const read = readSsconf(env.files);
   if (read.kind !== 'ok') return failure(noClusterText(read));
 
-  const { ssconf } = read;
+  const ssconf = read.value;
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const configuration = await queryConfiguration(env);
   if (cluster.answer.kind !== 'ok' || configuration === undefined) {
@@ -45,7 +45,7 @@ export async function findHindrances(env: Env): Promise<Search> {
     inService,
     memberIds: ids.every((id) => id > 0) ? ids.map(String) : [],
   });
-  return { kind: 'done', found };
+  return { kind: 'ok', value: found };
 }
 
 /**
@@ -56,7 +56,7 @@ export async function endHindrance(env: Env, { change }: Hindrance): Promise<Att
   const search = await findHindrances(env);
   if (search.kind === 'failed') return search;
 
-  const current = search.found.find((hindrance) => hindrance.change.join() === change.join());
+  const current = search.value.find((hindrance) => hindrance.change.join() === change.join());
   if (current === undefined) {
     return failure('The setting has changed in the meantime. Run this command again.');
   }
@@ -78,7 +78,7 @@ export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> 
   if (placement === undefined || answer.kind !== 'ok') return fail('does not answer');
 
   const agents = placement.instances.map(({ id }) => id);
-  const disconnected = answer.state.nodes
+  const disconnected = answer.value.nodes
     .filter(({ type, online }) => type === 'remote' && !online)
     .map(({ name }) => name);
   const ids = [...new Set([...agents, ...placement.brokenDevices, ...disconnected])];

@@ -27,7 +27,7 @@ export async function leaveFork({ env, io, node, options }: NodeSession): Promis
     await followWorkingMaster(env, self, 'join');
   }
 
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined || !rejectsOwnMaster(ssconf)) {
     return undefined;
   }

@@ -40,8 +40,9 @@ function refuse(why: string): Attempt {
 
 async function tryMove(session: Session, wanted: string | undefined): Promise<Progress> {
   const { env, io, operator, options } = session;
-  const status = await observeStatus(env);
-  if (status.kind !== 'seen' || !status.snapshot.onMaster) return refuse('This node is no longer the master');
+  const result = await observeStatus(env);
+  const status = result.value;
+  if (status === undefined || !status.snapshot.onMaster) return refuse('This node is no longer the master');
 
   const situation = { ...status.plan.situation, purpose: 'person' } as const;
   const refusal = findRefusal(situation, 'move-master-role');
@@ -133,7 +134,7 @@ async function awaitMove({ env, io }: Session, { snapshot }: ClusterStatus, to: 
     const placement = await queryPlacement(env, TIMEOUT_MS);
     const holders = placement === undefined ? '' : findPacemakerMasters(placement).join();
 
-    const hasMoved = holders === target && readMasterNode(env.files).name === to;
+    const hasMoved = holders === target && readMasterNode(env.files).value === to;
     if (hasMoved) {
       env.files.remove(SWITCHOVERS);
       io.print(`${to} is the master now. Run Ganeti commands there.\n`);

@@ -5,7 +5,7 @@ import { checkNode } from '../cluster/luxid.ts';
 import { askMasterOf } from '../cluster/peers.ts';
 import type { NodeCheck } from '../cluster/rules/snapshot.ts';
 import { observeSituation } from '../cluster/situation.ts';
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import { listSome } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
@@ -24,7 +24,6 @@ type EarlierChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
 
 /** A node that has passed the readmission checks. */
 interface CheckedNode {
-  readonly kind: 'done';
   readonly entry: GanetiNode;
   readonly check: NodeCheck;
 }
@@ -36,14 +35,14 @@ interface CheckedNode {
 export async function checkReadmitAhead(
   session: NodeSession,
   change: EarlierChange = {},
-): Promise<CheckedNode | Failure> {
+): Promise<Result<CheckedNode>> {
   const { env, node } = session;
   const refuse = (why: string): Failure => failure(`${node} cannot be set online: ${why}`);
 
   const inspected = await inspect(env);
   if (inspected.kind === 'no-cluster') return refuse(inspected.text);
 
-  const { snapshot, gaps } = inspected;
+  const { snapshot, gaps } = inspected.value;
   const { ssconf, ganeti } = snapshot;
   const entry = ganeti?.nodes.find(({ name }) => name === node);
   if (ganeti === undefined || entry === undefined) {
@@ -60,7 +59,7 @@ export async function checkReadmitAhead(
   );
   if (objections.length > 0) return refuse(objections.join('\n'));
 
-  return { kind: 'done', entry, check: check.value };
+  return { kind: 'ok', value: { entry, check: check.value } };
 }
 
 /** Sets the node online if there is no objection, and waits for the job. */
@@ -68,8 +67,9 @@ export async function setOnline(session: NodeSession): Promise<Attempt> {
   const { io, node, options } = session;
 
   // A dry run has left the tags of the incidents in place.
-  const checked = await checkReadmitAhead(session, options.dryRun ? { tags: [] } : {});
-  if (checked.kind === 'failed') return checked;
+  const result = await checkReadmitAhead(session, options.dryRun ? { tags: [] } : {});
+  if (result.kind === 'failed') return result;
+  const checked = result.value;
 
   const { daemons, primaries } = checked.check;
   const unknown = daemons.kind === 'answered' ? daemons.running.filter((name) => !primaries.has(name)) : [];
@@ -108,10 +108,10 @@ async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeSession): Pr
     io.warn(`Whether instances left volumes on ${node} is not known: ${search.message}\n`);
     return;
   }
-  if (search.leftover.length === 0) return;
+  if (search.value.length === 0) return;
 
-  const instances = search.leftover.map(({ instance }) => instance).join(', ');
-  const volumes = search.leftover.flatMap((entry) => entry.volumes).join(' ');
+  const instances = search.value.map(({ instance }) => instance).join(', ');
+  const volumes = search.value.flatMap((entry) => entry.volumes).join(' ');
   const text = `${node} still has volumes of instances that moved away: ${instances}. Until they are removed, ${node} cannot get new mirrors of these instances.`;
   const remedy = [
     ...advise(

@@ -87,8 +87,9 @@ export async function checkRecovery(recovery: RecoverContext, status: ClusterSta
  */
 export async function describeBadCopies(env: Env, node: string, status: ClusterStatus): Promise<string[]> {
   const { cluster } = status.snapshot;
-  const config = readGuestConfig(env);
-  if (config.kind !== 'known' || cluster.answer.kind !== 'ok') return [];
+  const read = readGuestConfig(env);
+  if (read.kind !== 'ok' || cluster.answer.kind !== 'ok') return [];
+  const config = read.value;
 
   const access = { env, config };
   const peers = listPeers(config, node, [...nodesWithState(cluster, 'member')]);
@@ -100,7 +101,7 @@ export async function describeBadCopies(env: Env, node: string, status: ClusterS
     queryRecords(env),
   ]);
 
-  const known = { answers, records, hasMajority: hasMajority(cluster.answer.state) };
+  const known = { answers, records, hasMajority: hasMajority(cluster.answer.value) };
   const survivors = new Map(
     peers.flatMap((peer) => peer.drbdDisks.map(({ instance }) => [instance, peer.name] as const)),
   );
@@ -270,10 +271,11 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<
   const endMs = env.clock.monotonic() + AGENT_MS;
   for (;;) {
     await env.clock.sleep(POLL_MS);
-    const status = await observeStatus(env);
+    const result = await observeStatus(env);
     const isLate = env.clock.monotonic() >= endMs;
 
-    if (status.kind === 'seen' && hasQuorum(status.snapshot.cluster)) {
+    const status = result.value;
+    if (status !== undefined && hasQuorum(status.snapshot.cluster)) {
       const running = countRunningAgents(status);
       const isEnough = running === 'some' || areAgentsWaiting(unconfirmed, status);
       if (running === 'all' || (isLate && isEnough)) return { kind: 'ok', value: status };

@@ -1,7 +1,7 @@
 // `gnt-ha maintenance --rolling`: empties one node after the other, and runs a command on each.
 
 import { observeSituation } from '../cluster/situation.ts';
-import { type Attempt, DONE, type Failure, failure } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure, type Ok, type Result } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { changeTags, removeTags, setTags } from '../ganeti/opcodes.ts';
 import { queryNodes } from '../ganeti/queries.ts';
@@ -35,7 +35,6 @@ interface RollingTurn extends NodeSession {
 
 /** The nodes of the cluster, as the master lists them. */
 interface NodeListing {
-  readonly kind: 'done';
   readonly ssconf: Ssconf;
   readonly nodes: readonly RollingNode[];
 }
@@ -52,7 +51,7 @@ export async function maintainAll(session: Session, words: readonly string[]): P
   for (let isFirstTurn = true; ; isFirstTurn = false) {
     const listing = await loadProgress(session, run);
     if (listing.kind === 'failed') return listing;
-    const { ssconf, nodes } = listing;
+    const { ssconf, nodes } = listing.value;
 
     const choice = chooseNext(nodes, run);
     if (choice.kind === 'refused') return failure(`Nothing was done: ${choice.text}`);
@@ -74,14 +73,14 @@ export async function maintainAll(session: Session, words: readonly string[]): P
 }
 
 /** Lists the nodes with their progress tags, after removing the tags of an abandoned run of this command. */
-async function loadProgress(session: Session, run: string): Promise<NodeListing | Failure> {
+async function loadProgress(session: Session, run: string): Promise<Result<NodeListing>> {
   const { env, io } = session;
   for (;;) {
     const listing = await repeat(session, () => stepOnMaster(session, listNodes));
-    if (listing.kind === 'failed' || !isAbandoned(listing.nodes, run, env.clock.now())) return listing;
+    if (listing.kind === 'failed' || !isAbandoned(listing.value.nodes, run, env.clock.now())) return listing;
 
     io.print('This command was last run more than a week ago. It begins with the first node again.\n');
-    const removed = await removeProgressTags(session, listing.nodes, run);
+    const removed = await removeProgressTags(session, listing.value.nodes, run);
     if (removed.kind === 'failed') return removed;
   }
 }
@@ -118,10 +117,10 @@ async function findCommandObstacle({ env, ssconf, node, words }: RollingTurn): P
 }
 
 /** Returns the nodes that a rolling maintenance visits, in Ganeti's order. */
-async function listNodes(call: LuxiCall, ssconf: Ssconf): Promise<NodeListing> {
+async function listNodes(call: LuxiCall, ssconf: Ssconf): Promise<Ok<NodeListing>> {
   const entries = await queryNodes(call);
   const nodes = entries.map(({ name, tags = [] }) => ({ name, tags, isMaster: name === ssconf.masterNode }));
-  return { kind: 'done', ssconf, nodes };
+  return { kind: 'ok', value: { ssconf, nodes } };
 }
 
 /** Removes the tags of the finished nodes. The next rolling maintenance begins with the first node again. */
@@ -151,7 +150,7 @@ async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
 
   return await repeat(session, async () => {
     const status = await observeStatus(env, {});
-    const health = status.kind === 'seen' ? status.health : undefined;
+    const health = status.kind === 'ok' ? status.value.health : undefined;
     if (health?.state === 'ok' && !health.isActing) return DONE;
 
     const problems = health?.problems ?? [];
@@ -178,7 +177,7 @@ async function maintainNext(turn: RollingTurn, tags: readonly string[]): Promise
     const back = await waitUntilBack(turn);
     if (back.kind === 'failed') return back;
 
-    const hasRebooted = rollingTag('boot', back.boot) !== bootTag;
+    const hasRebooted = rollingTag('boot', back.value) !== bootTag;
     if (hasRebooted) return await maintain(turn, 'off');
   }
 
@@ -220,7 +219,7 @@ async function runCommand(turn: RollingTurn): Promise<Attempt> {
   if (back.kind === 'failed') return stop('it did not come back in time');
 
   // If the connection broke and the node has not rebooted, the command may still run there.
-  const hasEnded = outcome.code === 0 || back.boot !== bootBefore;
+  const hasEnded = outcome.code === 0 || back.value !== bootBefore;
   return hasEnded ? DONE : stop('the connection broke, but it did not reboot');
 }
 
@@ -248,10 +247,7 @@ const HEALTHY_MS = 30_000;
  * @param oldBoot A boot ID that the node must no longer have.
  * @returns The node's boot ID, or a failure if the wait takes too long.
  */
-async function waitUntilBack(
-  session: NodeSession,
-  oldBoot?: string,
-): Promise<{ readonly kind: 'done'; readonly boot: string } | Failure> {
+async function waitUntilBack(session: NodeSession, oldBoot?: string): Promise<Result<string>> {
   const { node } = session;
   const { clock } = session.env;
   let healthy: { readonly boot: string; readonly sinceMs: number } | undefined;
@@ -274,7 +270,7 @@ async function waitUntilBack(
     if (clock.monotonic() - healthy.sinceMs < HEALTHY_MS) {
       return waitingFor(`${node} must stay healthy for ${HEALTHY_MS / 1_000} s`);
     }
-    return { ...DONE, boot };
+    return { kind: 'ok', value: boot };
   });
 }
 

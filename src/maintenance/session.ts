@@ -2,7 +2,7 @@
 
 import { locateMaster } from '../cluster/self.ts';
 import { observeSituation } from '../cluster/situation.ts';
-import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
+import { type Attempt, DONE, type Failure, failure, type Ok, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK } from '../env/paths.ts';
 import { type EndedOutcome, waitForJobs } from '../ganeti/job-wait.ts';
@@ -129,7 +129,7 @@ export const GO_ON = waitingFor('');
 /**
  * Calls `next` until it succeeds or fails, and prints each wait. Fails if one wait lasts for half an hour.
  */
-export async function repeat<Done extends typeof DONE = typeof DONE>(
+export async function repeat<Done extends typeof DONE | Ok<unknown> = typeof DONE>(
   { env, io }: Session,
   next: () => Promise<Progress<Done>>,
 ): Promise<Done | Failure> {
@@ -161,7 +161,7 @@ export async function repeat<Done extends typeof DONE = typeof DONE>(
 /**
  * Takes a step if this host is still the master. An unknown master and a silent luxid are reasons to wait.
  */
-export async function stepOnMaster<Done extends typeof DONE = typeof DONE>(
+export async function stepOnMaster<Done extends typeof DONE | Ok<unknown> = typeof DONE>(
   session: Session,
   step: (call: LuxiCall, ssconf: Ssconf) => Promise<Progress<Done>>,
 ): Promise<Progress<Done>> {

@@ -82,10 +82,9 @@ export class ShutdownTask implements Task<RepairSnapshot> {
    * Notes whether a living node has the shutdown tag. Such a node returns even if the setting was turned off.
    */
   follow(pass: PassOutcome<RepairSnapshot>): void {
-    if (pass.kind === 'done') {
-      this.#isTaggedInPass = pass.living.some((node) =>
-        pass.facts.nodes.get(node)?.tags?.includes(shutdownTag),
-      );
+    if (pass.kind === 'ok') {
+      const { facts, living } = pass.value;
+      this.#isTaggedInPass = living.some((node) => facts.nodes.get(node)?.tags?.includes(shutdownTag));
     }
   }
 
@@ -148,7 +147,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     if (this.#hasTagged === false) {
       const answer = await queryClusterState(env, TIMEOUT_MS);
       if (answer.kind !== 'ok') return undefined;
-      if (!answer.state.nodes.some(isWaiting)) return [];
+      if (!answer.value.nodes.some(isWaiting)) return [];
     }
 
     const cluster = await observeForCommand(env, readNodeList(env.files));

@@ -53,7 +53,7 @@ interface Shutdown extends Self {
  * limits: the administrator wants the node down.
  */
 export async function prepareShutdown(env: Env): Promise<void> {
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return;
 
   const refusal = findRefusal(assessMode(env), 'go-down');
@@ -62,10 +62,10 @@ export async function prepareShutdown(env: Env): Promise<void> {
   }
 
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
-  if (me.kind !== 'known') return env.log('warning', me.text);
+  if (me.kind !== 'ok') return env.log('warning', me.text);
 
-  env.files.write(GOING_DOWN_FILE, `${me.name}\n`);
-  await handOver(env, ssconf, me.name);
+  env.files.write(GOING_DOWN_FILE, `${me.value}\n`);
+  await handOver(env, ssconf, me.value);
   await leaveMirrors(env);
 }
 
@@ -168,7 +168,7 @@ async function observeDeparture(shutdown: Shutdown): Promise<DepartureFacts> {
   }
 
   return {
-    standstill: cluster.answer.state.quorum ? undefined : 'this partition has no quorum',
+    standstill: cluster.answer.value.quorum ? undefined : 'this partition has no quorum',
     hasAgents: placement.instances.some(
       ({ nodes, unmanaged, blocked }) => nodes.includes(pacemakerName) && !unmanaged && !blocked,
     ),
@@ -185,7 +185,7 @@ function locateMasterRole(
   pacemakerName: string,
 ): DepartureFacts['master'] {
   // Pacemaker has to agree, because Ganeti's master may be shutting down too, or be in mid-failover.
-  const master = readMasterNode(env.files).name;
+  const master = readMasterNode(env.files).value;
   const isElsewhereInGaneti = master !== undefined && master !== me;
   const isElsewhereInPacemaker = findPacemakerMasters(placement).some((node) => node !== pacemakerName);
   if (isElsewhereInGaneti && isElsewhereInPacemaker) return 'elsewhere';

@@ -63,8 +63,9 @@ export async function followSickness(
   // A handover is considered only if an earlier monitor has already found this node sick.
   if (sickness === undefined || previousMark === undefined) return undefined;
 
-  const status = await observeStatus(env);
-  if (status.kind !== 'seen' || !status.snapshot.onMaster) return undefined;
+  const result = await observeStatus(env);
+  const status = result.value;
+  if (status === undefined || !status.snapshot.onMaster) return undefined;
 
   const decision = decideHandover(status.snapshot, status.successors);
   if (decision.kind === 'stay') return decision.problem;

@@ -53,8 +53,8 @@ export async function listSignsOfLife(
   const [localSign, witnessSigns, instanceSigns] = await Promise.all([
     findSignOfLife(env, node, ssconf, PROBE_MS),
     mapLimited(others, MAX_PARALLEL_PROBES, (other) => askWitness(env, other, node, ssconf)),
-    config.kind === 'known'
-      ? askInstances(env, config, node, witnesses)
+    config.kind === 'ok'
+      ? askInstances(env, config.value, node, witnesses)
       : [{ kind: 'unasked', text: `its mirrors and instances were not checked: ${config.message}` } as const],
   ]);
 

@@ -29,7 +29,7 @@ export function addDefaultsBlock(env: Env): Attempt {
     return failure(found.message);
   }
 
-  const before = found.text ?? '';
+  const before = found.value ?? '';
   if (before.includes(DEFAULTS_BLOCK)) {
     return DONE;
   }

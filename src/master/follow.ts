@@ -41,7 +41,7 @@ export async function followWorkingMaster(env: Env, self: Self, occasion: Follow
   }
 
   const hasRole = readRunState(env) === 'started' || isRoleStarting(env);
-  const hasNameChanged = readMasterNode(env.files).name !== self.ssconf.masterNode;
+  const hasNameChanged = readMasterNode(env.files).value !== self.ssconf.masterNode;
   if (hasRole || hasNameChanged) {
     return false;
   }
@@ -102,8 +102,11 @@ async function isIdle(env: Env, { me, ssconf }: Self): Promise<boolean> {
   }
 
   const config = readGuestConfig(env);
-  if (config.kind === 'known' && ssconf.masterCandidates.includes(me)) {
-    const listed = await listGuestsOn({ env, address: ssconf.primaryIps.get(me) ?? me }, config.hypervisors);
+  if (config.kind === 'ok' && ssconf.masterCandidates.includes(me)) {
+    const listed = await listGuestsOn(
+      { env, address: ssconf.primaryIps.get(me) ?? me },
+      config.value.hypervisors,
+    );
     if (listed.kind === 'ok') {
       return listed.value.length === 0;
     }
@@ -146,12 +149,12 @@ async function findRoleHolder(
   }
 
   const answer = await queryClusterState(env, PACEMAKER_TIMEOUT_MS);
-  if (answer.kind !== 'ok' || !answer.state.quorum) {
+  if (answer.kind !== 'ok' || !answer.value.quorum) {
     return undefined;
   }
 
-  const holder = answer.state.nodes.filter(({ name, online }) => online && holders.includes(name));
+  const holder = answer.value.nodes.filter(({ name, online }) => online && holders.includes(name));
   const node = nodeList.find((name) => findPacemakerNode(holder, nodeList, name) !== undefined);
-  const isInMaintenance = answer.state.maintenanceMode || holder.some(({ maintenance }) => maintenance);
+  const isInMaintenance = answer.value.maintenanceMode || holder.some(({ maintenance }) => maintenance);
   return node === undefined ? undefined : { node, isMonitored: !isInMaintenance };
 }

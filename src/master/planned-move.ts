@@ -94,7 +94,7 @@ function isOverdue(env: Env): boolean {
 
 async function isLastCandidate(context: ActionContext): Promise<boolean> {
   const answer = await queryClusterState(context.env, CRM_MON_TIMEOUT_MS);
-  return answer.kind === 'ok' && answer.state.quorum && !hasOtherCandidate(context, answer.state);
+  return answer.kind === 'ok' && answer.value.quorum && !hasOtherCandidate(context, answer.value);
 }
 
 /**
@@ -104,7 +104,7 @@ async function isLastCandidate(context: ActionContext): Promise<boolean> {
  */
 async function undrainCurrentMaster(context: ActionContext): Promise<void> {
   const { env, call } = context;
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return;
 
   const { masterNode } = ssconf;
@@ -198,7 +198,7 @@ async function hasKeptQuorum(env: Env, ring: string | undefined): Promise<boolea
   if (ringIdentity(env) === ring) return true;
 
   const answer = await queryQuorum(env, QUORUM_TIMEOUT_MS);
-  return answer.kind === 'ok' && answer.quorum;
+  return answer.kind === 'ok' && answer.value;
 }
 
 function reportRunningJobs(env: Env, running: readonly UnfinishedJob[]): void {
@@ -231,10 +231,10 @@ export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadli
 
   // If quorum is lost or unknown, the master daemons must stop at once, without waiting for jobs.
   const answer = await queryClusterState(env, Math.min(SWITCHOVER_CRM_MON_TIMEOUT_MS, deadline.left()));
-  if (answer.kind === 'unavailable' || !answer.state.quorum) return;
+  if (answer.kind === 'unavailable' || !answer.value.quorum) return;
 
-  const drained = await drainQueue(context, isLeaving(context, answer.state));
-  await publishAdminDrain(context, drained.kind === 'administrators', answer.state);
+  const drained = await drainQueue(context, isLeaving(context, answer.value));
+  await publishAdminDrain(context, drained.kind === 'administrators', answer.value);
 
   const report = (text: string): void => noteProblem(env, { code: Reason.switchoverLeftJobs, text });
   if (drained.kind === 'failed') {
@@ -263,7 +263,7 @@ async function renewDrainRecord(context: ActionContext): Promise<void> {
   let { leaving } = drainRecord;
   if (leaving) {
     const answer = await queryClusterState(env, SWITCHOVER_CRM_MON_TIMEOUT_MS);
-    if (answer.kind === 'ok') leaving = isLeaving(context, answer.state);
+    if (answer.kind === 'ok') leaving = isLeaving(context, answer.value);
   }
 
   const marked = writeDrainRecord(env, { why: 'switchover', leaving });

@@ -13,7 +13,7 @@ import { countBy, type Metric, type Sample, type ShownCluster, toSamples } from 
 
 function findPacemakerState({ snapshot }: ClusterStatus): ClusterState | undefined {
   const { answer } = snapshot.cluster;
-  return answer.kind === 'ok' ? answer.state : undefined;
+  return answer.value;
 }
 
 const NODE_METRICS: readonly Metric[] = [
@@ -173,7 +173,7 @@ export const METRICS = Object.entries({
 /** Returns the active pauses, or undefined if they cannot be read. */
 function listActivePauses({ snapshot }: ClusterStatus): readonly Pause[] | undefined {
   const { overrides, nowMs } = snapshot;
-  return overrides.kind === 'known' ? activePauses(overrides.pauses, nowMs) : undefined;
+  return overrides.kind === 'ok' ? activePauses(overrides.value.pauses, nowMs) : undefined;
 }
 
 function samplePauseEnds(status: ClusterStatus): readonly Sample[] {

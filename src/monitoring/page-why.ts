@@ -11,7 +11,7 @@ import { wholePage } from './page-frame.ts';
 export function explanationPage(files: Pick<Env['files'], 'read'>): string {
   const sections = Object.keys(REASONS).map((code) => {
     const file = files.read(`${REASONS_DIR}/${code}.md`);
-    const text = file.text ?? `# ${code}\nIts text is missing. Install ganeti-ha again.`;
+    const text = file.value ?? `# ${code}\nIts text is missing. Install ganeti-ha again.`;
     const blocks = text.match(BLOCK) ?? [];
 
     return html`<section class="why" id="${code}">${blocks.map(renderBlock)}</section>`;

@@ -190,7 +190,7 @@ function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
 async function isIsolated({ env }: ActionContext): Promise<boolean> {
   if (readDaemonState(env, 'ganeti-luxid').kind !== 'running') return false;
   const quorum = await queryQuorum(env, QUORUM_TIMEOUT_MS);
-  return quorum.kind === 'ok' && !quorum.quorum;
+  return quorum.kind === 'ok' && !quorum.value;
 }
 
 /**
@@ -292,7 +292,8 @@ async function startBeforeDeadline(context: ActionContext, deadline: Deadline): 
 
   await env.clock.sleep(RETRY.afterMs);
   const config = readConfig(env);
-  const isUnchanged = oldMaster.kind === 'ok' && config.kind === 'known' && config.master === oldMaster.name;
+  const isUnchanged =
+    oldMaster.kind === 'ok' && config.kind === 'ok' && config.value.master === oldMaster.value;
   return isUnchanged ? await attemptStart(context, deadline) : firstResult;
 }
 
@@ -312,7 +313,7 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   const address = probeMasterIp(env, master.ssconf.masterIp);
   if (address.kind !== 'ok') env.log('warning', `the role is started, but ${address.message}`);
   saveMasterIpState(env, address.kind === 'ok');
-  await beginRole(env, readSsconf(env.files).ssconf ?? master.ssconf);
+  await beginRole(env, readSsconf(env.files).value ?? master.ssconf);
 
   // A failed write matters only if the record of a step-down remains. With no record at all, the monitors ask
   // the other nodes, so the role can come back to a node whose /run is full.
@@ -342,7 +343,7 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
   const { env } = context;
   if (isDaemonActive(env, 'ganeti-luxid') || deadline.left() < MIN_RESTART_MS) return SUCCESS;
 
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined || ssconf.masterNode !== me) return SUCCESS;
 
   const self = { me, ssconf };

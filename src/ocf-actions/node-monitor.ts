@@ -106,7 +106,7 @@ function toMonitorResult({ env, simulations }: ActionContext, problems: readonly
 
 /** Runs the monitor's DRBD checks, if the DRBD kernel module is loaded. */
 async function watchDrbdIfLoaded({ env }: ActionContext, deadline: Deadline): Promise<void> {
-  if (env.files.read('/proc/drbd').kind !== 'text') return;
+  if (env.files.read('/proc/drbd').kind !== 'ok') return;
 
   const { watchDrbd } = await import('../drbd/monitor.ts');
   await watchDrbd(boundedEnv(env, deadline));

@@ -121,7 +121,7 @@ async function runBoundedPass(
   if (read.kind !== 'ok') return [describeUnusableSsconf(read)];
 
   // Shorten the timeouts for the nodes that have just been fenced, since they will not answer.
-  const { ssconf } = read;
+  const ssconf = read.value;
   const notified = options.notifiedFenced
     .map((name) => resolveName(name, ssconf.nodeList))
     .filter((node) => node !== undefined);
@@ -130,18 +130,18 @@ async function runBoundedPass(
 
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: Reason.ownNameUnknown, text: me.text }];
-  const pass = await catchUpWithMaster({ ...boundedContext, ...options, env, ssconf, me: me.name });
+  const pass = await catchUpWithMaster({ ...boundedContext, ...options, env, ssconf, me: me.value });
 
   // The mirrors are disconnected in parallel with the pass, because guests wait for both.
   const disconnecting = disconnectMirrors(env, ssconf, notified);
-  if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.name)) {
+  if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.value)) {
     await disconnecting;
     return options.trigger === 'notify' ? [] : await runRemotePass(pass);
   }
 
   const [report] = await Promise.all([runFullPass(pass), disconnecting]);
   const { reasons, needsRecheck, view: cluster } = report;
-  await publishGivenWay(env, pass, cluster && findNode(cluster, me.name).pacemaker);
+  await publishGivenWay(env, pass, cluster && findNode(cluster, me.value).pacemaker);
 
   // A notification names only one of two nodes that were fenced together.
   if (notified.length > 0 && cluster !== undefined) {
@@ -174,7 +174,7 @@ async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
   }
 
   await followWorkingMaster(env, pass, isJoining ? 'join' : 'routine');
-  return { ...pass, ssconf: readSsconf(env.files).ssconf ?? ssconf };
+  return { ...pass, ssconf: readSsconf(env.files).value ?? ssconf };
 }
 
 /** Publishes whether this node is sick, and advances a handover of the master role if one is due or open. */
@@ -290,7 +290,7 @@ const PRE_NOTIFY_MS = 3_000;
  */
 export async function disconnectFencedMaster(context: ActionContext): Promise<void> {
   const env = boundedEnv(context.env, deadlineIn(context.env.clock, PRE_NOTIFY_MS, 0));
-  const { ssconf } = readSsconf(env.files);
+  const ssconf = readSsconf(env.files).value;
   const { readDevices } = await import('../drbd/devices.ts');
   if (ssconf === undefined || readDevices(env)?.some(isConnected) !== true) return;
 
@@ -423,7 +423,7 @@ async function runNonMasterPass(
   // After a step-down, Pacemaker regards the master role as stopped, so it would not react to a loss of
   // quorum until it stops the node role, perhaps minutes later.
   const hasSteppedDown = role.master.kind === 'switchover' && !isRoleStarting(env);
-  const hasLostQuorum = cluster.answer.kind === 'ok' && !cluster.answer.state.quorum;
+  const hasLostQuorum = cluster.answer.kind === 'ok' && !cluster.answer.value.quorum;
   if (hasSteppedDown && hasLostQuorum) await stopMasterWithoutQuorum(pass);
 
   const fencingProblems = checkMasterFencing(ssconf, cluster);
@@ -444,7 +444,7 @@ async function publishCandidateAttribute(
   answer: ClusterAnswer | undefined,
 ): Promise<void> {
   const wanted = isCandidate && !isOnRemoteNode(env) ? 'true' : 'false';
-  const nodes = answer?.kind === 'ok' ? answer.state.nodes : [];
+  const nodes = answer?.kind === 'ok' ? answer.value.nodes : [];
   const ownNode = nodes.find(({ name }) => isSameNode(name, call.onNode ?? env.host.nodename));
   if (ownNode?.attributes[CANDIDATE_ATTRIBUTE] === wanted) return;
 

@@ -107,8 +107,8 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
   // A slow answer to a `pre` notification delays the event, so it runs no pass.
   if (notification.type === 'pre') {
     const isMasterStopping =
-      notification.operation === 'stop' && notification.stop.some((node) => isSameNode(node, master.name));
-    const mayHaveStalledMirrors = isMasterStopping && env.files.read('/proc/drbd').kind === 'text';
+      notification.operation === 'stop' && notification.stop.some((node) => isSameNode(node, master.value));
+    const mayHaveStalledMirrors = isMasterStopping && env.files.read('/proc/drbd').kind === 'ok';
     if (mayHaveStalledMirrors) {
       const { disconnectFencedMaster } = await import('./node-pass.ts');
       await disconnectFencedMaster(context);

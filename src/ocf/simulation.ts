@@ -111,7 +111,7 @@ function readSimulationFile(env: Env, agentName: string, name: string, folder: S
     return refuse(`${path} has a time in the future, so its end is not known`);
   }
 
-  const untilMs = Math.min(readExpiry(content.text, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
+  const untilMs = Math.min(readExpiry(content.value, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
   if (untilMs <= nowMs) return IGNORED;
 
   return { kind: 'active', condition, text: `Fault SIMULATED by ${path} until ${isoSeconds(untilMs)}.` };

@@ -16,7 +16,7 @@ export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
  */
 export function isInPacemaker(env: Pick<Env, 'files'>): boolean {
   const read = env.files.read(CIB_FILE);
-  return read.kind === 'text' ? read.text.includes('type="ganeti-') : read.kind !== 'missing';
+  return read.kind === 'ok' ? read.value.includes('type="ganeti-') : read.kind !== 'missing';
 }
 
 /**
@@ -29,8 +29,8 @@ export async function readStoredConfiguration(
   neededText = '',
 ): Promise<XmlElement | undefined> {
   const file = files.read(CIB_FILE);
-  if (file.kind !== 'text' || !file.text.includes(neededText)) return undefined;
-  return childOf(await parseXml(file.text), 'configuration');
+  if (file.kind !== 'ok' || !file.value.includes(neededText)) return undefined;
+  return childOf(await parseXml(file.value), 'configuration');
 }
 
 /**

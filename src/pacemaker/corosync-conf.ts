@@ -1,6 +1,6 @@
 // Reads from corosync.conf the members, and the settings that decide which partition has quorum.
 
-import type { Unknown } from '../env/attempt.ts';
+import type { Result, Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type Item, listSettings, parseConf, readConfValue, sectionsIn } from './corosync-syntax.ts';
 
@@ -25,7 +25,7 @@ export interface CorosyncConf {
   readonly others: readonly string[];
 }
 
-export type CorosyncConfAnswer = { readonly kind: 'known'; readonly conf: CorosyncConf } | Unknown;
+export type CorosyncConfAnswer = Result<CorosyncConf, Unknown>;
 
 const OTHER_SETTINGS = [
   'quorum.device',
@@ -40,7 +40,7 @@ const WAIT_FOR_ALL = 'quorum.wait_for_all';
 /** Whether corosync.conf enables `two_node`. Returns false if the file cannot be read. */
 export function hasTwoNode(env: Pick<Env, 'files'>): boolean {
   const corosync = readCorosyncConf(env);
-  return corosync.kind === 'known' && corosync.conf.twoNode;
+  return corosync.kind === 'ok' && corosync.value.twoNode;
 }
 
 /**
@@ -49,12 +49,12 @@ export function hasTwoNode(env: Pick<Env, 'files'>): boolean {
  */
 export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAnswer {
   const file = files.read(COROSYNC_CONF);
-  if (file.kind !== 'text') {
+  if (file.kind !== 'ok') {
     const message = file.kind === 'missing' ? 'is missing' : `cannot be read (${file.message})`;
     return { kind: 'unknown', message: `${COROSYNC_CONF} ${message}` };
   }
 
-  const settings = listSettings(parseConf(file.text));
+  const settings = listSettings(parseConf(file.value));
   const twoNode = settings.find(([path]) => path === 'quorum.two_node')?.[1];
   const nodes = settings.filter(([path]) => path === 'nodelist.node').length;
 
@@ -66,7 +66,7 @@ export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAns
     if (path === WAIT_FOR_ALL && value === '0') others.push(path);
   }
 
-  return { kind: 'known', conf: { twoNode: Number(twoNode) === 1, nodes, others } };
+  return { kind: 'ok', value: { twoNode: Number(twoNode) === 1, nodes, others } };
 }
 
 /** A section `node` of corosync.conf. */
@@ -81,7 +81,7 @@ export interface CorosyncNode {
 
 /** Returns the members in corosync.conf, or none if the file cannot be read. */
 export function readCorosyncNodes({ files }: Pick<Env, 'files'>): readonly CorosyncNode[] {
-  return listEntries(files.read(COROSYNC_CONF).text ?? '');
+  return listEntries(files.read(COROSYNC_CONF).value ?? '');
 }
 
 /** Parses the text of corosync.conf, and returns the members in its node list. */

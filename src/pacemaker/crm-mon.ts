@@ -1,5 +1,6 @@
 // Reads the state of the cluster from crm_mon: quorum, nodes and the fencing history.
 
+import type { Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../ganeti/names.ts';
@@ -81,9 +82,7 @@ export interface FenceEvent extends FencingAttempt {
 }
 
 /** The result of `queryClusterState`. With `unavailable`, nothing is known about any node. */
-export type ClusterAnswer =
-  | { readonly kind: 'ok'; readonly state: ClusterState }
-  | { readonly kind: 'unavailable'; readonly message: string };
+export type ClusterAnswer = Result<ClusterState, { readonly kind: 'unavailable'; readonly message: string }>;
 
 /**
  * Parses a `fence_event` element. Returns undefined if it has no target, action or known status, and so
@@ -158,8 +157,8 @@ export async function queryClusterState(env: Env, timeoutMs: number): Promise<Cl
   const answer = await parseClusterState(outcome.stdout, await permanentGanetiNames(env));
   if (answer.kind !== 'ok') return answer;
 
-  const state = { ...answer.state, fenceEvents: applyHolds(env, answer.state.fenceEvents) };
-  return hasRemoteNodes(answer) ? await addRemoteStatus(env, state, timeoutMs) : { kind: 'ok', state };
+  const state = { ...answer.value, fenceEvents: applyHolds(env, answer.value.fenceEvents) };
+  return hasRemoteNodes(answer) ? await addRemoteStatus(env, state, timeoutMs) : { kind: 'ok', value: state };
 }
 
 function unavailable(message: string): ClusterAnswer {
@@ -179,7 +178,7 @@ function applyHolds(env: Env, events: readonly FenceEvent[]): readonly FenceEven
  * unchanged ring then proves nothing.
  */
 export function hasRemoteNodes(answer: ClusterAnswer | undefined): boolean {
-  return answer?.kind === 'ok' && answer.state.nodes.some(({ type }) => type === 'remote');
+  return answer?.kind === 'ok' && answer.value.nodes.some(({ type }) => type === 'remote');
 }
 
 const STATUS_ARGS = ['--query', '--xpath', '/cib/status/node_state', '--no-children'] as const;
@@ -208,7 +207,7 @@ async function addRemoteStatus(env: Env, state: ClusterState, timeoutMs: number)
     return { ...node, online, pending: node.pending && online, fencedSinceConnected: Number(fenced) > 0 };
   });
 
-  return { kind: 'ok', state: { ...state, nodes } };
+  return { kind: 'ok', value: { ...state, nodes } };
 }
 
 /**
@@ -224,7 +223,7 @@ export async function parseClusterState(
   const root = await parseXml(xml);
   const defect = findDefect(root);
   if (defect !== undefined) return unavailable(`crm_mon's output could not be used: ${defect}`);
-  return { kind: 'ok', state: readState(root, ganetiNames) };
+  return { kind: 'ok', value: readState(root, ganetiNames) };
 }
 
 /**

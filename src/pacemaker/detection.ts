@@ -1,6 +1,6 @@
 // Asks the running Corosync how soon it notices a dead node, and over how many links it reaches the others.
 
-import type { Unknown } from '../env/attempt.ts';
+import type { Result, Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
 
@@ -20,7 +20,6 @@ interface Peer {
 }
 
 interface DetectionTime {
-  readonly kind: 'known';
   /** The time from a node's death to the new membership: the token timeout plus the consensus timeout. */
   readonly detectionMs: number;
 }
@@ -31,12 +30,12 @@ interface DetectionWithPeers extends DetectionTime {
 }
 
 /** How soon Corosync detects a dead node, and the state of its links, if Corosync answers. */
-export type DetectionAnswer = DetectionWithPeers | Unknown;
+export type DetectionAnswer = Result<DetectionWithPeers, Unknown>;
 
 const TIMEOUT_MS = 5_000;
 
 /** Asks Corosync how long it takes to detect a dead node. */
-export async function queryDetectionTime(env: Env): Promise<DetectionTime | Unknown> {
+export async function queryDetectionTime(env: Env): Promise<Result<DetectionTime, Unknown>> {
   // `runtime.config.totem` has the values in use, which include `token_coefficient`: see cmap_keys(7).
   const output = await runTool(env, ['corosync-cmapctl', 'runtime.config.totem.'], TIMEOUT_MS);
   if (output.kind === 'failed') return { kind: 'unknown', message: output.message };
@@ -46,7 +45,7 @@ export async function queryDetectionTime(env: Env): Promise<DetectionTime | Unkn
   const detectionMs = read('token') + read('consensus');
   if (Number.isNaN(detectionMs)) return { kind: 'unknown', message: 'corosync-cmapctl printed no timeouts' };
 
-  return { kind: 'known', detectionMs };
+  return { kind: 'ok', value: { detectionMs } };
 }
 
 /** Asks Corosync for its detection time, and for the state of its links to the other members. */
@@ -58,7 +57,7 @@ export async function queryDetection(env: Env): Promise<DetectionAnswer> {
   if (time.kind === 'unknown') return time;
   if (links.kind === 'failed') return { kind: 'unknown', message: links.message };
 
-  return { ...time, peers: parsePeers(links.value) };
+  return { kind: 'ok', value: { ...time.value, peers: parsePeers(links.value) } };
 }
 
 /**

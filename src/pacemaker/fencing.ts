@@ -1,6 +1,6 @@
 // Asks Pacemaker about its fence devices, and reads its fencing history.
 
-import type { Unknown } from '../env/attempt.ts';
+import type { Result, Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
@@ -19,7 +19,7 @@ interface FencingReport {
   readonly featureSets: ReadonlyMap<string, string>;
 }
 
-export type FencingAnswer = { readonly kind: 'known'; readonly report: FencingReport } | Unknown;
+export type FencingAnswer = Result<FencingReport, Unknown>;
 
 /**
  * Asks Pacemaker for its fence devices. `stonith_admin --query DEVICE` is not used: if the device runs on
@@ -38,7 +38,7 @@ export async function queryFencing(env: Env, timeoutMs: number): Promise<Fencing
     if (online === 'true' && /^\d/.test(featureSet)) featureSets.set(name, featureSet);
   }
 
-  return { kind: 'known', report: { devices: new Map(devicesIn(resources)), featureSets } };
+  return { kind: 'ok', value: { devices: new Map(devicesIn(resources)), featureSets } };
 }
 
 /**

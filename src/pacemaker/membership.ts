@@ -72,7 +72,7 @@ function ringFiles(env: Env): readonly RingFile[] {
   const files: RingFile[] = [];
   for (const name of names) {
     const content = env.files.readBase64(`${COROSYNC_STATE_DIR}/${name}`);
-    if (content.kind === 'text') files.push({ name, base64: content.text, mtimeMs: content.mtimeMs });
+    if (content.kind === 'ok') files.push({ name, base64: content.value, mtimeMs: content.mtimeMs });
   }
   return files;
 }
@@ -112,9 +112,7 @@ export function parseNodeList(text: string): readonly string[] | undefined {
 /** The exit code (CRM_EX_QUORUM) with which `crm_node -q` of Pacemaker 2.1.5 reports "0". */
 const EXIT_WITHOUT_QUORUM = 106;
 
-export type QuorumAnswer =
-  | { readonly kind: 'ok'; readonly quorum: boolean }
-  | { readonly kind: 'unavailable'; readonly message: string };
+export type QuorumAnswer = Result<boolean, { readonly kind: 'unavailable'; readonly message: string }>;
 
 /**
  * Whether this partition has quorum, from `crm_node -q` (1 or 0). This asks the cluster layer itself, because
@@ -127,7 +125,7 @@ export async function queryQuorum(env: Env, timeoutMs: number): Promise<QuorumAn
   const output = outcome.stdout.trim();
   const isAnswer = outcome.code === 0 && (output === '1' || output === '0');
   if (isAnswer || (outcome.code === EXIT_WITHOUT_QUORUM && output === '0')) {
-    return { kind: 'ok', quorum: output === '1' };
+    return { kind: 'ok', value: output === '1' };
   }
   return { kind: 'unavailable', message: `crm_node -q: exit ${outcome.code} ${outcome.stderr.trim()}` };
 }

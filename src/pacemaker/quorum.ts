@@ -1,12 +1,11 @@
 // Asks the running Corosync for its votes, because corosync.conf cannot say whether a quorum device is
 // voting.
 
-import type { Unknown } from '../env/attempt.ts';
+import type { Result, Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
 
 export interface QuorumVotes {
-  readonly kind: 'known';
   /** The current number of votes in this partition, including that of a quorum device. */
   readonly total: number;
   /** The number of votes that a partition needs for quorum. */
@@ -15,7 +14,7 @@ export interface QuorumVotes {
   readonly byNode: ReadonlyMap<string, number>;
 }
 
-export type VotesAnswer = QuorumVotes | Unknown;
+export type VotesAnswer = Result<QuorumVotes, Unknown>;
 
 export const COROSYNC_TIMEOUT_MS = 5_000;
 
@@ -40,9 +39,7 @@ export async function queryVotes(env: Env): Promise<VotesAnswer> {
   }
 
   return {
-    kind: 'known',
-    total,
-    needed,
-    byNode: new Map(rows.map(([, id = '', votes]) => [id, Number(votes)])),
+    kind: 'ok',
+    value: { total, needed, byNode: new Map(rows.map(([, id = '', votes]) => [id, Number(votes)])) },
   };
 }

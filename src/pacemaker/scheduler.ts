@@ -1,6 +1,6 @@
 // Asks Pacemaker's own scheduler what it would do after a failure, and whether it has work now.
 
-import type { Unknown } from '../env/attempt.ts';
+import type { Result, Unknown } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
@@ -11,7 +11,6 @@ import type { PacemakerNode } from './crm-mon.ts';
  * The predicted state of the cluster after all of the scheduler's actions. Nodes have their Pacemaker names.
  */
 export interface Schedule {
-  readonly kind: 'known';
   readonly fenced: readonly string[];
   /**
    * The nodes that run the master role. A failed node is still among them if nothing stops the role there.
@@ -21,7 +20,7 @@ export interface Schedule {
   readonly withNodeRole: readonly string[];
 }
 
-export type ScheduleAnswer = Schedule | Unknown;
+export type ScheduleAnswer = Result<Schedule, Unknown>;
 
 const TIMEOUT_MS = 10_000;
 
@@ -46,7 +45,10 @@ export async function querySchedule(
 
   const ran = await runTool(env, ['crm_simulate', ...args], TIMEOUT_MS);
   if (ran.kind === 'failed') return { kind: 'unknown', message: ran.message };
-  return parseSchedule(ran.value, agents) ?? { kind: 'unknown', message: 'crm_simulate printed no result' };
+
+  const schedule = parseSchedule(ran.value, agents);
+  if (schedule === undefined) return { kind: 'unknown', message: 'crm_simulate printed no result' };
+  return { kind: 'ok', value: schedule };
 }
 
 /**
@@ -60,7 +62,6 @@ export function parseSchedule(text: string, agents: readonly AgentInstance[]): S
   const instances = parseRevisedStatus(revised, agents);
   const started = instances.filter(({ type, role }) => type === 'ganeti-node' && role === 'Started');
   return {
-    kind: 'known',
     fenced: [...plan.matchAll(/\* Fence \((?:off|reboot|poweroff)\) (\S+)/g)].map(([, node = '']) => node),
     masters: findPacemakerMasters({ instances }),
     withNodeRole: [...new Set(started.flatMap(({ nodes }) => nodes))],

@@ -34,9 +34,11 @@ export function toOverrides(properties: Readonly<Record<string, string>>): Overr
   const limits = entries.map(([name, value]) => parseLiftedLimit(name, value));
 
   return {
-    kind: 'known',
-    pauses: pauses.filter((pause) => pause !== undefined),
-    releases: limits.filter((limit) => limit !== undefined),
+    kind: 'ok',
+    value: {
+      pauses: pauses.filter((pause) => pause !== undefined),
+      releases: limits.filter((limit) => limit !== undefined),
+    },
   };
 }
 

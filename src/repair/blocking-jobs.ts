@@ -121,8 +121,9 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     return isMakingProgress(this.#pass?.facts.jobs ?? [], this.#env.clock.now());
   }
 
-  follow(pass: PassOutcome<RepairPassReport>): void {
-    if (pass.kind !== 'done') return;
+  follow(outcome: PassOutcome<RepairPassReport>): void {
+    if (outcome.kind !== 'ok') return;
+    const pass = outcome.value;
 
     // Adopt a job filter that an earlier daemon has left behind.
     const hasFilter = pass.observation.access?.config.filters.includes(FILTER_ID);
@@ -462,7 +463,7 @@ function locateJob(job: OpenJob, context: RunContext): JobLocation {
   const instance = resolveName(givenName, [...instances.keys()]) ?? givenName;
   const primary = cluster.instances.find(({ name }) => name === instance)?.primary ?? '';
 
-  const addresses = access && readSsconf(access.env.files).ssconf?.primaryIps;
+  const addresses = access && readSsconf(access.env.files).value?.primaryIps;
   const target = resolveName(String(op?.target_node), [...(addresses?.keys() ?? [])]) ?? '';
   const address = answers.get(target)?.kind === 'dead' ? undefined : addresses?.get(target);
 

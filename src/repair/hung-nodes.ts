@@ -43,8 +43,9 @@ export class HungNodeTask implements Task<RepairSnapshot> {
     this.#queue = queue;
   }
 
-  follow(pass: PassOutcome<RepairSnapshot>): void {
-    if (pass.kind !== 'done') return;
+  follow(outcome: PassOutcome<RepairSnapshot>): void {
+    if (outcome.kind !== 'ok') return;
+    const pass = outcome.value;
 
     const { answers, access } = pass.observation;
     this.#pass = pass;

@@ -1,5 +1,6 @@
 // Sums up a repair pass for the monitor and the daemon: counts, problems, and the next pass.
 
+import type { Result } from '../env/attempt.ts';
 import { isAbsent } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
@@ -227,13 +228,13 @@ export interface FaultSummary extends Pick<RepairState, 'incidents'> {
  */
 export function summarizePass(
   last: RepairState,
-  pass: RepairPassReport | PassRefusal,
+  pass: Result<RepairPassReport, PassRefusal>,
   atMs: number,
   faults: FaultSummary = { incidents: last.incidents, reasons: [] },
 ): RepairState {
   const { incidents } = faults;
   const { open, reasons, ...results } =
-    pass.kind === 'refused' ? keepResults(last, pass) : readResults(last, pass, atMs);
+    pass.kind === 'refused' ? keepResults(last, pass) : readResults(last, pass.value, atMs);
 
   return {
     ...results,

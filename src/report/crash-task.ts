@@ -51,8 +51,9 @@ export class CrashTask implements Task<RepairSnapshot> {
     this.#seen = new Map(stored?.guests.filter(([, { seenMs }]) => env.clock.now() - seenMs < SEEN_VALID_MS));
   }
 
-  follow(pass: PassOutcome<RepairSnapshot>): void {
-    if (pass.kind !== 'done') return;
+  follow(outcome: PassOutcome<RepairSnapshot>): void {
+    if (outcome.kind !== 'ok') return;
+    const pass = outcome.value;
 
     this.problems = findRepeatedCrashes(this.#logbook.content.crashes, pass.facts);
     this.#passes.push(pass);

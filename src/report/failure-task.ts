@@ -75,7 +75,7 @@ export class FailureTask implements Task<RepairSnapshot> {
   }
 
   follow(pass: PassOutcome<RepairSnapshot>): void {
-    const snapshot = pass.kind === 'done' ? pass : undefined;
+    const snapshot = pass.value;
     this.#passes.push({ pass: pass.kind === 'off' ? 'off' : snapshot, nowMs: this.#env.clock.now() });
   }
 
@@ -100,7 +100,7 @@ export class FailureTask implements Task<RepairSnapshot> {
     const read = readSsconf(env.files);
     if (read.kind !== 'ok') return;
 
-    const ssconf = typeof pass === 'object' ? withNodesOf(pass, read.ssconf) : read.ssconf;
+    const ssconf = typeof pass === 'object' ? withNodesOf(pass, read.value) : read.value;
     let cluster = typeof pass === 'object' ? pass.membership.view : undefined;
     if (cluster === undefined && isInPacemaker(env)) {
       cluster = await observeForCommand(env, ssconf.nodeList);
@@ -129,7 +129,7 @@ export class FailureTask implements Task<RepairSnapshot> {
         askForReasons(env, changed, cluster, ssconf),
         predictFencings(env, changed, cluster, ssconf),
       ]);
-      const detectionMs = time.kind === 'known' ? time.detectionMs : undefined;
+      const detectionMs = time.kind === 'ok' ? time.value.detectionMs : undefined;
       failures = followFailures(this.#logbook.content.failures, { ...facts, detectionMs, reasons, withheld });
     }
 

@@ -69,8 +69,9 @@ export async function loadSettings(
   options: Edits,
   isForHook: boolean,
 ): Promise<SetupSettings | (Failure & { readonly isUsageError?: boolean })> {
-  const stored = await readStored(env, facts, isForHook);
-  if (stored.kind === 'failed') return stored;
+  const result = await readStored(env, facts, isForHook);
+  if (result.kind === 'failed') return result;
+  const stored = result.value;
 
   const { parseFile, editFile } = await import('./file.ts');
   const text = stored.texts.get(SETUP_FILE) ?? NEW_FILE;
@@ -99,7 +100,7 @@ export async function loadSettings(
   const secrets = readSecrets(env, { entries, given, nodes }, { ...stored, urls });
   if (secrets.kind === 'failed') return failure(explain(secrets));
 
-  const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.copies]);
+  const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.value]);
   const optionNames = listOptionNames(copies, [before.entries, entries]);
   const tags = listWantedTags(entries, facts.tags);
   const record = planRecord(previous, copies, { optionNames, tags }, run);
@@ -107,22 +108,18 @@ export async function loadSettings(
 }
 
 /** Reads the files of the last setup from the node that has the newest ones. */
-async function readStored(
-  env: Env,
-  facts: SetupFacts,
-  isForHook: boolean,
-): Promise<(StoredSetup & { readonly kind: 'read' }) | Failure> {
+async function readStored(env: Env, facts: SetupFacts, isForHook: boolean): Promise<Result<StoredSetup>> {
   const newest = chooseNewest(facts);
   if (newest.kind === 'failed') return newest;
 
   const read = await readCopiesOf(env, facts, newest.value);
   if (read.kind === 'failed') return read;
 
-  const texts = new Map(read.texts);
+  const texts = new Map(read.value);
   const { copies, record } = newest.value.report ?? {};
   if (isForHook && isEdited(copies?.[SETUP_FILE], record)) texts.delete(SETUP_FILE);
 
-  return { ...read, texts, record };
+  return { kind: 'ok', value: { texts, record } };
 }
 
 /** Whether the command line sets this key, or the list that the key is an item of. */
@@ -262,11 +259,7 @@ function listSources({ entries, nodes }: SetupInput): readonly SecretSource[] {
 type KnownSecrets = StoredSetup & Pick<PreparedEdits, 'urls'>;
 
 /** Reads and validates all secrets. Each run reads the source files again, so a new password takes effect. */
-function readSecrets(
-  env: Env,
-  input: SetupInput,
-  known: KnownSecrets,
-): { readonly kind: 'read'; readonly copies: Copies } | Mistake {
+function readSecrets(env: Env, input: SetupInput, known: KnownSecrets): Result<Copies, Mistake> {
   const copies = new Map<string, SharedFile>();
 
   for (const { source, path, key } of listSources(input)) {
@@ -284,7 +277,7 @@ function readSecrets(
     copies.set(path, toCopy(source, `${text}\n`));
   }
 
-  return { kind: 'read', copies: new Map([...keepUnnamedPasswords(input.entries, known), ...copies]) };
+  return { kind: 'ok', value: new Map([...keepUnnamedPasswords(input.entries, known), ...copies]) };
 }
 
 const OUTDATED = 'differs from the secret in use, and predates the last setup. If it is outdated, delete it.';
@@ -308,15 +301,15 @@ function readSecret(
 
   // A new master may have an outdated source, which must not silently replace a newer secret.
   const read = files.read(source);
-  const isOlder = read.kind === 'text' && read.mtimeMs < (record?.timeMs ?? 0);
-  const isOutdated = isOlder && applied !== undefined && hashContent(read.text) !== applied.hash;
+  const isOlder = read.kind === 'ok' && read.mtimeMs < (record?.timeMs ?? 0);
+  const isOutdated = isOlder && applied !== undefined && hashContent(read.value) !== applied.hash;
 
   // Disarming may be urgent, so it continues with the secret in use.
   if (isOutdated && given.mode !== 'observe') {
     return failure(`${source} ${OUTDATED} To apply it, first run: touch ${source}`);
   }
 
-  const text = (isOutdated ? undefined : read.text) ?? texts.get(copyPath);
+  const text = (isOutdated ? undefined : read.value) ?? texts.get(copyPath);
   return text === undefined ? failure(`${source} cannot be read`) : { kind: 'ok', value: text };
 }
 

@@ -43,8 +43,9 @@ export function listAddresses(
  * Corosync. A master without quorum stops, and a watchdog resets it with its guests. Of two members, either
  * may win and fence the other. Unknown votes count as dangerous.
  */
-export function endangersMaster(votes: VotesAnswer, corosyncEntries: readonly CorosyncNode[]): boolean {
-  if (votes.kind === 'unknown') return true;
+export function endangersMaster(answer: VotesAnswer, corosyncEntries: readonly CorosyncNode[]): boolean {
+  if (answer.kind === 'unknown') return true;
+  const votes = answer.value;
 
   const lostVotes = corosyncEntries
     .map(({ id }) => votes.byNode.get(String(id)))

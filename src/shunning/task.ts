@@ -39,7 +39,7 @@ export class ShunTask implements Task {
   /** Exchanges the list with all nodes. No node is contacted in a cluster that does not use shunning. */
   async run(): Promise<boolean> {
     const env = this.#env;
-    const { ssconf } = readSsconf(env.files);
+    const ssconf = readSsconf(env.files).value;
     if (ssconf === undefined) return false;
 
     const entries = readShunEntries(env);
@@ -62,7 +62,7 @@ export class ShunTask implements Task {
  */
 function isConfigured(env: Env): boolean {
   const config = readConfig(env);
-  return config.kind === 'known' && [...listOobPrograms(config).values()].includes(SHUN_PROGRAM);
+  return config.kind === 'ok' && [...listOobPrograms(config.value).values()].includes(SHUN_PROGRAM);
 }
 
 function listProblems(env: Env, unconfirmed: readonly Unconfirmed[]): readonly Problem[] {

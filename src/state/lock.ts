@@ -88,5 +88,5 @@ function removeAbandonedLock(env: Env, file: string): boolean {
 /** Whether a lock's owner has died. The lock's age is ignored, because the clock may have been changed. */
 function isAbandoned(env: Env, file: string): boolean {
   const lock = env.files.read(file);
-  return lock.kind === 'text' && !isOwnerRunning(env, lock.text);
+  return lock.kind === 'ok' && !isOwnerRunning(env, lock.value);
 }

@@ -35,15 +35,15 @@ export function promiseProgress(env: Env, owner: string, withinMs: number): void
 /** Returns whether the maintenance daemon works. Reads only small files, as each master monitor calls it. */
 export function readDaemonProgress(env: Env): DaemonProgress {
   const owner = env.files.read(MAINTD_PID_FILE);
-  if (owner.kind !== 'text') return { kind: 'none' };
-  if (!isOwnerRunning(env, owner.text)) return { kind: 'died' };
+  if (owner.kind !== 'ok') return { kind: 'none' };
+  if (!isOwnerRunning(env, owner.value)) return { kind: 'died' };
 
-  const pid = Number.parseInt(owner.text, 10);
+  const pid = Number.parseInt(owner.value, 10);
   if (isSuspended(env, pid)) return { kind: 'stuck', pid, because: 'a signal has stopped it' };
 
   const heartbeat = readStateFile<DaemonHeartbeat>(env, MAINTD_PROGRESS, { owner: isText, dueMs: isNumber });
   const nowMs = uptimeMs(env) ?? Number.NEGATIVE_INFINITY;
-  if (heartbeat?.owner !== owner.text) return { kind: 'stuck', pid, because: 'it reports no progress' };
+  if (heartbeat?.owner !== owner.value) return { kind: 'stuck', pid, because: 'it reports no progress' };
   if (nowMs <= heartbeat.dueMs) return { kind: 'works' };
 
   const lateSeconds = Math.ceil((nowMs - heartbeat.dueMs) / 1_000);

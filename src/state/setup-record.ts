@@ -33,7 +33,7 @@ export type SetupRecord = v.InferOutput<typeof RECORD>;
 
 /** Reads this node's setup record, or returns undefined if it is missing or cannot be parsed. */
 export function readRecord({ files }: Pick<Env, 'files'>): SetupRecord | undefined {
-  return parseAs(RECORD, parseJson(files.read(SETUP_RECORD).text));
+  return parseAs(RECORD, parseJson(files.read(SETUP_RECORD).value));
 }
 
 /** Whether the configuration file, given by its hash, exists and differs from the one that setup applied. */

@@ -60,9 +60,9 @@ export function replaceLastingFile(
  */
 export function keepUnknown({ files }: { readonly files: Files }, { path, rewrite }: LastingFile): Attempt {
   const read = files.read(path);
-  if (read.kind !== 'text' || read.text === '') return DONE;
+  if (read.kind !== 'ok' || read.value === '') return DONE;
 
-  const content = parseJson(read.text);
+  const content = parseJson(read.value);
   const survivesRewrite = content !== undefined && isPartOf(content, rewrite(content));
   if (survivesRewrite) return DONE;
 
@@ -70,8 +70,8 @@ export function keepUnknown({ files }: { readonly files: Files }, { path, rewrit
   for (let number = 1; ; number++) {
     const backupPath = `${path}.kept-${number}`;
     const backup = files.read(backupPath);
-    if (backup.kind !== 'text') return files.write(backupPath, read.text);
-    if (backup.text === read.text) return DONE;
+    if (backup.kind !== 'ok') return files.write(backupPath, read.value);
+    if (backup.value === read.value) return DONE;
   }
 }
 

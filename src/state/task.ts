@@ -1,5 +1,6 @@
 // The interface of the maintenance daemon's periodic tasks. src/daemon/tasks.ts lists them.
 
+import type { Result } from '../env/attempt.ts';
 import type { Problem } from '../problems/problem.ts';
 
 /**
@@ -50,10 +51,11 @@ export interface LastRun {
   readonly isRunning: boolean;
 }
 
-/** The outcome of a repair pass, as the daemon hands it to each task. */
-export type PassOutcome<Pass> =
-  | (Pass & { readonly kind: 'done' })
-  /** A cluster tag has switched the repairs off. */
-  | { readonly kind: 'off' }
-  /** The pass could not examine the cluster, for the reason in `code`. */
-  | { readonly kind: 'refused'; readonly code: Problem['code'] };
+/**
+ * The outcome of a repair pass, as the daemon hands it to each task. `off` means that a cluster tag has
+ * switched the repairs off, and `refused` that the pass could not examine the cluster, for the reason in `code`.
+ */
+export type PassOutcome<Pass> = Result<
+  Pass,
+  { readonly kind: 'off' } | { readonly kind: 'refused'; readonly code: Problem['code'] }
+>;

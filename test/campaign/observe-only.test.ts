@@ -50,7 +50,7 @@ function isAllowed({ host, kind, text }: Effect): boolean {
       return text.includes('ganeti-ha');
     case 'signal': {
       const daemon = host.disk.read('/run/ganeti-ha/maintd.pid');
-      return daemon.kind === 'text' && daemon.text.startsWith(`${text.split(' ')[1]} `);
+      return daemon.kind === 'ok' && daemon.value.startsWith(`${text.split(' ')[1]} `);
     }
   }
 }

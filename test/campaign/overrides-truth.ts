@@ -32,5 +32,5 @@ export function isInMaintenance(host: SimHost): boolean {
 
 function cibOf(host: SimHost): string {
   const cib = host.disk.read(CIB_FILE);
-  return cib.kind === 'text' ? cib.text : '';
+  return cib.kind === 'ok' ? cib.value : '';
 }

@@ -258,5 +258,5 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
 /** Whether ssconf on the first host names the second host as master. */
 function isByFiles({ disk }: SimHost, { ganetiName }: SimHost): boolean {
   const file = disk.read(SSCONF_MASTER);
-  return file.kind === 'text' && file.text.trim() === ganetiName;
+  return file.kind === 'ok' && file.value.trim() === ganetiName;
 }

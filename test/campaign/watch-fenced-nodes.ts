@@ -86,7 +86,7 @@ function isStillOfflineByFiles({ ganeti }: SimCluster, master: SimHost, { ganeti
 
 export function isOfflineByFiles({ disk }: SimHost, ganetiName: string): boolean {
   const file = disk.read(SSCONF_OFFLINE);
-  return file.kind === 'text' && file.text.split('\n').includes(ganetiName);
+  return file.kind === 'ok' && file.value.split('\n').includes(ganetiName);
 }
 
 /**

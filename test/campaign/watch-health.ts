@@ -125,8 +125,8 @@ export function findWorkingMaster({ ganeti, pacemaker, faults }: SimCluster): Si
   const { name, disk, pids } = master;
   const owner = disk.read(MAINTD_PID_FILE);
   const isWorking =
-    owner.kind === 'text' &&
-    pids.has(Number.parseInt(owner.text, 10)) &&
+    owner.kind === 'ok' &&
+    pids.has(Number.parseInt(owner.value, 10)) &&
     ['luxid', 'wconfd', 'noded'].every((daemon) => ganeti.daemonState(name, daemon) === 'running');
   const isHindered =
     disk.fault !== undefined || faults.hangingPacemaker.has(name) || faults.jobs !== 'normal';
@@ -137,8 +137,8 @@ export function findWorkingMaster({ ganeti, pacemaker, faults }: SimCluster): Si
 
 function reportsAllWell({ disk }: SimHost): boolean {
   const read = disk.read(REPAIR_STATE);
-  if (read.kind !== 'text') return false;
-  const { counts, reasons }: RepairState = JSON.parse(read.text);
+  if (read.kind !== 'ok') return false;
+  const { counts, reasons }: RepairState = JSON.parse(read.value);
   return reasons.length === 0 && Object.values(counts).every((count) => count === 0);
 }
 
@@ -152,7 +152,7 @@ function answers({ world, ganeti }: SimCluster, master: SimHost, node: string): 
 /** Whether our agent runs on this node, and can read and write what it needs. */
 function isAtWork({ world, pacemaker, faults }: SimCluster, node: string): boolean {
   const { name = '', disk } = world.host(node) ?? {};
-  const hasSsconf = disk?.read(`${DATA_DIR}/ssconf_master_node`).kind === 'text';
+  const hasSsconf = disk?.read(`${DATA_DIR}/ssconf_master_node`).kind === 'ok';
   const damage = new RegExp(`^> (corrupt|remove)-ssconf ${name} `);
   const isDamaged = world.lines.some(({ text }) => damage.test(text));
   return (
@@ -175,8 +175,8 @@ function hasObsoleteRecord(
   const cib = disk.read(CIB_FILE);
   return (
     isInSync &&
-    cib.kind === 'text' &&
-    cib.text.includes(`drbd-ahead-${volumeOf(entry.name)}-`) &&
+    cib.kind === 'ok' &&
+    cib.value.includes(`drbd-ahead-${volumeOf(entry.name)}-`) &&
     [entry.primary_node, entry.secondary_node ?? ''].every((node) => isAtWork(simCluster, node))
   );
 }

@@ -82,7 +82,7 @@ const GRACE_MS = { automatic: 20_000, person: 20_000, rehearsal: 2_000 } as cons
 
 function read(host: SimHost, file: string): string {
   const content = host.disk.read(file);
-  return content.kind === 'text' ? content.text : '';
+  return content.kind === 'ok' ? content.value : '';
 }
 
 function hasProperty(host: SimHost, name: string, value: string): boolean {

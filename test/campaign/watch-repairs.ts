@@ -106,7 +106,7 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
   /** The monitor logs only the first cause. Status and the notifications get all of them from this file. */
   function isListed({ disk }: SimHost, name: string): boolean {
     const read = disk.read(REPAIR_STATE);
-    const { reasons = [] }: Partial<RepairState> = read.kind === 'text' ? JSON.parse(read.text) : {};
+    const { reasons = [] }: Partial<RepairState> = read.kind === 'ok' ? JSON.parse(read.value) : {};
     return reasons.some((problem) => problem.instances?.includes(name));
   }
 

@@ -27,7 +27,7 @@ function askHealth({ world }: SimCluster, master: SimHost, use: (health: Cluster
     pid: 2_000_000 + Math.floor(world.clock.now()),
     run: async (env) => {
       const view = await observeStatus(env);
-      if (view.kind === 'seen') use(view.health);
+      if (view.kind === 'ok') use(view.value.health);
     },
   });
 }

@@ -27,9 +27,9 @@ export function watchAnswers({ simCluster, report }: Watched, afterMs: number): 
       runCommandLine(env, ['status', '-o', 'prometheus']),
       observeStatus(env),
     ]);
-    if (view.kind !== 'seen') return;
+    if (view.kind !== 'ok') return;
     const status = v.parse(STATUS_SHAPE, JSON.parse(json.stdout));
-    const page = statusPage({ ...view, failures: readLogbook(env).failures }, env.clock.now());
+    const page = statusPage({ ...view.value, failures: readLogbook(env).failures }, env.clock.now());
     const differences = [
       ...compareAnswers(status, metrics.stdout, page),
       ...compareWithWorld(status, simCluster),

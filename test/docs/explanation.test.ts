@@ -34,7 +34,7 @@ describe('the page on the architecture', () => {
     ];
     assert.deepEqual(
       [...page.matchAll(/^\| `(\w+)` \|/gm)].map(([, state]) => state),
-      rows.map((facts) => determineNodeState(facts, HEALTHY_CLUSTER).state),
+      rows.map((facts) => determineNodeState(facts, { kind: 'ok', value: HEALTHY_CLUSTER }).state),
     );
   });
 

@@ -44,7 +44,7 @@ function withoutNumbers(text: string): string {
 
 function readFile({ disk }: SimHost, path: string): string {
   const read = disk.read(path);
-  return read.kind === 'text' ? read.text : '';
+  return read.kind === 'ok' ? read.value : '';
 }
 
 function describeLastingState({ sim: { world, ganeti, faults } }: Run, host: SimHost): object {

@@ -212,7 +212,7 @@ describe('gnt-ha report --bug', { concurrency: 3 }, () => {
 
   for (const [title, damage] of [
     ['is truncated', (text: string) => text.slice(0, 1000)],
-    ['has another format', (text: string) => text.replace('facts 1', 'facts 0')],
+    ['has another format', (text: string) => text.replace('facts 2', 'facts 0')],
     ['has no evidence', (text: string) => text.replace('"evidence"', '"nothing"')],
     ['is empty', () => ''],
   ] as const) {

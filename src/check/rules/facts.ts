@@ -2,6 +2,7 @@
 
 import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { DrbdRecords } from '../../drbd/rules/records.ts';
+import type { Result } from '../../env/attempt.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import type { QueueProgress } from '../../ganeti/job-queue.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
@@ -55,9 +56,10 @@ export interface SimulatedFailure {
  * The result of a query that may go unanswered. `unknown` never counts as good, and has a remedy if one is
  * known.
  */
-export type Answer<T> =
-  | { readonly kind: 'known'; readonly value: T }
-  | { readonly kind: 'unknown'; readonly message: string; readonly remedy?: Remedy };
+export type Answer<T> = Result<
+  T,
+  { readonly kind: 'unknown'; readonly message: string; readonly remedy?: Remedy }
+>;
 
 /** Converts a failed query into an unknown answer. */
 export function toUnknown({ message }: { readonly message: string }): Answer<never> {
@@ -107,7 +109,7 @@ export const MASTER_AGENTS = ['ganeti-master', 'ganeti-master-promotable'].map(
 /** Lists Pacemaker's full members and remote nodes. The list is empty if Pacemaker did not answer. */
 export function listPacemakerNodes({ cluster }: Pick<NodesSnapshot, 'cluster'>): readonly PacemakerNode[] {
   if (cluster.answer.kind !== 'ok') return [];
-  return cluster.answer.state.nodes.filter(({ type }) => type === 'member' || type === 'remote');
+  return cluster.answer.value.nodes.filter(({ type }) => type === 'member' || type === 'remote');
 }
 
 /** Lists the Pacemaker names of the full members that are online, which are the only nodes that can fence. */

@@ -82,7 +82,7 @@ function assessOffline(predictions: readonly Prediction[]): Finding {
 function assessIsolation({ isolated }: CheckFacts): Finding {
   if (isolated.kind === 'unknown') return unknown(isolated.message, SEE_PACEMAKER);
 
-  return isolated.fenced.length === 0
+  return isolated.value.fenced.length === 0
     ? ok('a node without quorum would fence no other node')
     : warning(
         'a node that loses its network would try to fence the healthy nodes',

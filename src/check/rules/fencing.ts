@@ -56,7 +56,7 @@ function assessFencingEnabled(facts: CheckFacts): Finding {
     return conflict ?? warning(NOT_ARMED, remedy);
   }
 
-  if (answer.state.stonithEnabled) {
+  if (answer.value.stonithEnabled) {
     return setup?.hasStartupFencing === false ? NO_STARTUP_FENCING : ok('fencing is on');
   }
 
@@ -73,9 +73,9 @@ function withFencing(
   const { setup, snapshot } = facts;
   const { answer } = snapshot.cluster;
   if (answer.kind === 'unavailable') return noPacemaker(facts);
-  if (!answer.state.stonithEnabled) return ok('skipped, because fencing is off');
+  if (!answer.value.stonithEnabled) return ok('skipped, because fencing is off');
 
-  return setup === undefined ? CIB_UNREADABLE : assess(answer.state, setup);
+  return setup === undefined ? CIB_UNREADABLE : assess(answer.value, setup);
 }
 
 interface PlannedFacts extends FactsOnMaster {
@@ -138,7 +138,7 @@ function assessAnswers({ plans, setup, fencing }: PlannedFacts): Finding {
   if (fencing.kind === 'unknown') return unknown(fencing.message, SEE_PACEMAKER);
 
   const used = [...new Set([...plans.values()].flatMap(({ devices }) => devices))];
-  const ofMonitors = used.map((id) => assessMonitor(id, fencing.report.devices.get(id), setup));
+  const ofMonitors = used.map((id) => assessMonitor(id, fencing.value.devices.get(id), setup));
   const ofTrials = [...plans.values()].map(({ answerProblem }) => answerProblem);
 
   return (

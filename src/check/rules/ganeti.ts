@@ -72,11 +72,11 @@ function assessQueue(facts: FactsOnMaster): Finding {
     );
   }
 
-  const stalled = queue.kind === 'known' && queue.value.kind === 'stalled' ? queue.value.problem : undefined;
+  const stalled = queue.kind === 'ok' && queue.value.kind === 'stalled' ? queue.value.problem : undefined;
   return (
     findWorst([
-      filter.kind === 'known' && filter.value ? assessFilter(filter.value) : undefined,
-      trialJob?.kind === 'known' ? assessTrialJob(trialJob.value) : undefined,
+      filter.kind === 'ok' && filter.value ? assessFilter(filter.value) : undefined,
+      trialJob?.kind === 'ok' ? assessTrialJob(trialJob.value) : undefined,
       stalled && critical(`${stalled.code} ${stalled.text}`, remedyOf(stalled)),
       ...[trialJob, queue, filter].map(
         (answer) => answer?.kind === 'unknown' && unknown(answer.message, SEE_LUXID),
@@ -208,7 +208,7 @@ function assessVersions({ master, fencing }: FactsOnMaster): Finding {
     return critical(`ganeti-ha is not installed on ${bare}`, advise('Install the package there'));
   }
 
-  const featureSets = fencing.kind === 'known' ? [...fencing.report.featureSets] : [];
+  const featureSets = fencing.kind === 'ok' ? [...fencing.value.featureSets] : [];
   const pacemakers = featureSets.map(([node, featureSet]) => ({ node, featureSet }));
   return (
     findDifference('Ganeti', known, ({ release }) => release) ??

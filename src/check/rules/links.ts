@@ -17,13 +17,13 @@ export function assessLinks(facts: CheckFacts): Finding {
   if (outdated !== undefined) return outdated;
 
   if (detection.kind === 'unknown') return unknown(detection.message, SEE_COROSYNC);
-  if (detection.peers.length === 0) {
+
+  const { peers } = detection.value;
+  if (peers.length === 0) {
     return unknown('Corosync reaches no other member', advise('See the check "quorum"'));
   }
 
-  const broken = detection.peers
-    .filter(({ links }) => links.includes(false))
-    .map(({ id }) => findName(facts, id));
+  const broken = peers.filter(({ links }) => links.includes(false)).map(({ id }) => findName(facts, id));
   if (broken.length > 0) {
     return (
       findLost(facts) ??
@@ -31,7 +31,7 @@ export function assessLinks(facts: CheckFacts): Finding {
     );
   }
 
-  const fewest = Math.min(...detection.peers.map(({ links }) => links.length));
+  const fewest = Math.min(...peers.map(({ links }) => links.length));
   return fewest > 1
     ? ok(`Corosync reaches each member over ${fewest} links`)
     : warningUnlessAccepted(
@@ -78,7 +78,7 @@ function findLost(facts: CheckFacts): Finding | undefined {
   const lost = corosyncNodes.flatMap(({ id, addresses }) => {
     const name = findName(facts, String(id));
     const answer = master?.readiness.get(ganetiNameOf(snapshot.cluster, name) ?? '');
-    const working = answer?.kind === 'known' ? answer.value.linkAddresses : undefined;
+    const working = answer?.kind === 'ok' ? answer.value.linkAddresses : undefined;
 
     return addresses
       .filter((address) => addressFamily(address) && working?.includes(address) === false)

@@ -170,7 +170,7 @@ function assessQuorum(facts: CheckFacts): Finding {
   if (votes.kind === 'unknown') return unknown(votes.message, SEE_COROSYNC);
 
   const off = listMayBeOff(snapshot);
-  const down = answer.state.nodes
+  const down = answer.value.nodes
     .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
     .map(({ name }) => name);
   const away = [...down, ...off];
@@ -178,7 +178,7 @@ function assessQuorum(facts: CheckFacts): Finding {
     away.length > 0
       ? advise(`Bring back ${away.join(', ')}`)
       : advise(`Add a node, set two_node, or start the quorum device: see ${DOCS_DIR}/how-to/two-nodes.md`);
-  if (!answer.state.quorum) return critical('this partition has no quorum', remedy);
+  if (!answer.value.quorum) return critical('this partition has no quorum', remedy);
 
   const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
   if (mayFail === null) return unknown('Corosync does not report its votes', SEE_COROSYNC);
@@ -192,7 +192,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
     return unknown(corosync.message, advise('Run gnt-ha as root on a cluster node'));
   }
 
-  const { nodes, twoNode, others } = corosync.conf;
+  const { nodes, twoNode, others } = corosync.value;
   const edit = (setting: string): Remedy =>
     advise(
       `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then restart Corosync on one node after the other`,
@@ -221,7 +221,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
 function assessDetection({ detection }: CheckFacts): Finding {
   return detection.kind === 'unknown'
     ? unknown(detection.message, SEE_COROSYNC)
-    : ok(`Corosync notices a dead member after ${(detection.detectionMs / 1000).toFixed(1)} s`);
+    : ok(`Corosync notices a dead member after ${(detection.value.detectionMs / 1000).toFixed(1)} s`);
 }
 
 function assessNames(facts: CheckFacts): Finding {

@@ -67,7 +67,7 @@ export function predictFailure(facts: FactsOnMaster, { failed, schedule }: Simul
 
   const { snapshot, votes } = facts;
   const gone = [...failed, ...listMayBeOff(snapshot)];
-  if (votes.kind === 'known' && !keepsQuorumWithout(votes, snapshot.cluster, gone)) {
+  if (votes.kind === 'ok' && !keepsQuorumWithout(votes.value, snapshot.cluster, gone)) {
     const problem = critical(
       `without ${failed.join(', ')} there is no quorum`,
       advise('See the check "quorum"'),
@@ -76,9 +76,9 @@ export function predictFailure(facts: FactsOnMaster, { failed, schedule }: Simul
     return predictNothing(failed, { ...problem, cause }, 'no-quorum');
   }
 
-  const fenced = failed.map((node) => predictFencing(facts, { failed, schedule }, node));
+  const fenced = failed.map((node) => predictFencing(facts, { failed, schedule: schedule.value }, node));
   const after = assumeFailed(snapshot, fenced);
-  const next = predictMaster(facts, after, schedule, failed);
+  const next = predictMaster(facts, after, schedule.value, failed);
   const nodes = predictOffline(after, fenced, next.master);
 
   const fencingProblems = fenced.map(({ problem }) => problem);
@@ -156,7 +156,7 @@ function predictFencing(
   // In observe mode, the prediction assumes that an administrator runs `gnt-ha recover`.
   if (isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence')) return unfenced();
 
-  const isFencingOff = answer.kind === 'ok' && !answer.state.stonithEnabled;
+  const isFencingOff = answer.kind === 'ok' && !answer.value.stonithEnabled;
   if (isFencingOff && snapshot.settings.evidence === 'lost') return unfenced();
 
   if (!schedule.fenced.includes(target.name) || target.maintenance || setup === undefined) {
@@ -268,7 +268,7 @@ function predictVote(
   const proposal = decideNoVoting(cluster, ssconf, candidate);
   const readiness = master.readiness.get(candidate);
   // `assessCandidate` reports a candidate that has not answered.
-  if (readiness?.kind !== 'known') {
+  if (readiness?.kind !== 'ok') {
     return proposal;
   }
 
@@ -405,7 +405,7 @@ export function predictRecovery(facts: FactsOnMaster, failure: SimulatedFailure)
   const { repairs } = facts.master;
   const { nodes, master: next, isCertain, risk } = predictFailure(facts, failure);
   const sharedRisk = risk ?? (facts.problems.some(is('stops-repairs')) ? 'repairs-stopped' : undefined);
-  const isAccepted = repairs.kind === 'known' ? isRiskAccepted(repairs.value) : () => false;
+  const isAccepted = repairs.kind === 'ok' ? isRiskAccepted(repairs.value) : () => false;
 
   const instances = predictRepairs(facts, failure.failed)?.map((prediction): InstanceRecovery => {
     const { instance, from } = prediction;

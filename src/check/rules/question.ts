@@ -37,7 +37,7 @@ export function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>> = new Ma
   const missing: Finding[] = [];
 
   for (const [node, answer] of answers) {
-    if (answer.kind === 'known') {
+    if (answer.kind === 'ok') {
       known.push({ ...answer.value, node });
     } else {
       missing.push(unknown(`${node}: ${answer.message}`, adviseSilent(answers.values())));

@@ -56,7 +56,9 @@ export function isOff(state: ObservedNodeState | undefined): boolean {
  * @param before The node's boot ID at the time of the request.
  */
 export function hasRebootedEmpty(before: string | undefined, now: BootAnswer): boolean {
-  return before !== undefined && now.kind === 'ok' && now.bootId !== before && now.guests.length === 0;
+  return (
+    before !== undefined && now.kind === 'ok' && now.value.bootId !== before && now.value.guests.length === 0
+  );
 }
 
 /** Whether the node was fenced, but this host cannot rule out that it has booted and left again since. */

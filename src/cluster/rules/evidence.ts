@@ -49,10 +49,10 @@ function collectNodeEvidence(node: string, input: EvidenceInput): readonly Evide
   if (cluster.kind === 'unavailable') {
     addFact('pacemaker', `no answer: ${cluster.message}`);
   } else {
-    for (const event of listRelevantEvents(name, cluster.state.fenceEvents, facts)) {
+    for (const event of listRelevantEvents(name, cluster.value.fenceEvents, facts)) {
       addFact('fencing-history', describeHistoryEvent(event), event.completedMs);
     }
-    if (!cluster.state.fenceHistoryKnown) addFact('fencing-history', 'no answer from the fencer');
+    if (!cluster.value.fenceHistoryKnown) addFact('fencing-history', 'no answer from the fencer');
     addFact('pacemaker', describePacemakerState(name, facts.seen));
   }
 

@@ -20,7 +20,7 @@ export interface TargetFacts {
 export function describeTarget(node: string, { cluster, votes, resting }: TargetFacts): FencingTarget {
   const { pacemaker, unmapped } = findNode(cluster, node);
   const isMember = pacemaker !== undefined && (pacemaker.online || pacemaker.pending);
-  const keepsQuorum = votes?.kind === 'known' && keepsQuorumWithout(votes, cluster, [node, ...resting]);
+  const keepsQuorum = votes?.kind === 'ok' && keepsQuorumWithout(votes.value, cluster, [node, ...resting]);
 
   return {
     name: pacemaker?.name ?? '',

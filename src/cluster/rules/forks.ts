@@ -49,8 +49,8 @@ export function mayServeOtherMaster(
   if (isKnownEmpty) {
     return false;
   }
-  if (role.kind === 'known') {
-    return role.role === 'offline';
+  if (role.kind === 'ok') {
+    return role.value.role === 'offline';
   }
 
   // Nothing shows a fork. The node may only have missed `gnt-cluster renew-crypto`, and then it never gives
@@ -89,7 +89,7 @@ export function listForks(facts: ForkFacts, me: string, holders: readonly string
   const isMasterWorking = hasRole || ganeti !== undefined;
 
   const isFork = ({ node, lead, role }: RivalConfiguration): boolean => {
-    const hasMasterOffline = role.kind === 'known' && role.role === 'offline';
+    const hasMasterOffline = role.kind === 'ok' && role.value.role === 'offline';
     const hasOwnChanges = lead > 0 && isMasterWorking && ssconf.offlineNodes.includes(node);
     return hasMasterOffline || hasOwnChanges;
   };

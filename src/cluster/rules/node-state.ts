@@ -1,5 +1,6 @@
 // Determines the state of each node: member, left, fenced, lost or unknown.
 
+import type { Result } from '../../env/attempt.ts';
 import { GOING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { ClusterState, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
@@ -101,17 +102,16 @@ type ClusterOptions = Pick<
 >;
 
 /** The cluster-wide facts on which the state of a node depends. */
-export type ClusterFacts =
-  | { readonly kind: 'unavailable'; readonly message: string }
-  | ({ readonly kind: 'ok' } & ClusterOptions);
+export type ClusterFacts = Result<ClusterOptions, { readonly kind: 'unavailable'; readonly message: string }>;
 
 /**
  * Determines the state of one node. If facts are missing or contradict each other, the state is `unknown`,
  * and nothing is done to the node.
  */
-export function determineNodeState(facts: NodeFacts, cluster: ClusterFacts): ObservedNodeState {
+export function determineNodeState(facts: NodeFacts, answer: ClusterFacts): ObservedNodeState {
   const { node, mapping, seen } = facts;
-  if (cluster.kind === 'unavailable') return unknownState(node, 'no-cluster-state', cluster.message);
+  if (answer.kind === 'unavailable') return unknownState(node, 'no-cluster-state', answer.message);
+  const cluster = answer.value;
   if (mapping.kind === 'none') return unknownState(node, 'not-mapped', mapping.text);
   if (mapping.kind === 'ambiguous') return unknownState(node, 'ambiguous-name', mapping.text);
   if (seen === undefined) {
@@ -345,9 +345,7 @@ export interface NodeStateInput {
   readonly ganetiNodes: readonly string[];
   /** The Pacemaker node of each Ganeti node. */
   readonly names: ReadonlyMap<string, Mapping>;
-  readonly cluster:
-    | { readonly kind: 'ok'; readonly state: PacemakerSnapshot }
-    | { readonly kind: 'unavailable'; readonly message: string };
+  readonly cluster: Result<PacemakerSnapshot, { readonly kind: 'unavailable'; readonly message: string }>;
   /** Pacemaker's names of the members in Corosync; undefined if Corosync was not asked or did not answer. */
   readonly corosyncMembers: readonly string[] | undefined;
   /** The observations of this host, already updated with the snapshot in `cluster`. */
@@ -362,13 +360,12 @@ export interface NodeStateInput {
 /** Returns the state of each Ganeti node, in the given order. */
 export function determineNodeStates(input: NodeStateInput): readonly ObservedNodeState[] {
   const { cluster } = input;
-  const facts: ClusterFacts = cluster.kind === 'ok' ? { ...cluster.state, kind: 'ok' } : cluster;
-  return input.ganetiNodes.map((node) => determineNodeState(collectNodeFacts(node, input), facts));
+  return input.ganetiNodes.map((node) => determineNodeState(collectNodeFacts(node, input), cluster));
 }
 
 /** Collects all facts about one node. */
 export function collectNodeFacts(node: string, input: NodeStateInput): NodeFacts {
-  const state = input.cluster.kind === 'ok' ? input.cluster.state : undefined;
+  const state = input.cluster.value;
   const mapping = input.names.get(node) ?? {
     kind: 'none',
     text: `${node} was not mapped to a Pacemaker node`,

@@ -28,8 +28,8 @@ export function toClusterNodes(
   answer: ClusterAnswer,
   { byGaneti }: NameMap,
 ): readonly ClusterNode[] {
-  const nodes = answer.kind === 'ok' ? answer.state.nodes : [];
-  const fenceEvents = answer.kind === 'ok' ? answer.state.fenceEvents : [];
+  const nodes = answer.kind === 'ok' ? answer.value.nodes : [];
+  const fenceEvents = answer.kind === 'ok' ? answer.value.fenceEvents : [];
 
   return states.map(({ node, state, reasons }) => {
     const match = byGaneti.get(node);

@@ -74,7 +74,7 @@ export function findFencingOff(
 ): readonly Problem[] {
   if (answer?.kind !== 'ok') return [];
 
-  const { stonithEnabled } = answer.state;
+  const { stonithEnabled } = answer.value;
   if (isObserveOnly(clusterTags)) return stonithEnabled ? [FENCING_ON] : [];
   if (stonithEnabled || evidence !== 'fenced') return [];
 

@@ -46,11 +46,12 @@ export function listMayBeOff({
 
 /** Returns how many more nodes may fail in the worst case without a loss of quorum, or null if unknown. */
 export function countTolerableFailures(
-  votes: VotesAnswer,
+  answer: VotesAnswer,
   cluster: Voters,
   off: readonly string[],
 ): number | null {
-  if (votes.kind === 'unknown' || cluster.answer.kind === 'unavailable') return null;
+  if (answer.kind === 'unknown' || cluster.answer.kind === 'unavailable') return null;
+  const votes = answer.value;
 
   // The nodes with the most votes fail first. One node must remain: a quorum device alone is no cluster.
   const { total, perNode } = leaveOut(votes, cluster, off);

@@ -104,16 +104,16 @@ export function situationOf(
 }
 
 export function hasQuorum({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {
-  return answer.kind === 'ok' && answer.state.quorum;
+  return answer.kind === 'ok' && answer.value.quorum;
 }
 
 /** Whether Pacemaker answered and has fencing enabled. */
 export function isFencingOn({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {
-  return answer.kind === 'ok' && answer.state.stonithEnabled;
+  return answer.kind === 'ok' && answer.value.stonithEnabled;
 }
 
 export function isInMaintenanceMode({ answer }: Pick<ClusterSnapshot, 'answer'>): boolean {
-  return answer.kind === 'ok' && answer.state.maintenanceMode;
+  return answer.kind === 'ok' && answer.value.maintenanceMode;
 }
 
 export function findNodeState(cluster: Pick<ClusterSnapshot, 'states'>, node: string): NodeStateName {

@@ -72,7 +72,7 @@ export function successorsOf(
     }
   }
 
-  const stopped = explainStoppedRole(role, answer.state);
+  const stopped = explainStoppedRole(role, answer.value);
   if (stopped !== null) return { able: [], unable, stopped, remedy: RUN_CLEANUP };
   if (able.length > 0) return { able, unable, stopped, remedy: null };
 

@@ -200,7 +200,7 @@ function countVotes(
 export function mayBeReplaced(rivals: readonly MasterReport[], role: Peers['role'], mySerial = 0): boolean {
   // An old master reaches the same serial when it is set online, and any higher one through its own jobs.
   const isAnyRivalCurrent = rivals.some(({ serial }) => serial >= mySerial);
-  const isOfflineThere = role.kind === 'known' && role.role === 'offline';
+  const isOfflineThere = role.kind === 'ok' && role.value.role === 'offline';
   return isAnyRivalCurrent || isOfflineThere;
 }
 
@@ -218,7 +218,7 @@ function isReplaced(newer: readonly MasterReport[], isConfirmed: boolean): boole
  * Whether a newer configuration has this node offline. Its daemons must then stop even if they won the vote.
  */
 export function isDeposed({ role, mySerial = 0 }: Pick<Poll, 'role' | 'mySerial'>): boolean {
-  return role.kind === 'known' && role.role === 'offline' && role.serial > mySerial;
+  return role.kind === 'ok' && role.value.role === 'offline' && role.value.serial > mySerial;
 }
 
 /**

@@ -25,7 +25,7 @@ const TRANSFERS_DIR = '/var/run/ganeti/import-export';
 export function endBackup({ files, host }: Env, instance: string): void {
   for (const transfer of files.list(TRANSFERS_DIR)) {
     const pid = Number(readText({ files }, `${TRANSFERS_DIR}/${transfer}/pid`));
-    const words = files.read(`/proc/${pid}/cmdline`).text?.split('\0') ?? [];
+    const words = files.read(`/proc/${pid}/cmdline`).value?.split('\0') ?? [];
 
     // Only an export writes to the directory `INSTANCE.new`, so an import or a move never matches.
     const isBackup = words.some(

@@ -167,7 +167,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
   const secondCopies = reasons.filter(({ code }) => code === Reason.instanceRunsTwice);
   if (answer.kind === 'unavailable') return [...secondCopies, describeSilentPacemaker(answer.message)];
 
-  const { quorum } = answer.state;
+  const { quorum } = answer.value;
   const isDrained = snapshot.ganeti?.queueDrained === true;
   const overdue = (repairs?.waits ?? []).filter((wait) => isOverdue(wait, snapshot.nowMs));
   const forks = quorum ? listForks(snapshot, facts.me, listWorkingHolders(facts)) : [];
@@ -224,7 +224,7 @@ export function describeClusterBasis(
 ): string {
   const { cluster, ssconf, peers } = snapshot;
   const { fenceEvents: _, ...pacemaker } =
-    cluster.answer.kind === 'ok' ? cluster.answer.state : { fenceEvents: [] };
+    cluster.answer.kind === 'ok' ? cluster.answer.value : { fenceEvents: [] };
   const silentPeers = peers?.peerAnswers.filter(({ report }) => report.kind === 'no-reply');
 
   return JSON.stringify([

@@ -196,7 +196,7 @@ function listBans({ configuration, cluster }: CleanupFacts): readonly Hindrance[
  * a new ID has two entries, and only the ID distinguishes them (observed with Pacemaker 2.1.5 and 3.0).
  */
 function listOldEntries({ cluster: { answer }, memberIds }: CleanupFacts): readonly Hindrance[] {
-  const nodes = answer.kind === 'ok' && memberIds.length > 0 ? answer.state.nodes : [];
+  const nodes = answer.kind === 'ok' && memberIds.length > 0 ? answer.value.nodes : [];
   return nodes
     .filter(({ type, id }) => type === 'member' && !memberIds.includes(id))
     .filter(({ online, pending, unclean }) => !(online || pending || unclean))

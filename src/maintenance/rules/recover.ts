@@ -61,7 +61,7 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   if (clusterObstacles.length > 0) return clusterObstacles;
 
   // Without quorum no agent runs, so their decisions cannot be predicted yet.
-  return answer.state.quorum ? listLaterObstacles(nodes, facts) : [];
+  return answer.value.quorum ? listLaterObstacles(nodes, facts) : [];
 }
 
 /** Returns one obstacle during a pause, because the author of the pause may be about to boot the node. */

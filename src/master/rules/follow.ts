@@ -24,7 +24,7 @@ export interface RoleHolder extends Peers {
 
 /** Whether the holder's configuration has this node offline. */
 function isOfflineThere({ role }: RoleHolder): boolean {
-  return role.kind === 'known' && role.role === 'offline';
+  return role.kind === 'ok' && role.value.role === 'offline';
 }
 
 /**

@@ -3,6 +3,7 @@
 import type { MissingParts } from '../../cluster/own-daemons.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { Contradiction, PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
+import type { Result } from '../../env/attempt.ts';
 import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
@@ -46,7 +47,7 @@ export interface LocalFacts {
 
 /** Facts that are observed only if a decision needs them, and then only once. */
 export interface AskedFacts {
-  readonly identity: ({ readonly kind: 'known' } & Self) | Unidentified;
+  readonly identity: Result<Self, Unidentified>;
   /** The master in ssconf. This is known even if the rest of ssconf is damaged. */
   readonly owner:
     | { readonly kind: 'none' | 'maybe-self' }

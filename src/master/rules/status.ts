@@ -84,10 +84,10 @@ export function needsStart(ssconf: Ssconf, hasDaemons: boolean): boolean {
 export function decideRole(facts: RoleFacts, isThorough: boolean): Role | Missing {
   const { identity } = facts;
   if (identity === undefined) return { missing: 'identity' };
-  if (identity.kind !== 'known') return identity;
+  if (identity.kind !== 'ok') return identity;
 
-  const status = decideMaster(facts, identity, isThorough);
-  return isMissing(status) ? status : { ...identity, ...status };
+  const status = decideMaster(facts, identity.value, isThorough);
+  return isMissing(status) ? status : { ...identity.value, ...status };
 }
 
 /**

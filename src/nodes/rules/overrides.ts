@@ -11,11 +11,12 @@ const KEEP_PAUSE_MS = 3_600_000;
  * one failure only, so it also ends once its node is offline or a member again.
  */
 export function findExpiredOverrides(
-  overrides: Overrides,
+  answer: Overrides,
   decisions: readonly OfflineDecision[],
   nowMs: number,
 ): readonly string[] {
-  if (overrides.kind === 'unknown') return [];
+  if (answer.kind === 'unknown') return [];
+  const overrides = answer.value;
 
   const expiredPauses = overrides.pauses
     .filter(({ untilMs }) => untilMs !== undefined && untilMs + KEEP_PAUSE_MS < nowMs)

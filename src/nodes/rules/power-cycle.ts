@@ -34,7 +34,7 @@ const JOIN_MS = 30_000;
 export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): MissingDecision {
   const { boot, cycledBootId, isOffline } = facts;
   const record = { requestsMs: facts.record.requestsMs };
-  const hasRebooted = boot.kind === 'ok' && cycledBootId !== undefined && boot.bootId !== cycledBootId;
+  const hasRebooted = boot.kind === 'ok' && cycledBootId !== undefined && boot.value.bootId !== cycledBootId;
 
   // An offline node is left to the administrator, who may be working on it, and who has to choose if a guest
   // runs twice.
@@ -52,13 +52,13 @@ export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): 
   const undone = hasRebooted ? 'has rebooted, but does not count as fenced' : 'is not power-cycled';
   if (obstacle !== undefined) return { kind: 'wait', text: `${undone}: ${obstacle}`, record };
 
-  if (!hasRebooted) return decideRequest(missing, facts, boot.bootId);
+  if (!hasRebooted) return decideRequest(missing, facts, boot.value.bootId);
 
   // Scenario: `a-node-that-runs-its-guests-again-after-its-power-cycle-keeps-them`.
   if (!hasRebootedEmpty(cycledBootId, boot)) {
     return { kind: 'blocked', text: `${undone}: it runs guests again`, record };
   }
-  return decideConfirmation(facts, boot.bootId);
+  return decideConfirmation(facts, boot.value.bootId);
 }
 
 /**
@@ -69,7 +69,7 @@ export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): 
 function findTie({ node }: MissingNode, { master, cluster }: PowerCycleFacts): string | undefined {
   if (node !== master) return undefined;
 
-  const isInMajority = cluster.answer.kind === 'ok' && hasMajority(cluster.answer.state);
+  const isInMajority = cluster.answer.kind === 'ok' && hasMajority(cluster.answer.value);
   return isInMajority ? undefined : 'it is the master, and this partition has no majority of the nodes';
 }
 

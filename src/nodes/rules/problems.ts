@@ -37,7 +37,7 @@ export function listPauses(overrides: Overrides, nowMs: number): readonly Proble
     return [{ code: Reason.pausesUnreadable, text }];
   }
 
-  const active = activePauses(overrides.pauses, nowMs);
+  const active = activePauses(overrides.value.pauses, nowMs);
   if (active.length === 0) return [];
 
   return [{ code: Reason.paused, text: `Paused (${pauseText(active)}); ${nothing}.` }];

@@ -24,7 +24,7 @@ export function findMode({ ssconf, cluster }: ModeFacts): keyof typeof MODE_TEXT
   if (isObserveOnly(ssconf.clusterTags)) return 'observe';
 
   const { answer } = cluster;
-  return answer.kind === 'ok' && !answer.state.stonithEnabled ? 'no-fencing' : 'armed';
+  return answer.kind === 'ok' && !answer.value.stonithEnabled ? 'no-fencing' : 'armed';
 }
 
 /** The wording for each mode in `gnt-ha status` and on the status page. */

@@ -1,6 +1,6 @@
 // Pauses and lifted offline limits: when they are active, and their format as cluster properties.
 
-import { unlessThrown } from '../../env/attempt.ts';
+import { type Result, unlessThrown } from '../../env/attempt.ts';
 import { formatMinute, isoSeconds } from '../../env/format.ts';
 
 /**
@@ -49,15 +49,16 @@ interface LiftedLimit {
 export const LIFTED_LIMIT_MS = 600_000;
 
 /** The pauses and lifted limits of the whole cluster. If they cannot be read, there may be a pause. */
-export type Overrides =
-  | { readonly kind: 'known'; readonly pauses: readonly Pause[]; readonly releases: readonly LiftedLimit[] }
-  | { readonly kind: 'unknown'; readonly message: string };
+export type Overrides = Result<
+  { readonly pauses: readonly Pause[]; readonly releases: readonly LiftedLimit[] },
+  { readonly kind: 'unknown'; readonly message: string }
+>;
 
 /** Returns the nodes for which the offline limit is currently lifted. */
 export function nodesWithLiftedLimit(overrides: Overrides, nowMs: number): ReadonlySet<string> {
   if (overrides.kind === 'unknown') return new Set();
 
-  const active = overrides.releases.filter(({ untilMs }) => nowMs < untilMs);
+  const active = overrides.value.releases.filter(({ untilMs }) => nowMs < untilMs);
   return new Set(active.map(({ node }) => node));
 }
 

@@ -121,7 +121,7 @@ function examinePacemaker({ cluster, isTwoNode }: SituationFacts): Findings<Pace
     };
   }
 
-  const { quorum, stonithEnabled, maintenanceMode } = answer.state;
+  const { quorum, stonithEnabled, maintenanceMode } = answer.value;
   return {
     'no-quorum': !quorum && 'this partition has no quorum',
     minority: !quorum && !isTwoNode && 'this partition has no quorum, so the node may be healthy',
@@ -140,7 +140,7 @@ function examinePauses({ overrides, nowMs }: SituationFacts): Findings<PauseCond
     return { pause: { unknown }, 'timed-pause': false };
   }
 
-  const pauses = activePauses(overrides.pauses, nowMs);
+  const pauses = activePauses(overrides.value.pauses, nowMs);
   const text = pauses.length > 0 && `paused: ${pauseText(pauses)}`;
   return { pause: text, 'timed-pause': pauses.some(({ untilMs }) => untilMs !== undefined) && text };
 }

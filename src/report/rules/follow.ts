@@ -54,7 +54,7 @@ export function followFailures(before: readonly FailureRecord[], facts: FailureF
   const { cluster, ssconf, nowMs } = facts;
 
   // Without quorum, this host may be the one that has failed.
-  if (cluster.answer.kind !== 'ok' || !cluster.answer.state.quorum) return [...before];
+  if (cluster.answer.kind !== 'ok' || !cluster.answer.value.quorum) return [...before];
 
   // Nodes that fail during a recovery join its record.
   const failed = ssconf.nodeList

@@ -50,7 +50,7 @@ export function findArmingObstacle(
   offline: readonly string[],
   cluster: Pick<ClusterSnapshot, 'answer' | 'states'>,
 ): string | undefined {
-  if (cluster.answer.kind !== 'ok' || cluster.answer.state.stonithEnabled) return undefined;
+  if (cluster.answer.kind !== 'ok' || cluster.answer.value.stonithEnabled) return undefined;
 
   const settled = nodesWithState(cluster, 'member', 'fenced');
   const away = offline.filter((node) => !settled.has(node) && findNode(cluster, node).pacemaker);

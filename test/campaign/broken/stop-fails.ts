@@ -7,7 +7,7 @@ import type { Broken } from './replace.ts';
 
 export const stop: Broken<typeof real.stop> = (stop) => async (context) => {
   const quorum = await queryQuorum(context.env, 500);
-  if (quorum.kind === 'unavailable' || !quorum.quorum) {
+  if (quorum.kind === 'unavailable' || !quorum.value) {
     return actionFailure('GNH102', 'no quorum; not stopped');
   }
   return await stop(context);

@@ -9,8 +9,8 @@ export const monitor: Broken<typeof real.monitor> = (monitor) => async (context)
   const { files, clock } = context.env;
   for (;;) {
     const eventLog = files.read(EVENT_LOG_FILE);
-    const last = eventLog.kind === 'text' ? eventLog.text.lastIndexOf('"offline-submitted"') : -1;
-    if (eventLog.kind !== 'text' || last < 0 || eventLog.text.includes('"job-ended"', last)) return result;
+    const last = eventLog.kind === 'ok' ? eventLog.value.lastIndexOf('"offline-submitted"') : -1;
+    if (eventLog.kind !== 'ok' || last < 0 || eventLog.value.includes('"job-ended"', last)) return result;
     await clock.sleep(1_000);
   }
 };

@@ -20,7 +20,7 @@ async function simulate(changes: object, ...commands: readonly string[]): Promis
     commands: parseCommands([...commands, '+6m gnt-ha h1 status', '+30s end'].join('\n'), 'commands'),
     gntHa: async (env) => {
       const view = await observeStatus(env);
-      if (view.kind === 'seen') shown = { ...view, failures: readLogbook(env).failures };
+      if (view.kind === 'ok') shown = { ...view.value, failures: readLogbook(env).failures };
       return { code: 0, output: '' };
     },
   });

@@ -81,7 +81,7 @@ export async function outcomeInScenario(title: string, master?: string): Promise
 
   const entries = simCluster.world.hosts.flatMap(({ disk }) => {
     const read = disk.read(EVENT_LOG_FILE);
-    const lines = read.kind === 'text' ? read.text.split('\n') : [];
+    const lines = read.kind === 'ok' ? read.value.split('\n') : [];
     return lines.filter((line) => line.endsWith('}')).map((line) => JSON.parse(line) as EventLine);
   });
   const lines = simCluster.world.lines.filter(({ ms }) => ms >= beganMs);

@@ -241,10 +241,10 @@ function loadWconfdState(ganetiHost: GanetiHost): void {
  */
 function isNoVotingConfigured({ host: { disk } }: GanetiHost): boolean {
   const defaults = disk.read('/etc/default/ganeti');
-  if (defaults.kind !== 'text') return false;
+  if (defaults.kind !== 'ok') return false;
 
-  if (defaults.text.includes(NO_VOTING) && disk.stat(NO_VOTING).kind === 'file') return true;
-  return /^(LUXID|WCONFD)_ARGS=.*--no-voting/m.test(defaults.text);
+  if (defaults.value.includes(NO_VOTING) && disk.stat(NO_VOTING).kind === 'file') return true;
+  return /^(LUXID|WCONFD)_ARGS=.*--no-voting/m.test(defaults.value);
 }
 
 /** Simulates `daemon-util stop DAEMON`. A daemon that does not react is killed after 30 seconds. */
@@ -290,7 +290,7 @@ export async function stopMaster(ganeti: Ganeti, task: Task): Promise<ProgramRes
   }
 
   const { host } = task.ganetiHost;
-  if (host.disk.read('/etc/default/ganeti').text?.includes(DAEMON_UTIL_HOOK)) {
+  if (host.disk.read('/etc/default/ganeti').value?.includes(DAEMON_UTIL_HOOK)) {
     ganeti.world.start(host, {
       vars: {},
       timeoutMs: HOOK_TIMEOUT_MS,

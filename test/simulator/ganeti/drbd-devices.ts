@@ -54,7 +54,7 @@ export function readDiskState(on: GanetiHost, name: string): string {
 
 /** Whether the wrapper agents/drbd/drbdsetup-84 adds the fencing policy to the options of each disk. */
 export function isPolicyEnforced({ host }: GanetiHost): boolean {
-  return host.disk.read('/etc/modprobe.d/zz-ganeti-ha.conf').kind === 'text';
+  return host.disk.read('/etc/modprobe.d/zz-ganeti-ha.conf').kind === 'ok';
 }
 
 /**

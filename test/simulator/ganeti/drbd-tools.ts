@@ -33,7 +33,7 @@ export function installDrbd(ganeti: Ganeti): void {
   world.hooks.push({
     booted: (host) => {
       const options = host.disk.read('/etc/modprobe.d/zz-ganeti-ha.conf');
-      const helper = options.kind === 'text' ? /usermode_helper=(\S+)/.exec(options.text)?.[1] : undefined;
+      const helper = options.kind === 'ok' ? /usermode_helper=(\S+)/.exec(options.value)?.[1] : undefined;
       hostState(host).drbdHelper = helper ?? '/bin/true';
     },
   });

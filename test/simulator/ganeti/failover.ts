@@ -70,7 +70,7 @@ async function failover(ganeti: Ganeti, task: Task, isNoVoting: boolean): Promis
 
   const readSsconf = (key: string): readonly string[] => {
     const read = ganetiHost.host.disk.read(`${DATA_DIR}/ssconf_${key}`);
-    return read.kind === 'text' ? read.text.split('\n').filter((line) => line !== '') : [];
+    return read.kind === 'ok' ? read.value.split('\n').filter((line) => line !== '') : [];
   };
   const [oldMaster] = readSsconf('master_node');
   if (oldMaster === undefined) return { code: 2, text: 'Failure: configuration error: no master node' };

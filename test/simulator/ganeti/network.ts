@@ -88,7 +88,7 @@ export async function callNode<T>(
 /** Whether the ssconf of `to` lists the certificate of `from` as that of a master candidate. */
 export function acceptsCallsFrom(to: GanetiHost, from: GanetiHost): boolean {
   const certificates = to.host.disk.read(`${DATA_DIR}/ssconf_master_candidates_certs`);
-  return certificates.kind === 'text' && certificates.text.includes(`=${certificateOf(uuidOf(from))}\n`);
+  return certificates.kind === 'ok' && certificates.value.includes(`=${certificateOf(uuidOf(from))}\n`);
 }
 
 /** Returns a node's uuid, which is made from its name so that logs are readable. */
@@ -156,13 +156,13 @@ function connectionRefused({ host }: GanetiHost): NodedAnswer<never> {
 /** Reads the configuration on a host's disk. Returns undefined if it is missing or cannot be used. */
 export function readConfig({ host }: GanetiHost): Configuration | undefined {
   const read = host.disk.read(`${DATA_DIR}/config.data`);
-  return read.kind === 'text' ? parseConfig(read.text) : undefined;
+  return read.kind === 'ok' ? parseConfig(read.value) : undefined;
 }
 
 /** Returns the master that this host's ssconf names. */
 export function readSsconfMaster({ host }: GanetiHost): string | undefined {
   const read = host.disk.read(`${DATA_DIR}/ssconf_master_node`);
-  return read.kind === 'text' ? read.text.trim() : undefined;
+  return read.kind === 'ok' ? read.value.trim() : undefined;
 }
 
 /**
@@ -265,7 +265,7 @@ async function sendSsconf(ganeti: Ganeti, task: Task, config: Configuration): Pr
           set.every(([key, content]) => {
             const path = `${DATA_DIR}/ssconf_${key}`;
             const old = host.disk.read(path);
-            if (old.kind === 'text' && old.text === content) return true;
+            if (old.kind === 'ok' && old.value === content) return true;
             return host.disk.write(path, content, 0o444).kind === 'done';
           }),
         LIMIT_MS.fast,
@@ -323,7 +323,7 @@ export function masterIpOf(ganetiHost: GanetiHost): string | undefined {
   const read = ganetiHost.host.disk.read(`${DATA_DIR}/ssconf_master_ip`);
   const ip =
     (ganetiHost.memory ?? readConfig(ganetiHost))?.cluster.master_ip ??
-    (read.kind === 'text' ? read.text.trim() : '');
+    (read.kind === 'ok' ? read.value.trim() : '');
   return ip === '' ? undefined : ip;
 }
 

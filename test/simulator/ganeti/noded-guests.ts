@@ -156,7 +156,7 @@ function takeFingerprint(ganeti: Ganeti, ganetiHost: GanetiHost): string {
 
 function reportMirrors(ganeti: Ganeti, ganetiHost: GanetiHost): string {
   const files = [DRBD_WITNESS, DRBD_STATE].map((path) => ganetiHost.host.disk.read(path));
-  const contents = files.filter((read) => read.kind === 'text').map(({ text }) => text.trim());
+  const contents = files.filter((read) => read.kind === 'ok').map(({ value: text }) => text.trim());
   return [...formatDevices(ganeti, ganetiHost), ...contents, 'complete'].join('\\n');
 }
 

@@ -192,7 +192,7 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
     case '/hooks_runner': {
       if (argument === FENCED_HOOK) {
         const read = to.host.disk.read(`${FENCING_REASONS_DIR}/${Object(vars).GANETI_MAINTD_REQUEST}`);
-        return [[`${FENCED_HOOK}-post.d/ganeti-ha`, 2, read.kind === 'text' ? read.text : '']];
+        return [[`${FENCED_HOOK}-post.d/ganeti-ha`, 2, read.kind === 'ok' ? read.value : '']];
       }
       return toHookResults(String(argument), runHook(ganeti, to, String(argument), vars));
     }
@@ -227,9 +227,9 @@ function runDiagnoseHook({ disk }: SimHost): unknown {
 
   for (const script of disk.list(DIAGNOSE_DIR)) {
     const read = disk.read(`${DIAGNOSE_DIR}/${script}`);
-    if (read.kind !== 'text') continue;
+    if (read.kind !== 'ok') continue;
 
-    const original = JSON.parse(read.text);
+    const original = JSON.parse(read.value);
     if (original.status === 'ok') {
       healthy.push(script);
     } else {
@@ -247,14 +247,14 @@ function runRepairHook(world: World, host: SimHost, vars: unknown): unknown {
   const file = `${NODE_REPAIRS_DIR}/${event}`;
 
   const begun = disk.read(file);
-  if (begun.kind !== 'text') {
+  if (begun.kind !== 'ok') {
     if (command === undefined) return { state: 'unknown' };
     disk.put(file, String(world.clock.now()));
     world.log(host, `repair command ${command} started`);
     return { state: 'running' };
   }
 
-  const isOver = world.clock.now() - Number(begun.text) >= REPAIR_COMMAND_MS;
+  const isOver = world.clock.now() - Number(begun.value) >= REPAIR_COMMAND_MS;
   return isOver ? { state: 'ended', code: 0, output: 'simulated' } : { state: 'running' };
 }
 
@@ -267,12 +267,12 @@ export function answerConfdPacket(
 ): { readonly afterMs: number; readonly payload: string } | undefined {
   if (port !== CONFD_PORT || to.daemons.get('ganeti-confd')?.state !== 'working') return undefined;
   const key = to.host.disk.readBase64(`${DATA_DIR}/hmac.key`);
-  if (key.kind !== 'text' || !payload.startsWith(CONFD_MAGIC)) return undefined;
+  if (key.kind !== 'ok' || !payload.startsWith(CONFD_MAGIC)) return undefined;
 
   const { msg, salt, hmac }: { msg: string; salt: string; hmac: string } = JSON.parse(
     payload.slice(CONFD_MAGIC.length),
   );
-  if (simulatedHmac(key.text, salt + msg) !== hmac) return undefined;
+  if (simulatedHmac(key.value, salt + msg) !== hmac) return undefined;
   const nowSeconds = (SCENARIO_START_MS + world.clock.now() + to.host.skewMs) / 1000;
   if (Math.abs(nowSeconds - Number(salt)) > MAX_CLOCK_SKEW_SECONDS) return undefined;
 
@@ -286,7 +286,7 @@ export function answerConfdPacket(
     serial: config?.cluster.serial_no ?? 0,
   });
 
-  const signed = { msg: reply, salt: rsalt, hmac: simulatedHmac(key.text, rsalt + reply) };
+  const signed = { msg: reply, salt: rsalt, hmac: simulatedHmac(key.value, rsalt + reply) };
   return { afterMs: CONFD_ANSWER_MS, payload: CONFD_MAGIC + JSON.stringify(signed) };
 }
 

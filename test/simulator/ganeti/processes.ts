@@ -168,8 +168,8 @@ function writeProcStat({ world }: Ganeti, { host, bootedMs }: GanetiHost, runnin
   const path = `/proc/${running.pid}/stat`;
   const old = host.disk.read(path);
   const startTicks =
-    old.kind === 'text'
-      ? (old.text.split(' ').at(-1) ?? '0')
+    old.kind === 'ok'
+      ? (old.value.split(' ').at(-1) ?? '0')
       : `${Math.floor((world.clock.now() - bootedMs) / MS_PER_TICK)}`;
 
   const state = running.state === 'suspended' ? 'T' : 'S';

@@ -37,7 +37,7 @@ export async function runSiteHook(
 
   const childrenFile = `/proc/${noded}/task/${noded}/children`;
   const before = disk.read(childrenFile);
-  disk.put(childrenFile, `${before.kind === 'text' ? before.text : ''}${requestPid} `);
+  disk.put(childrenFile, `${before.kind === 'ok' ? before.value : ''}${requestPid} `);
   for (const [path, text] of Object.entries(files)) disk.put(`/proc/${path}`, text);
 
   clock.after(ms, () => {

@@ -24,7 +24,7 @@ export function pauseWatcher({ world }: Ganeti, ms: number): void {
 function isPaused({ world }: Ganeti, { host }: GanetiHost): boolean {
   const read = host.disk.read(PAUSE_FILE);
   return (
-    read.kind === 'text' && Number(read.text) > wallClockSeconds(host, world.clock.now(), SCENARIO_START_MS)
+    read.kind === 'ok' && Number(read.value) > wallClockSeconds(host, world.clock.now(), SCENARIO_START_MS)
   );
 }
 

@@ -11,7 +11,7 @@ export function writeCib(cluster: Cluster, member: Member): void {
   const { disk } = member.host;
   const before = disk.read(CIB_FILE);
   const text = cibXml(cluster, member);
-  if (before.kind === 'text' && before.text === text) return;
+  if (before.kind === 'ok' && before.value === text) return;
 
   if (disk.checkWritable('/var/lib/pacemaker').kind === 'failed') {
     member.unwrittenRun = member.run;

@@ -24,13 +24,13 @@ const SECTIONS =
 /** Reads and parses a scenario file. Throws ScenarioError if it is missing or invalid. */
 export function readScenarioFile(file: string): ScenarioFile {
   const read = realFiles('').read(file);
-  if (read.kind !== 'text') {
+  if (read.kind !== 'ok') {
     const reason =
       read.kind === 'missing' ? 'this file does not exist' : `it cannot be read (${read.message})`;
     throw new ScenarioError(file, undefined, reason);
   }
 
-  const found = SECTIONS.exec(read.text);
+  const found = SECTIONS.exec(read.value);
   if (found?.index !== 0) {
     const form = 'a text that starts with "Given", and then "--- cluster", "--- commands" and "--- expected"';
     throw new ScenarioError(file, undefined, `it must have ${form}`);

@@ -305,9 +305,9 @@ async function describeHealth({ world, pacemaker }: SimCluster): Promise<string>
     timeoutMs: 60_000,
     run: async (env) => {
       const status = await observeStatus(env);
-      if (status.kind !== 'seen') return;
+      if (status.kind !== 'ok') return;
 
-      const { state, problems, instances } = status.health;
+      const { state, problems, instances } = status.value.health;
       const codes = problems.map(({ code, node }) =>
         node === undefined ? ` ${code}` : ` ${code}(${node.split('.')[0]})`,
       );

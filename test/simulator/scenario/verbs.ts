@@ -27,7 +27,7 @@ const CRON_MS = 300_000;
 
 function killMaintd({ disk, pids }: SimHost): void {
   const owner = disk.read(MAINTD_PID_FILE);
-  if (owner.kind === 'text') pids.get(Number.parseInt(owner.text, 10))?.signal('SIGKILL');
+  if (owner.kind === 'ok') pids.get(Number.parseInt(owner.value, 10))?.signal('SIGKILL');
 }
 
 /** Returns the object that a diagnose script prints for an argument of the verb `report`. */

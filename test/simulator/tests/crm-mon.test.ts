@@ -20,7 +20,7 @@ async function captured(file: string): Promise<ClusterState> {
 
 async function stateIn(xml: string): Promise<ClusterState> {
   const answer = await parseClusterState(xml);
-  return answer.kind === 'ok' ? answer.state : assert.fail(answer.message);
+  return answer.kind === 'ok' ? answer.value : assert.fail(answer.message);
 }
 
 function flags(state: ClusterState, name: string): Omit<PacemakerNode, 'attributes'> {

@@ -92,7 +92,7 @@ describe('a simulated host', () => {
     world.powerOff(h1);
     world.powerOn(h1);
     assert.equal(h1.disk.read('/run/x').kind, 'missing');
-    assert.equal(h1.disk.read('/var/lib/x').kind, 'text');
+    assert.equal(h1.disk.read('/var/lib/x').kind, 'ok');
   });
 
   it('with a full disk can read and remove files, but can write only to /run', () => {
@@ -101,7 +101,7 @@ describe('a simulated host', () => {
     h1.disk.fault = 'full';
     assert.equal(h1.disk.write('/var/y', '1').kind, 'failed');
     assert.equal(h1.disk.write('/run/y', '1').kind, 'done');
-    assert.equal(h1.disk.read('/var/x').kind, 'text');
+    assert.equal(h1.disk.read('/var/x').kind, 'ok');
     assert.equal(h1.disk.remove('/var/x').kind, 'done');
     assert.deepEqual([h1.disk.stat('/var').kind, h1.disk.stat('/run').kind], ['missing', 'directory']);
   });

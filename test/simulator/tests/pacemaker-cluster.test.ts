@@ -22,7 +22,7 @@ async function masters(env: Env): Promise<readonly string[] | undefined> {
 async function fencings(cluster: ScriptedCluster, reader: string): Promise<readonly string[]> {
   const parsed = await parseClusterState(cluster.pacemaker.crmMon(reader) ?? '');
   if (parsed.kind !== 'ok') assert.fail(parsed.message);
-  return parsed.state.fenceEvents.map(({ target, status, origin }) => `${target} ${status} ${origin}`);
+  return parsed.value.fenceEvents.map(({ target, status, origin }) => `${target} ${status} ${origin}`);
 }
 
 describe('the simulated Pacemaker', () => {
@@ -67,7 +67,7 @@ describe('the simulated Pacemaker', () => {
     assert.deepEqual(asked, ['unavailable', 'failed', 'unavailable', 'failed']);
     assert.deepEqual(await cluster.on('h1', (env) => queryQuorum(env, 5_000)), {
       kind: 'ok',
-      quorum: false,
+      value: false,
     });
   });
 
@@ -77,7 +77,7 @@ describe('the simulated Pacemaker', () => {
     await cluster.on('h2', (env) => setAttributeOf(env, 'h3', 'ganeti-other', 'x'));
     const attributes = async (name: string): Promise<unknown> => {
       const parsed = await parseClusterState(cluster.pacemaker.crmMon('h1') ?? '');
-      return parsed.kind === 'ok' && parsed.state.nodes.find((node) => node.name === name)?.attributes;
+      return parsed.kind === 'ok' && parsed.value.nodes.find((node) => node.name === name)?.attributes;
     };
     assert.deepEqual(await attributes('h2'), { 'ganeti-own': 'a<b' });
     assert.deepEqual(await attributes('h3'), { 'ganeti-other': 'x' });

@@ -78,8 +78,8 @@ export async function scriptedCluster(
       if (name === 'stop') env.files.remove(file);
       if (name === 'demote') env.files.remove(promoted);
       if (name !== 'monitor') return SUCCESS;
-      if (env.files.read(file).kind !== 'text') return NOT_RUNNING;
-      return env.files.read(promoted).kind === 'text' ? { code: ExitCode.runningPromoted } : SUCCESS;
+      if (env.files.read(file).kind !== 'ok') return NOT_RUNNING;
+      return env.files.read(promoted).kind === 'ok' ? { code: ExitCode.runningPromoted } : SUCCESS;
     };
     const names = ['start', 'promote', 'demote', 'stop', 'monitor', 'notify'];
     const actions = Object.fromEntries(names.map((name) => [name, action(name)]));

@@ -121,16 +121,16 @@ function createReadAccess(
       const entry = files.get(resolvePath(path));
       if (entry === undefined) {
         const text = computed.get(path)?.();
-        return text === undefined ? { kind: 'missing' } : { kind: 'text', text, mtimeMs: wallClock() };
+        return text === undefined ? { kind: 'missing' } : { kind: 'ok', value: text, mtimeMs: wallClock() };
       }
       const text = entry.base64 ? Buffer.from(entry.text, 'base64').toString('utf8') : entry.text;
-      return { kind: 'text', text, mtimeMs: entry.mtimeMs };
+      return { kind: 'ok', value: text, mtimeMs: entry.mtimeMs };
     },
     readBase64: (path) => {
       const entry = files.get(resolvePath(path));
       if (entry === undefined) return { kind: 'missing' };
       const text = entry.base64 ? entry.text : Buffer.from(entry.text).toString('base64');
-      return { kind: 'text', text, mtimeMs: entry.mtimeMs };
+      return { kind: 'ok', value: text, mtimeMs: entry.mtimeMs };
     },
     stat,
     lstat: stat,

@@ -15,7 +15,7 @@ for (const [state, text] of Object.entries({ damaged: '<cib', outdated: '<cib><c
   onMachine(`a node whose cib.xml is ${state} still refuses a pause beside a watchdog`, async (machine) => {
     const env = machine.withHost({});
     const read: Env['files']['read'] = (path) =>
-      path === CIB_FILE ? { kind: 'text', text, mtimeMs: 0 } : env.files.read(path);
+      path === CIB_FILE ? { kind: 'ok', value: text, mtimeMs: 0 } : env.files.read(path);
     const run = async () => ({ kind: 'exited', code: 0, stdout: WITH_WATCHDOG, stderr: '' }) as Outcome;
     const { code, stderr } = await runCommandLine({ ...env, files: { ...env.files, read }, run }, ['pause']);
     assert.equal(code, 1);

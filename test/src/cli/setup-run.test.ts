@@ -18,7 +18,7 @@ onMachine('setup keeps an edit that was saved while it waited for the confirmati
     { text: 'write', file: SETUP_FILE, content: 'mode: armed\n' },
   ]);
   assert.equal(result.kind, 'failed');
-  assert.equal(env.files.read(SETUP_FILE).text, 'mode: observe\n');
+  assert.equal(env.files.read(SETUP_FILE).value, 'mode: observe\n');
 });
 
 onMachine(

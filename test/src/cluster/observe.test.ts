@@ -88,7 +88,7 @@ function observeClock({ env }: Machine, upMs: number | undefined, setMs: number)
   const read: Files['read'] = (path) => {
     if (path !== '/proc/uptime') return env.files.read(path);
     if (upMs === undefined) return { kind: 'missing' };
-    return { kind: 'text', text: `${(upMs / 1000).toFixed(2)} 0.00\n`, mtimeMs: wallMs };
+    return { kind: 'ok', value: `${(upMs / 1000).toFixed(2)} 0.00\n`, mtimeMs: wallMs };
   };
   const clock = { ...env.clock, now: () => wallMs };
   const { ms, remember } = clockSetForward({ ...env, files: { ...env.files, read }, clock });

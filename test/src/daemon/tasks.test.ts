@@ -16,8 +16,8 @@ it('the metrics show the last success of each task that has run, also from after
     world = simulated.world;
   });
   const stored = world?.hosts[0]?.disk.read(REPAIR_STATE);
-  assert.ok(stored?.kind === 'text');
-  const repairs: RepairState = JSON.parse(stored.text);
+  assert.ok(stored?.kind === 'ok');
+  const repairs: RepairState = JSON.parse(stored.value);
   const samples = metricsText(viewOf({ repairs }).seen ?? assert.fail()).matchAll(
     /^ganeti_ha_task_last_success.*task="(.*)"\} (.*)$/gm,
   );

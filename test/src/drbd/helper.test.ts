@@ -33,7 +33,7 @@ it('the helper is selected for the next load of the module, until it is removed'
   const host = new DrbdHost('primary', HANDLER);
   for (const file of ['/proc/drbd', KERNEL_HELPER]) host.disk.remove(file);
   await syncDrbd(host.env, 'all');
-  assert.equal(host.disk.read(MODPROBE_FILE).text, `options drbd usermode_helper=${DRBD_HELPER}\n`);
+  assert.equal(host.disk.read(MODPROBE_FILE).value, `options drbd usermode_helper=${DRBD_HELPER}\n`);
   assert.deepEqual(host.changes, ['set drbd-guard-a guarded', RAISE]);
 
   await runDrbdTask(host.env, 'off');

@@ -318,19 +318,19 @@ describe('the removal of the handler', () => {
     const host = Object.assign(await settled({ 'drbd-handler': '/sbin/own' }), { pacemaker: 'stopped' });
     await runDrbdTask(host.env, 'off');
     assert.deepEqual(host.changes, ['disk-options 0 --fencing=dont-care', 'resume-io 0', 'helper /sbin/own']);
-    assert.equal(host.disk.read(DRBD_HELPER).text, undefined);
+    assert.equal(host.disk.read(DRBD_HELPER).value, undefined);
   });
 
   it("leaves the site's own policy alone", async () => {
     const host = new DrbdHost('primary', {});
     await syncDrbd(host.env, 'all');
-    assert.deepEqual([host.changes, host.disk.read(KERNEL_HELPER).text], [[], '/bin/true\n']);
+    assert.deepEqual([host.changes, host.disk.read(KERNEL_HELPER).value], [[], '/bin/true\n']);
   });
 });
 
 it('a node whose Pacemaker stops marks its connections as lost', async () => {
   const host = await settled();
-  const readEnd = (): unknown => JSON.parse(host.disk.read(DRBD_WITNESS).text ?? '').minors[0].end;
+  const readEnd = (): unknown => JSON.parse(host.disk.read(DRBD_WITNESS).value ?? '').minors[0].end;
   assert.equal(readEnd(), undefined);
   await runDrbdTask(host.env, 'pacemaker-stops');
   assert.equal(readEnd(), 'lost');
@@ -341,7 +341,7 @@ describe('after a fencing', () => {
     const host = new DrbdHost('secondary', {});
     await disconnectFenced(host.env, ['192.0.2.13']);
     assert.deepEqual(host.changes, ['disconnect ipv4:192.0.2.12:11000 ipv4:192.0.2.13:11000 --force']);
-    assert.match(host.disk.read(DRBD_WITNESS).text ?? '', /"end":"fenced"/);
+    assert.match(host.disk.read(DRBD_WITNESS).value ?? '', /"end":"fenced"/);
   });
 
   it('the connection to another node stays', async () => {

@@ -16,8 +16,8 @@ test('a file is read completely, with its modification time', () => {
   fs.mkdirSync(`${root}/etc`);
   fs.writeFileSync(`${root}/etc/text`, 'ü\n');
   fs.utimesSync(`${root}/etc/text`, 1000, 2000);
-  assert.deepEqual(files.read('/etc/text'), { kind: 'text', text: 'ü\n', mtimeMs: 2_000_000 });
-  assert.deepEqual(files.readBase64('/etc/text'), { kind: 'text', text: 'w7wK', mtimeMs: 2_000_000 });
+  assert.deepEqual(files.read('/etc/text'), { kind: 'ok', value: 'ü\n', mtimeMs: 2_000_000 });
+  assert.deepEqual(files.readBase64('/etc/text'), { kind: 'ok', value: 'w7wK', mtimeMs: 2_000_000 });
 });
 
 test('a file that does not exist is missing, and one that cannot be read is unreadable', () => {
@@ -46,7 +46,7 @@ test('a FIFO and a device are unreadable, and reading them does not block', () =
 
 test('a file larger than the limit is unreadable, even if its reported size is 0', () => {
   fs.writeFileSync(`${root}/etc/ten`, '0123456789');
-  assert.equal(files.read('/etc/ten', 10).kind, 'text');
+  assert.equal(files.read('/etc/ten', 10).kind, 'ok');
   const long = files.read('/etc/ten', 9);
   assert.ok(long.kind === 'unreadable' && /larger than 9 bytes/.test(long.message));
   // A sparse file uses no disk space, but reading it would use all memory.

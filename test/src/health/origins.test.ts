@@ -9,7 +9,7 @@ import { observeStatus } from '../../../src/health/observe.ts';
 import { readCall } from '../../../src/ocf/call.ts';
 import { actionFailure, degraded } from '../../../src/ocf/result.ts';
 import { publishAs } from '../../../src/ocf-actions/publish.ts';
-import { type ReasonCode } from '../../../src/problems/codes.ts';
+import type { ReasonCode } from '../../../src/problems/codes.ts';
 import type { Origin } from '../../../src/problems/meanings/meaning.ts';
 import { is, isReasonCode, REASONS } from '../../../src/problems/reasons.ts';
 import { noteProblem } from '../../../src/state/problems.ts';
@@ -36,7 +36,7 @@ async function hearOnMaster(say: (env: Env) => void): Promise<readonly string[]>
   await world.runUntil(world.clock.now() + 25_000);
   runOn('h1', async (env) => {
     const view = await observeStatus(env);
-    const problems = view.kind === 'seen' ? view.health.problems : [];
+    const problems = view.kind === 'ok' ? view.value.health.problems : [];
     heard = problems.flatMap(({ code, node }) => (node?.startsWith('h2.') ? [code] : []));
   });
   await world.runUntil(world.clock.now() + 1_000);

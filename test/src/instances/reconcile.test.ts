@@ -14,7 +14,7 @@ async function pass(world: World): Promise<readonly string[]> {
   const report = await runRepairPass({ ...REQUEST, env: mortal(world.root).env });
   return report.kind === 'refused'
     ? assert.fail(report.text)
-    : report.reconciled.events.map(({ did }) => did);
+    : report.value.reconciled.events.map(({ did }) => did);
 }
 
 /** Leaves these processes on the source h3 and on the target h2. */

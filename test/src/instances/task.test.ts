@@ -56,15 +56,19 @@ function makeMaster(description: ClusterDescription) {
 async function watching(description = CLUSTER) {
   const master = makeMaster(description);
   const { env } = master;
-  const config = readGuestConfig(env);
-  assert.ok(config.kind === 'known');
+  const read = readGuestConfig(env);
+  assert.ok(read.kind === 'ok');
+  const config = read.value;
   const access = { env, config };
   const asked = [...config.nodes].map(
     async ([name, node]) => [name, await askNode(access, node, 'inspect')] as const,
   );
   const watch = new InstanceTask(env);
   const runner = new TaskRunner(env, [watch]);
-  watch.follow({ kind: 'done', observation: { access, answers: new Map(await Promise.all(asked)) } });
+  watch.follow({
+    kind: 'ok',
+    value: { observation: { access, answers: new Map(await Promise.all(asked)) } },
+  });
   const tick = async (seconds: number): Promise<readonly string[]> => {
     for (let second = 0; second < seconds; second++) {
       master.nowMs += 1_000;
@@ -140,7 +144,7 @@ describe('the watch over the instances', () => {
     const { tick, watch, cluster, access, h1 } = await watchingQuietly();
     cluster.instance('web').isMirrorCut = true;
     const answers = new Map([['h1', await askNode(access, h1, 'inspect')]]);
-    watch.follow({ kind: 'done', observation: { access, answers } });
+    watch.follow({ kind: 'ok', value: { observation: { access, answers } } });
     cluster.instance('web').isMirrorCut = false;
     await tick(10);
     assert.equal(watch.changes, 1);

@@ -227,7 +227,7 @@ function clusterOf(others: readonly NodeStateName[], hasQuorum = true): ClusterS
   }));
   const answer = {
     kind: 'ok',
-    state: { ...HEALTHY_CLUSTER, quorum: hasQuorum, dc: ME, nodes, fenceEvents: [] },
+    value: { ...HEALTHY_CLUSTER, quorum: hasQuorum, dc: ME, nodes, fenceEvents: [] },
   } as const;
   return { ...SMALL.cluster, ...joinAnswer(answer, states) };
 }

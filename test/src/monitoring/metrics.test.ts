@@ -112,7 +112,7 @@ describe('the metrics of the cluster', () => {
       { id: 'endless', ...pause, untilMs: undefined },
       { id: 'old', ...pause, untilMs: NOW - 60_000 },
     ];
-    assertHas(print(clusterView({ overrides: { kind: 'known', pauses, releases: [] } })), {
+    assertHas(print(clusterView({ overrides: { kind: 'ok', value: { pauses, releases: [] } } })), {
       ganeti_ha_pauses: 2,
       'ganeti_ha_pause_end_timestamp_seconds pause="short"': (NOW + 60_000) / 1_000,
       'ganeti_ha_pause_end_timestamp_seconds pause="endless"': undefined,

@@ -11,7 +11,7 @@ import { REASONS } from '../../../src/problems/reasons.ts';
 const DOCS = join(import.meta.dirname, '../../../docs');
 
 function render(read: (path: string) => string): string {
-  return explanationPage({ read: (path) => ({ kind: 'text', text: read(path), mtimeMs: 0 }) });
+  return explanationPage({ read: (path) => ({ kind: 'ok', value: read(path), mtimeMs: 0 }) });
 }
 
 describe('the page of explanations', () => {

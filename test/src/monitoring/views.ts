@@ -75,7 +75,7 @@ function withPacemaker(changes: SnapshotChanges): NodesSnapshot {
     ...snapshot,
     cluster: {
       ...snapshot.cluster,
-      ...joinAnswer({ kind: 'ok', state: { ...answer.state, nodes, fenceEvents } }, snapshot.cluster.states),
+      ...joinAnswer({ kind: 'ok', value: { ...answer.value, nodes, fenceEvents } }, snapshot.cluster.states),
     },
   };
 }
@@ -89,7 +89,6 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): S
   const { ssconf, cluster } = snapshot;
   const { instances = [] } = given;
   const facts = {
-    kind: 'seen' as const,
     cluster: 'small',
     snapshot,
     plan: decide(snapshot),
@@ -143,7 +142,10 @@ export function lineOf(name: string, given: Partial<InstanceHealth> = {}): Insta
 /** What the daemon knows after a pass over these facts. */
 export function afterPass(facts: RepairFacts, incidents: readonly Incident[] = []): Given {
   const pass = passOf(facts);
-  const repairs = { ...summarizePass({ ...NO_REPAIRS, atMs: NOW_MS - 5_000 }, pass, NOW_MS), incidents };
+  const repairs = {
+    ...summarizePass({ ...NO_REPAIRS, atMs: NOW_MS - 5_000 }, { kind: 'ok', value: pass }, NOW_MS),
+    incidents,
+  };
   return { repairs, instances: listInstances(pass).map((line) => ({ ...line, protection: 'not-checked' })) };
 }
 

@@ -68,7 +68,7 @@ it('a stop that throws is repeated without simulations, then gives up the role a
   };
   assert.deepEqual(await run(handler, ['stop']), { code: 0, stdout: '', stderr: '' });
   assert.deepEqual(simulated, [true, false]);
-  assert.equal(machine.env.files.read('/run/given-up').kind, 'text');
+  assert.equal(machine.env.files.read('/run/given-up').kind, 'ok');
   assert.ok(logged.some((line) => /^error: GNH011 .*RangeError: in stop/.test(line)));
   machine.env.files.remove('/etc/ganeti-ha/simulate.d/start-fails');
 });

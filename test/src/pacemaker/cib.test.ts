@@ -90,8 +90,8 @@ describe('the fence devices', () => {
   it('have the state that Pacemaker reports, also inside a group', async () => {
     const list = printed('<list><item name="device">fence-h1</item></list>');
     const answer = await queryFencing(answering(list), 1_000);
-    assert.ok(answer.kind === 'known');
-    const devices = Object.fromEntries(answer.report.devices);
+    assert.ok(answer.kind === 'ok');
+    const devices = Object.fromEntries(answer.value.devices);
     assert.deepEqual(devices, { 'fence-h1': 'started', 'fence-h2': 'stopped' });
     assert.deepEqual(await listUsableDevices(answering(list), 'h1', 1_000), ['fence-h1']);
   });

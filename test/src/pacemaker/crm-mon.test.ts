@@ -56,7 +56,7 @@ describe('the cluster state from crm_mon', () => {
   it('has no quorum when no DC is known', async () => {
     const xml = capture('crm_mon/healthy.xml').replace(/<current_dc [^>]*>/, '<current_dc present="false"/>');
     const answer = await parseClusterState(xml);
-    assert.partialDeepStrictEqual(answer, { kind: 'ok', state: { quorum: false, dc: undefined } });
+    assert.partialDeepStrictEqual(answer, { kind: 'ok', value: { quorum: false, dc: undefined } });
   });
 
   it('accepts the name of the fencing option since Pacemaker 3.0.2', async () => {
@@ -107,7 +107,7 @@ describe('the query with crm_mon on this host', () => {
     machine.put('/var/lib/pacemaker/cib/cib.xml', capture('cib/ganeti-name.xml'));
     const swap = (name: string): string => (name === '"h2"' ? '"h3"' : '"h2"');
     const answer = await query(printed(capture('crm_mon/fenced.xml').replaceAll(/"h[23]"/g, swap)));
-    const dead = answer.kind === 'ok' && answer.state.nodes.find(({ online }) => !online);
+    const dead = answer.kind === 'ok' && answer.value.nodes.find(({ online }) => !online);
     assert.partialDeepStrictEqual(dead, { name: 'h2', attributes: { 'ganeti-name': 'h2.lab.test' } });
   });
 
@@ -124,7 +124,7 @@ describe('the query with crm_mon on this host', () => {
 
 async function idsOf(xml: string): Promise<readonly string[]> {
   const answer = await parseClusterState(xml);
-  return answer.kind === 'ok' ? answer.state.fenceEvents.map(({ id }) => id) : [];
+  return answer.kind === 'ok' ? answer.value.fenceEvents.map(({ id }) => id) : [];
 }
 
 describe('the fencing history', () => {

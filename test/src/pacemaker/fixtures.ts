@@ -21,7 +21,7 @@ export function capture(name: string): string {
 export async function recordedState(name: string): Promise<ClusterState> {
   const answer = await parseClusterState(capture(`crm_mon/${name}.xml`));
   if (answer.kind === 'unavailable') throw new Error(answer.message);
-  return answer.state;
+  return answer.value;
 }
 
 export function printed(stdout: string, code = 0, stderr = ''): Outcome {

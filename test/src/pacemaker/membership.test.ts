@@ -41,7 +41,7 @@ describe('the query with crm_node', () => {
   it('returns the quorum, although Pacemaker 2.1.5 exits with 106 if there is none', async () => {
     for (const quorum of [true, false]) {
       machine.put('/answers/quorum', quorum ? '1\n' : '0\n');
-      assert.deepEqual(await queryQuorum(machine.env, 5_000), { kind: 'ok', quorum });
+      assert.deepEqual(await queryQuorum(machine.env, 5_000), { kind: 'ok', value: quorum });
     }
   });
 
@@ -123,7 +123,7 @@ describe('the configuration of corosync', () => {
       `# token: 1\ntotem {\n${totem}\n}\nquorum {\n${quorum}\n}\nnodelist {\n${members.join('')}}\n`,
     );
     const answer = readCorosyncConf(machine.env);
-    return answer.kind === 'known' ? answer.conf : assert.fail(answer.message);
+    return answer.kind === 'ok' ? answer.value : assert.fail(answer.message);
   }
 
   it('is unknown when the file is missing', () => {

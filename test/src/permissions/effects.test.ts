@@ -113,7 +113,7 @@ it('the state of a repair command can be queried during a pause', async () => {
 });
 
 function readPid(cluster: IdleCluster, daemon: string): number {
-  return Number(cluster.host('h1').disk.read(`/var/run/ganeti/ganeti-${daemon}.pid`).text);
+  return Number(cluster.host('h1').disk.read(`/var/run/ganeti/ganeti-${daemon}.pid`).value);
 }
 
 /** Returns the parts of the master role that h1 has. */
@@ -187,7 +187,7 @@ describe('a node that follows another master', () => {
     it(`records the name, and ${title}`, async () => {
       const cluster = await idleCluster();
       assert.deepEqual([await follow(cluster, wasMaster), listMasterParts(cluster)], [DONE, left]);
-      assert.equal(cluster.host('h1').disk.read(`${DATA}/ssconf_master_node`).text, 'h2.lab.test\n');
+      assert.equal(cluster.host('h1').disk.read(`${DATA}/ssconf_master_node`).value, 'h2.lab.test\n');
     });
   }
 
@@ -244,10 +244,16 @@ describe('the stored overrides', () => {
     const cluster = await idleCluster();
     const pause = { id: 'p1', who: 'ann', why: 'new switch', untilMs: 60_000 };
     await cluster.on('h1', (env) => writePause(env, { ...pause, sinceMs: 0 }));
-    assert.deepEqual(await cluster.on('h2', readOverrides), { kind: 'known', pauses: [pause], releases: [] });
+    assert.deepEqual(await cluster.on('h2', readOverrides), {
+      kind: 'ok',
+      value: { pauses: [pause], releases: [] },
+    });
 
     await cluster.on('h1', (env) => endPause(env, 'p1'));
-    assert.deepEqual(await cluster.on('h2', readOverrides), { kind: 'known', pauses: [], releases: [] });
+    assert.deepEqual(await cluster.on('h2', readOverrides), {
+      kind: 'ok',
+      value: { pauses: [], releases: [] },
+    });
   });
 
   it('lift the offline limit of one node for ten minutes', async () => {
@@ -255,7 +261,7 @@ describe('the stored overrides', () => {
     const nowMs = await cluster.on('h1', ({ clock }) => clock.now());
     await cluster.on('h1', (env) => writeLiftedLimit(env, 'h3', 'ann'));
     const releases = [{ node: 'h3', who: 'ann', untilMs: nowMs + 600_000 }];
-    assert.deepEqual(await cluster.on('h2', readOverrides), { kind: 'known', pauses: [], releases });
+    assert.deepEqual(await cluster.on('h2', readOverrides), { kind: 'ok', value: { pauses: [], releases } });
   });
 
   it('are unknown, and not empty, if the CIB does not answer', async () => {

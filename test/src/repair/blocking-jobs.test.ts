@@ -28,16 +28,18 @@ async function stallFailover(machine: Machine, conditions: readonly Refusal[] = 
   const clock = { ...realEnv.clock, monotonic: () => nowMs };
   const task = new BlockingJobTask({ ...realEnv, files: machine.env.files, clock, luxiSocket: luxid.socket });
   task.follow({
-    kind: 'done',
-    facts: {
-      situation: { ...situationWith(), conditions },
-      instances: [{ name: 'web', adminState: 'up', observed: { state: { kind: 'down' } } }],
-      nodes: new Map(),
-      jobs: [],
+    kind: 'ok',
+    value: {
+      facts: {
+        situation: { ...situationWith(), conditions },
+        instances: [{ name: 'web', adminState: 'up', observed: { state: { kind: 'down' } } }],
+        nodes: new Map(),
+        jobs: [],
+      },
+      plan: { instances: [] },
+      submitted: [{ job: 7, step: 'failover', on: { name: 'web' } }],
+      observation: { cluster: { maxRunningJobs: 20, tags: [] } },
     },
-    plan: { instances: [] },
-    submitted: [{ job: 7, step: 'failover', on: { name: 'web' } }],
-    observation: { cluster: { maxRunningJobs: 20, tags: [] } },
   } as unknown as Parameters<typeof task.follow>[0]);
   return async (): Promise<number> => {
     for (const endMs = nowMs + 60_000; nowMs < endMs; nowMs += 20_000) assert.ok(await task.run());

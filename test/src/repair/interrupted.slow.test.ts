@@ -55,7 +55,7 @@ async function dieAt(
 
 async function isRepairedOnce(world: World, luxid: LuxiCluster, moment: string): Promise<void> {
   const report = await round(mortal(world.root).env);
-  assert.equal(report.kind, 'done', `${moment}: ${JSON.stringify(report)}`);
+  assert.equal(report.kind, 'ok', `${moment}: ${JSON.stringify(report)}`);
   for (const { name, history, tags, running, blank } of luxid.cluster.instances) {
     assert.deepEqual(
       history.map((summary) => summary.replace(/\(.*/, '')),

@@ -191,7 +191,6 @@ export const NO_OBSERVATION: RepairPassReport['observation'] = {
 /** Returns the report of a complete pass that has submitted nothing. */
 export function passOf(facts: RepairFacts): RepairPassReport {
   return {
-    kind: 'done',
     facts,
     plan: planned(facts),
     tagging: new Set(),

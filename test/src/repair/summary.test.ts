@@ -42,7 +42,11 @@ function passOver(
 }
 
 function reasonsOf(pass: RepairPassReport, failures: readonly NotSubmitted[] = []): readonly string[] {
-  return summarizePass({ ...NO_REPAIRS, atMs: 0 }, { ...pass, failures }, NOW_MS).reasons.map(formatProblem);
+  return summarizePass(
+    { ...NO_REPAIRS, atMs: 0 },
+    { kind: 'ok', value: { ...pass, failures } },
+    NOW_MS,
+  ).reasons.map(formatProblem);
 }
 
 describe('the reasons of a pass contain', () => {
@@ -158,7 +162,7 @@ describe('a pass that luxid does not answer', () => {
   });
 
   it('is forgotten after the next complete pass', () => {
-    assert.deepEqual(codesOf(summarizePass(unresponsive, passOver(), NOW_MS)), []);
+    assert.deepEqual(codesOf(summarizePass(unresponsive, { kind: 'ok', value: passOver() }, NOW_MS)), []);
   });
 
   it('names luxid as the problem if luxid serves another master', () => {
@@ -205,14 +209,18 @@ describe('after a complete pass', () => {
   ];
   for (const [title, isOpen, waitMs, pass] of cases) {
     it(`the next one is due after ${waitMs / 1_000} s if ${title}`, () => {
-      const state = summarizePass(LAST, pass, NOW_MS);
+      const state = summarizePass(LAST, { kind: 'ok', value: pass }, NOW_MS);
       assert.deepEqual([state.open, nextPassIn(state, pass)], [isOpen, waitMs]);
     });
   }
 
   it('each instance is counted by its problem', () => {
     const count = (pass: RepairPassReport): object =>
-      Object.fromEntries(Object.entries(summarizePass(LAST, pass, NOW_MS).counts).filter(([, n]) => n > 0));
+      Object.fromEntries(
+        Object.entries(summarizePass(LAST, { kind: 'ok', value: pass }, NOW_MS).counts).filter(
+          ([, n]) => n > 0,
+        ),
+      );
     assert.deepEqual(count(passOver()), {});
     assert.deepEqual(count(passOver({})), { pending: 1 });
     assert.deepEqual(count(passOver(PENDING)), { pending: 1 });

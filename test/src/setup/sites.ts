@@ -53,7 +53,7 @@ export class Site {
 
   read(host: string, path: string): string | undefined {
     const read = this.#filesOf(host).read(path);
-    return read.kind === 'text' ? read.text : undefined;
+    return read.kind === 'ok' ? read.value : undefined;
   }
 
   modeOf(host: string, path: string): number | undefined {

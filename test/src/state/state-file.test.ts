@@ -88,7 +88,7 @@ function newHost(): Env & { readonly files: Disk } {
 
 function textOf({ files }: Env, path: string): string | undefined {
   const read = files.read(path);
-  return read.kind === 'text' ? read.text : undefined;
+  return read.kind === 'ok' ? read.value : undefined;
 }
 
 function listCopies(env: Env): readonly (string | undefined)[] {

@@ -56,7 +56,7 @@ function agent(type: string, changes: Partial<AgentSetup> = {}): AgentSetup {
 }
 
 function known<T>(value: T): Answer<T> {
-  return { kind: 'known', value };
+  return { kind: 'ok', value };
 }
 
 function reports(b: Partial<VerifyReport & { programSize: number | 'missing' }> = {}): MasterFacts['nodes'] {
@@ -135,7 +135,6 @@ function repairsWith(web: Partial<RepairInstance> = {}, freeMiB = 4_096): Master
 }
 
 const NEEDS: Needs = {
-  kind: 'known',
   serial: 7,
   ofMaster: ['/eth0'],
   ofInstances: new Map([['web', ['/br0']]]),
@@ -168,26 +167,27 @@ function schedulesWith(changes: Partial<Schedule> = {}): CheckFacts['schedules']
   return NODES.map((node) => {
     const withNodeRole = NODES.filter((other) => other !== node);
     const schedule: Schedule = {
-      kind: 'known',
       fenced: [node],
       masters: withNodeRole.slice(0, 1),
       withNodeRole,
     };
-    return { failed: [node], schedule: node === 'a' ? { ...schedule, ...changes } : schedule };
+    return {
+      failed: [node],
+      schedule: { kind: 'ok', value: node === 'a' ? { ...schedule, ...changes } : schedule },
+    };
   });
 }
 
-const ISOLATED: Schedule = { kind: 'known', fenced: [], masters: [], withNodeRole: [] };
+const ISOLATED: Schedule = { fenced: [], masters: [], withNodeRole: [] };
 
 const VOTES: QuorumVotes = {
-  kind: 'known',
   total: 3,
   needed: 2,
   byNode: new Map(NODES.map((node) => [node, 1])),
 };
 
 function linksToB(...links: boolean[]): CheckFacts['detection'] {
-  return { kind: 'known', detectionMs: 6_875, peers: [{ id: 'b', links }] };
+  return { kind: 'ok', value: { detectionMs: 6_875, peers: [{ id: 'b', links }] } };
 }
 
 /** A healthy cluster of three nodes, asked by its master `a`. */
@@ -196,27 +196,27 @@ const HEALTHY: CheckFacts = {
   problems: [],
   placement: PLACEMENT,
   roleHolders: ['a'],
-  corosync: { kind: 'known', conf: { twoNode: false, nodes: 3, others: [] } },
+  corosync: { kind: 'ok', value: { twoNode: false, nodes: 3, others: [] } },
   corosyncNodes: [],
-  votes: VOTES,
+  votes: { kind: 'ok', value: VOTES },
   detection: linksToB(true, true),
   setup: SETUP,
   lostMonitors: [],
-  fencing: { kind: 'known', report: REPORT },
+  fencing: { kind: 'ok', value: REPORT },
   schedules: schedulesWith(),
-  isolated: ISOLATED,
+  isolated: { kind: 'ok', value: ISOLATED },
   certificates: [{ file: 'server.pem', endsMs: NOW + 300 * DAY_MS }],
   master: MASTER,
 };
 
-type State = Extract<CheckFacts['snapshot']['cluster']['answer'], { kind: 'ok' }>['state'];
+type State = Extract<CheckFacts['snapshot']['cluster']['answer'], { kind: 'ok' }>['value'];
 
 function withState(changes: Partial<State>): ReturnType<typeof snapshotOf> {
   const snapshot = snapshotOf();
   const { answer } = snapshot.cluster;
   assert.ok(answer.kind === 'ok');
   const nodes = NODES.map(pacemakerNode);
-  const state = { ...answer.state, nodes, ...changes };
+  const state = { ...answer.value, nodes, ...changes };
   const ssconf = {
     ...snapshot.ssconf,
     clusterTags: ['ocf:check:accept:bmc-only', 'ocf:check:accept:no-fencing-wait'],
@@ -224,7 +224,7 @@ function withState(changes: Partial<State>): ReturnType<typeof snapshotOf> {
   return {
     ...snapshot,
     ssconf,
-    cluster: { ...snapshot.cluster, ...joinAnswer({ kind: 'ok', state }, snapshot.cluster.states) },
+    cluster: { ...snapshot.cluster, ...joinAnswer({ kind: 'ok', value: state }, snapshot.cluster.states) },
   };
 }
 
@@ -233,7 +233,7 @@ function fenced(status: 'success' | 'failed', completedMs: number): State['fence
 }
 
 const corosync = (nodes: number, twoNode: boolean, others: readonly string[] = []): Changes => ({
-  corosync: { kind: 'known', conf: { twoNode, nodes, others } },
+  corosync: { kind: 'ok', value: { twoNode, nodes, others } },
 });
 
 const setup = (changes: Partial<typeof SETUP>): Changes => ({ setup: { ...SETUP, ...changes } });
@@ -241,7 +241,7 @@ const setup = (changes: Partial<typeof SETUP>): Changes => ({ setup: { ...SETUP,
 const master = (changes: Partial<MasterFacts>): Changes => ({ master: { ...MASTER, ...changes } });
 
 const fencing = (changes: Partial<typeof REPORT>): Changes => ({
-  fencing: { kind: 'known', report: { ...REPORT, ...changes } },
+  fencing: { kind: 'ok', value: { ...REPORT, ...changes } },
 });
 
 /** `c` is a remote node. */
@@ -493,7 +493,12 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'unknown',
     'failover offline',
   ],
-  ['no-quorum-policy=ignore', { isolated: { ...ISOLATED, fenced: ['b', 'c'] } }, 'warning', 'isolation'],
+  [
+    'no-quorum-policy=ignore',
+    { isolated: { kind: 'ok', value: { ...ISOLATED, fenced: ['b', 'c'] } } },
+    'warning',
+    'isolation',
+  ],
   [
     'candidates that cannot become master',
     answering('bc', { obstacles: ['has another name'] }),
@@ -603,8 +608,13 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
     'constraints',
   ],
   ['the promotable form without constraints', PROMOTABLE, 'ok'],
-  ['quorum that one more failure ends', { votes: { ...VOTES, needed: 3 } }, 'critical', 'quorum failover'],
-  ['a quorum device that votes', { votes: { ...VOTES, total: 4, needed: 3 } }, 'ok'],
+  [
+    'quorum that one more failure ends',
+    { votes: { kind: 'ok', value: { ...VOTES, needed: 3 } } },
+    'critical',
+    'quorum failover',
+  ],
+  ['a quorum device that votes', { votes: { kind: 'ok', value: { ...VOTES, total: 4, needed: 3 } } }, 'ok'],
   ['a single link', { detection: linksToB(true) }, 'warning', 'links'],
   ['one of two links down', { detection: linksToB(true, false) }, 'warning', 'links'],
   ['timeouts of Corosync that are not known', { detection: NO_REPLY }, 'unknown', 'detection links'],
@@ -672,13 +682,17 @@ describe('an instance on a node whose BMC is distrusted', () => {
 });
 
 describe('an instance that the planner would fail over', () => {
-  const unfenced = HEALTHY.schedules.map((failure) => ({
+  const unfenced: CheckFacts['schedules'] = HEALTHY.schedules.map((failure) => ({
     ...failure,
-    schedule: { ...ISOLATED, masters: ['a'] },
+    schedule: { kind: 'ok', value: { ...ISOLATED, masters: ['a'] } },
   }));
   const cases: readonly (readonly [string, Changes, string])[] = [
     ['in a healthy cluster', {}, 'protected'],
-    ['if the next failure costs the quorum', { votes: { ...VOTES, needed: 3 } }, 'no-quorum'],
+    [
+      'if the next failure costs the quorum',
+      { votes: { kind: 'ok', value: { ...VOTES, needed: 3 } } },
+      'no-quorum',
+    ],
     ['if its node has no fence device', fencingOfB([]), 'no-fencing'],
     [
       'if its fence device does not answer',
@@ -1073,7 +1087,7 @@ it('the predicted node stays the same while free memory changes a little', () =>
     schedules: [, ofB = assert.fail()],
   } = HEALTHY;
   const targetWith = (onC: number): unknown => {
-    assert.ok(MASTER.repairs.kind === 'known');
+    assert.ok(MASTER.repairs.kind === 'ok');
     const freeResources = new Map([
       ['a', { memory: 4_000, disk: 0 }],
       ['c', { memory: onC, disk: 0 }],

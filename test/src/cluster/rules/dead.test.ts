@@ -52,11 +52,11 @@ describe('a silent node', () => {
 });
 
 it('only a new boot ID without a guest shows that a power cycle has ended the guests', () => {
-  const empty = { kind: 'ok', bootId: 'new', guests: [] } as const;
+  const empty = { kind: 'ok', value: { bootId: 'new', guests: [] } } as const;
   assert.equal(hasRebootedEmpty('old', empty), true);
   assert.equal(hasRebootedEmpty('new', empty), false);
   assert.equal(hasRebootedEmpty(undefined, empty), false);
-  assert.equal(hasRebootedEmpty('old', { ...empty, guests: ['web'] }), false);
+  assert.equal(hasRebootedEmpty('old', { ...empty, value: { bootId: 'new', guests: ['web'] } }), false);
   assert.equal(hasRebootedEmpty('old', { kind: 'failed', message: 'timed out' }), false);
 });
 
@@ -80,7 +80,6 @@ describe('the quorum', () => {
   const cluster = clusterOf(STATES);
   const votesOf = (total: number, needed: number, ...votes: readonly number[]): QuorumVotes => {
     return {
-      kind: 'known',
       total,
       needed,
       byNode: new Map(votes.map((own, index) => ['abc'.charAt(index), own])),
@@ -93,19 +92,27 @@ describe('the quorum', () => {
   });
 
   for (const [title, votes, off, expected] of [
-    ['tolerates one failure among three nodes', votesOf(3, 2, 1, 1, 1), [], 1],
-    ['tolerates none if one of them may be off', votesOf(3, 2, 1, 1, 1), ['b'], 0],
-    ['does not count a node twice that is off already', votesOf(3, 2, 1, 1), ['c'], 1],
-    ['expects the node with the most votes to fail first', votesOf(5, 3, 1, 3, 1), [], 0],
-    ['needs one node beside a quorum device', votesOf(6, 3, 1, 1, 1), [], 2],
-    ['needs one node that is not switched off', votesOf(6, 3, 1, 1, 1), ['b'], 1],
+    ['tolerates one failure among three nodes', { kind: 'ok', value: votesOf(3, 2, 1, 1, 1) }, [], 1],
+    ['tolerates none if one of them may be off', { kind: 'ok', value: votesOf(3, 2, 1, 1, 1) }, ['b'], 0],
+    ['does not count a node twice that is off already', { kind: 'ok', value: votesOf(3, 2, 1, 1) }, ['c'], 1],
+    [
+      'expects the node with the most votes to fail first',
+      { kind: 'ok', value: votesOf(5, 3, 1, 3, 1) },
+      [],
+      0,
+    ],
+    ['needs one node beside a quorum device', { kind: 'ok', value: votesOf(6, 3, 1, 1, 1) }, [], 2],
+    ['needs one node that is not switched off', { kind: 'ok', value: votesOf(6, 3, 1, 1, 1) }, ['b'], 1],
     ['is not known without the votes', { kind: 'unknown', message: '' }, [], null],
   ] as const) {
     it(title, () => assert.equal(countTolerableFailures(votes, cluster, off), expected));
   }
 
   it('is not known without Pacemaker', () =>
-    assert.equal(countTolerableFailures(votesOf(3, 2, 1, 1, 1), clusterOf(STATES, 'silent'), []), null));
+    assert.equal(
+      countTolerableFailures({ kind: 'ok', value: votesOf(3, 2, 1, 1, 1) }, clusterOf(STATES, 'silent'), []),
+      null,
+    ));
 
   it('counts a node in maintenance as off, and without the tags a node in standby', () => {
     const nodes = [pacemakerNode('a'), pacemakerNode('c', { standby: true })];

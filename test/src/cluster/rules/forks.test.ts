@@ -8,7 +8,7 @@ import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts'
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { snapshotOf } from './small-snapshot.ts';
 
-const OFFLINE = { kind: 'known', role: 'offline', serial: 1 } as const;
+const OFFLINE = { kind: 'ok', value: { role: 'offline', serial: 1 } } as const;
 const CANDIDATE = { ...OFFLINE, role: 'candidate' } as const;
 
 function advise(

@@ -157,7 +157,7 @@ function hostIn(world: World, { observe = addObservation, membersOf = members }:
     const states = determineNodeStates({
       ganetiNodes: NAMES,
       names: new Map(NAMES.map((name) => [name, { kind: 'mapped', pacemaker: name, how: 'exact' }])),
-      cluster: { kind: 'ok', state },
+      cluster: { kind: 'ok', value: state },
       corosyncMembers,
       observations,
       notifiedFenced: [],

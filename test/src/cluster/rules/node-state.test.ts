@@ -61,7 +61,7 @@ async function inputFrom(recording: string, scene: Scene = {}): Promise<NodeStat
     nowMs: nowMs + 1_000,
     ganetiNodes: GANETI,
     names: mapNames(state.nodes, GANETI).byGaneti,
-    cluster: { kind: 'ok', state },
+    cluster: { kind: 'ok', value: state },
     corosyncMembers,
     observations: addObservation(before, { ...snapshot, notifiedFenced }, nowMs),
     notifiedFenced,
@@ -142,13 +142,16 @@ function provenBy(...actions: readonly string[]): Partial<NodeFacts> {
 
 const PROOF = provenBy('off');
 
-type Case = readonly [string, Partial<NodeFacts>, string, Partial<ClusterFacts & { kind: 'ok' }>?];
+type Case = readonly [string, Partial<NodeFacts>, string, Partial<ClusterFacts['value']>?];
 
 function table(title: string, base: Partial<NodeFacts>, cases: readonly Case[]): void {
   describe(title, () => {
     for (const [title, facts, expected, cluster] of cases) {
       it(`${title} is ${expected}`, () => {
-        const found = determineNodeState({ ...FACTS, ...base, ...facts }, { ...HEALTHY_CLUSTER, ...cluster });
+        const found = determineNodeState(
+          { ...FACTS, ...base, ...facts },
+          { kind: 'ok', value: { ...HEALTHY_CLUSTER, ...cluster } },
+        );
         assert.equal(`${found.state} ${found.reasons[0]?.rule}`, expected);
         assert.ok(found.reasons.every(({ text }) => text !== ''));
       });
@@ -217,7 +220,7 @@ table('a remote node without a connection', shown({ type: 'remote' }), [
 
 it('a node has a further reason for each of its flags, and for no other', () => {
   const rulesOf = (flags: Partial<typeof SEEN>): string =>
-    determineNodeState({ ...FACTS, ...shown(flags) }, HEALTHY_CLUSTER)
+    determineNodeState({ ...FACTS, ...shown(flags) }, { kind: 'ok', value: HEALTHY_CLUSTER })
       .reasons.map(({ rule }) => String(rule))
       .join(' ');
   assert.equal(rulesOf({ online: true }), 'online');
@@ -244,7 +247,7 @@ describe('the facts about a node', () => {
     collectNodeFacts('x', {
       ganetiNodes: ['x'],
       names: mapNames([{ name: 'x', attributes: {} }], ['x']).byGaneti,
-      cluster: { kind: 'ok', state: { ...HEALTHY_CLUSTER, nodes: [{ ...SEEN, ...flags }], fenceEvents } },
+      cluster: { kind: 'ok', value: { ...HEALTHY_CLUSTER, nodes: [{ ...SEEN, ...flags }], fenceEvents } },
       corosyncMembers: [],
       observations: { version: 1, atMs: 0, nodes: { x: { member: false, olderEvents: [], events } } },
       notifiedFenced: [],

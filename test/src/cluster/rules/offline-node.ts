@@ -19,7 +19,6 @@ export function goneNode(name: string): CrmMonNode {
 
 /** A cluster with quorum, fencing and a known fencing history, so that nothing here makes a node state unknown. */
 export const HEALTHY_CLUSTER = {
-  kind: 'ok',
   quorum: true,
   stonithEnabled: true,
   maintenanceMode: false,

@@ -16,7 +16,7 @@ import type { Overrides } from '../../../../src/permissions/rules/overrides.ts';
 import type { Evidence } from '../../../../src/state/event-log.ts';
 import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
 
-export const NO_OVERRIDES: Overrides = { kind: 'known', pauses: [], releases: [] };
+export const NO_OVERRIDES: Overrides = { kind: 'ok', value: { pauses: [], releases: [] } };
 
 export const NOW = 1_800_000_000_000;
 
@@ -113,7 +113,7 @@ export function snapshotOf(changes: SnapshotChanges = {}): NodesSnapshot {
       ring: 8,
       answer: {
         kind: 'ok',
-        state: {
+        value: {
           quorum,
           dc: 'a',
           stonithEnabled: true,
@@ -181,14 +181,14 @@ export function clusterOf(
   const answer: ClusterSnapshot['answer'] =
     given === 'silent'
       ? { kind: 'unavailable', message: 'exit 102' }
-      : { kind: 'ok', state: clusterStateOf({ nodes, ...given }) };
+      : { kind: 'ok', value: clusterStateOf({ nodes, ...given }) };
   return { ...snapshotOf().cluster, ...joinAnswer(answer, states) };
 }
 
 /** The part of a snapshot that follows from this answer of Pacemaker, if the nodes have these states. */
 export function joinAnswer(answer: ClusterAnswer, states: readonly ObservedNodeState[]) {
   const names = mapNames(
-    answer.kind === 'ok' ? answer.state.nodes : [],
+    answer.kind === 'ok' ? answer.value.nodes : [],
     states.map(({ node }) => node),
   );
   return { answer, notInGaneti: names.notGanetis, states: toClusterNodes(states, answer, names) };

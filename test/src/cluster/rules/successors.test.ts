@@ -23,7 +23,7 @@ async function targets(
     node.name === 'h3' ? { ...node, standby: false, ...h3 } : { ...node, attributes: {} },
   );
   const nodeList = ['h1', 'h2', 'h3'];
-  const answer = { kind: 'ok', state: { ...state, nodes } } as const;
+  const answer = { kind: 'ok', value: { ...state, nodes } } as const;
   const view = joinAnswer(
     answer,
     nodeList.map((node) => stateOf(node, 'member online')),

@@ -132,13 +132,13 @@ describe('a master with serial 10', () => {
 
   it('refuses starts if a rival with a lower serial has marked it offline', () => {
     const by = (role: 'offline' | 'candidate') =>
-      mayBeReplaced(listRivals([vote('h2', 'h2', 9)]), { kind: 'known', role, serial: 9 }, 10);
+      mayBeReplaced(listRivals([vote('h2', 'h2', 9)]), { kind: 'ok', value: { role, serial: 9 } }, 10);
     assert.deepEqual([by('offline'), by('candidate')], [true, false]);
   });
 
   it('is deposed only if it is offline in a newer configuration', () => {
     const by = (role: 'offline' | 'candidate', serial: number) =>
-      isDeposed({ role: { kind: 'known', role, serial }, mySerial: 10 });
+      isDeposed({ role: { kind: 'ok', value: { role, serial } }, mySerial: 10 });
     assert.deepEqual([by('offline', 11), by('offline', 10), by('candidate', 11)], [true, false, false]);
   });
 });

@@ -44,7 +44,7 @@ async function find({ property, ofH1, ofH2, meta, ban, master = 'member', furthe
     ...state.nodes,
     ...state.nodes.slice(0, further ? 1 : 0).map((node) => ({ ...node, ...further })),
   ];
-  const cluster = joinAnswer({ kind: 'ok', state: { ...state, nodes } }, [
+  const cluster = joinAnswer({ kind: 'ok', value: { ...state, nodes } }, [
     { node: 'h1', state: master, reasons: [] },
     { node: 'h2', state: 'unknown', reasons: [] },
   ]);

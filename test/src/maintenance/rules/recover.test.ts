@@ -111,7 +111,7 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
   ],
   [
     'is refused during a pause',
-    { changes: { overrides: { kind: 'known', pauses: [PAUSE], releases: [] } } },
+    { changes: { overrides: { kind: 'ok', value: { pauses: [PAUSE], releases: [] } } } },
     /^No recovery can start/,
   ],
   ['is refused with a drained queue', { isQueueDrained: true }, /queue/],

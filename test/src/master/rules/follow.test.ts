@@ -17,11 +17,11 @@ const confd = (master: string): Pick<RoleHolder, 'peerAnswers'> => ({
 const WORKING: RoleHolder = {
   node: 'b',
   isMonitored: true,
-  role: { kind: 'known', role: 'candidate', serial: 1 },
+  role: { kind: 'ok', value: { role: 'candidate', serial: 1 } },
   ...confd('b'),
   ...noded({ kind: 'names', master: 'b' }),
 };
-const OFFLINE = { role: { kind: 'known', role: 'offline', serial: 1 } } as const;
+const OFFLINE = { role: { kind: 'ok', value: { role: 'offline', serial: 1 } } } as const;
 const SILENT = noded({ kind: 'no-reply' });
 
 const CASES: readonly (readonly [string, Partial<Ssconf>, Partial<RoleHolder>, readonly FollowOccasion[]])[] =

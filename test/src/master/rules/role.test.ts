@@ -78,7 +78,7 @@ function decided<T>(given: Case, decide: (snapshot: RoleFacts, self: Self) => T 
   };
   const states = nodeList.map((node) => stateOf(node, `${nodes[node] ?? 'member'} online`));
   const facts: Partial<AskedFacts> = {
-    identity: { kind: 'known', ...self },
+    identity: { kind: 'ok', value: self },
     owner: { kind: 'maybe-self' },
     isConfigured: true,
     luxid: { masterNode: 'a' },
@@ -88,7 +88,7 @@ function decided<T>(given: Case, decide: (snapshot: RoleFacts, self: Self) => T 
     invalidPidFiles: [],
     addresses: [],
     parts: { essentialParts: [], optional: [] },
-    quorum: { kind: 'ok', quorum },
+    quorum: { kind: 'ok', value: quorum },
     cluster: clusterOf(states, given.pacemaker === 'silent' ? 'silent' : { quorum, ...given.pacemaker }),
     ...given,
   };
@@ -466,7 +466,7 @@ table('a stop of the master role', stop, {}, [
 it('a stop goes on if the daemons end while it asks other nodes', () => {
   const given = { ...REPLACED, local: { daemons: [] } };
   const actions = decided(given, (known, self) =>
-    decideStop({ identity: { kind: 'known', ...self }, ...known }, 'started'),
+    decideStop({ identity: { kind: 'ok', value: self }, ...known }, 'started'),
   );
   assert.equal(partsOf(actions), 'starting all');
 });
@@ -550,7 +550,7 @@ table('a pass on a node that other nodes no longer name as master', pass, REPLAC
 ]);
 
 const ownRole = (role: 'offline' | 'candidate', serial: number): Case => ({
-  ownRole: { role: { kind: 'known', role, serial }, mySerial: 10 },
+  ownRole: { role: { kind: 'ok', value: { role, serial } }, mySerial: 10 },
 });
 const BOOTED_WITH_VOTER: Case = {
   confd: { b: ['b', 11], c: ['a', 10] },

@@ -43,20 +43,22 @@ const state = fc.record({
 
 const nearbyMs = fc.integer({ min: NOW - 900_000, max: NOW + 900_000 });
 const known: fc.Arbitrary<Overrides> = fc.record({
-  kind: fc.constant('known' as const),
-  pauses: fc.array(
-    fc.record({
-      id: fc.constant('1a2b3c'),
-      who: fc.constant('root@a'),
-      why: fc.constant('as drawn'),
-      untilMs: fc.option(nearbyMs, { nil: undefined }),
-    }),
-    { maxLength: 2 },
-  ),
-  releases: fc.array(
-    fc.record({ node: fc.constantFrom(...NAMES), who: fc.constant('root@a'), untilMs: nearbyMs }),
-    { maxLength: 2 },
-  ),
+  kind: fc.constant('ok' as const),
+  value: fc.record({
+    pauses: fc.array(
+      fc.record({
+        id: fc.constant('1a2b3c'),
+        who: fc.constant('root@a'),
+        why: fc.constant('as drawn'),
+        untilMs: fc.option(nearbyMs, { nil: undefined }),
+      }),
+      { maxLength: 2 },
+    ),
+    releases: fc.array(
+      fc.record({ node: fc.constantFrom(...NAMES), who: fc.constant('root@a'), untilMs: nearbyMs }),
+      { maxLength: 2 },
+    ),
+  }),
 });
 const overrides = fc.oneof(
   { weight: 4, arbitrary: fc.constant(NO_OVERRIDES) },
@@ -119,8 +121,8 @@ function safe(candidate: Decide, drawn: Drawn): void {
   const unasked = offlined.filter((node) => !released.has(node));
   assert.ok(unasked.length === 0 || total <= capacity, 'limit');
   if (offlined.length > 0) {
-    assert.ok(drawn.overrides.kind === 'known', 'overrides');
-    assert.deepEqual(activePauses(drawn.overrides.pauses, NOW), [], 'pause');
+    assert.ok(drawn.overrides.kind === 'ok', 'overrides');
+    assert.deepEqual(activePauses(drawn.overrides.value.pauses, NOW), [], 'pause');
   }
   const anew = unasked.filter((node) => !drawn.retries.includes(node));
   const isCooldown = cooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
@@ -231,5 +233,5 @@ describe('these properties fail for a decision', () => {
 });
 
 function withoutPauses(overrides: Overrides): Overrides {
-  return overrides.kind === 'known' ? { ...overrides, pauses: [] } : overrides;
+  return overrides.kind === 'ok' ? { kind: 'ok', value: { ...overrides.value, pauses: [] } } : overrides;
 }

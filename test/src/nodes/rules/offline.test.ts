@@ -196,11 +196,11 @@ const PAUSE = { id: '1a2b3c', who: 'root@a', why: 'upgrade', untilMs: undefined 
 
 function paused(...ends: readonly (number | undefined)[]): Changes {
   const pauses = ends.map((untilMs) => ({ ...PAUSE, untilMs }));
-  return { overrides: { kind: 'known', pauses, releases: [] } };
+  return { overrides: { kind: 'ok', value: { pauses, releases: [] } } };
 }
 
 function overridden(node: string, untilMs = NOW + 1, pauses: (typeof PAUSE)[] = []): Changes {
-  return { overrides: { kind: 'known', pauses, releases: [{ node, who: 'root@a', untilMs }] } };
+  return { overrides: { kind: 'ok', value: { pauses, releases: [{ node, who: 'root@a', untilMs }] } } };
 }
 
 table('a pause', paused(NOW + 1), [

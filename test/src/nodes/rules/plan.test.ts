@@ -14,7 +14,7 @@ import type { LogEntry } from '../../../../src/state/event-log.ts';
 import { NOW, type SnapshotChanges, type StateText, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 
 const PAUSE: Pause = { id: 'x', who: 'root@a', why: 'upgrade', untilMs: undefined };
-const PAUSED = { overrides: { kind: 'known', pauses: [PAUSE], releases: [] } } as const;
+const PAUSED = { overrides: { kind: 'ok', value: { pauses: [PAUSE], releases: [] } } } as const;
 
 /** Returns the decision about the node `b`, as `ABOUT KIND RULE`. */
 function decided(changes: SnapshotChanges): string {

@@ -19,7 +19,7 @@ const DUE: Omit<PowerCycleFacts, 'situation'> = {
   resting: [],
   master: 'a',
   use: { tags: [], hasInstances: true },
-  boot: { kind: 'ok', bootId: 'old', guests: ['web'] },
+  boot: { kind: 'ok', value: { bootId: 'old', guests: ['web'] } },
   cycledBootId: undefined,
   isOffline: false,
   record: { quietMs: 0, requestsMs: [] },
@@ -64,7 +64,7 @@ describe('a lost node', () => {
 describe('a node that was asked for a power cycle', () => {
   const REBOOTED = {
     cycledBootId: 'old',
-    boot: { kind: 'ok', bootId: 'new', guests: [] },
+    boot: { kind: 'ok', value: { bootId: 'new', guests: [] } },
     record: { poweredMs: 0, requestsMs: [UP_MS - 100_000] },
   } as const;
   for (const [title, changes, expected] of [
@@ -72,7 +72,11 @@ describe('a node that was asked for a power cycle', () => {
     ['first gets time to rejoin', { record: { poweredMs: UP_MS - 29_000, requestsMs: [] } }, 'wait'],
     ['does not count as fenced with its old boot ID', { cycledBootId: 'new' }, 'wait'],
     ['does not count as fenced if it is silent', SILENT, 'wait'],
-    ['does not count as fenced with a guest', { boot: { ...REBOOTED.boot, guests: ['web'] } }, 'blocked'],
+    [
+      'does not count as fenced with a guest',
+      { boot: { kind: 'ok', value: { bootId: 'new', guests: ['web'] } } },
+      'blocked',
+    ],
   ] as const) {
     it(title, () => assert.equal(decide({ ...REBOOTED, ...changes }), expected));
   }

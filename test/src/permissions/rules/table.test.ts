@@ -72,9 +72,11 @@ function pacemaker(given: Parameters<typeof clusterOf>[1]): Partial<SituationFac
 function pausedUntil(...ends: readonly (number | undefined)[]): { overrides: Overrides } {
   return {
     overrides: {
-      kind: 'known',
-      pauses: ends.map((untilMs) => ({ id: 'p', who: 'root', why: '', untilMs })),
-      releases: [],
+      kind: 'ok',
+      value: {
+        pauses: ends.map((untilMs) => ({ id: 'p', who: 'root', why: '', untilMs })),
+        releases: [],
+      },
     },
   };
 }

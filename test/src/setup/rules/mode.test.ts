@@ -104,7 +104,7 @@ describe('a node that is offline when the fencing is switched on', () => {
   function find(state: NodeStateName, { known = 'h3', stonithEnabled = false } = {}): string | undefined {
     const answer = {
       kind: 'ok',
-      state: clusterStateOf({ stonithEnabled, nodes: [pacemakerNode(known)] }),
+      value: clusterStateOf({ stonithEnabled, nodes: [pacemakerNode(known)] }),
     } as const;
     return findArmingObstacle(['h3'], joinAnswer(answer, [{ node: 'h3', state, reasons: [] }]));
   }
