@@ -1,3 +1,5 @@
+// `gnt-ha setup --undo`: removes ganeti-ha from the cluster.
+
 import { tagsOfSetting } from '../cluster/rules/setting-tags.ts';
 import { type Attempt, DONE } from '../env/attempt.ts';
 import { SETTINGS_DIR } from '../env/paths.ts';

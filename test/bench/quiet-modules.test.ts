@@ -32,7 +32,7 @@ const HEAVY = /^node:(net|tls|https?|http2|dgram|dns|child_process|crypto|worker
 /** All that a quiet monitor may load of the project. A list of forbidden modules would miss new and moved ones. */
 const NEEDED = filesOf(
   'agents/*.ts',
-  'src/{env,ocf}/*.ts',
+  'src/{env,ocf,problems}/**/*.ts',
   'src/ocf-actions/*-monitor.ts',
   'src/ocf-actions/actions.ts',
   'src/ocf-actions/publish.ts',

@@ -34,7 +34,7 @@ const WHOLE_TAG =
 /** Where the code joins a prefix and a word to a tag, and how it writes the word there. */
 const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegExp])[] = [
   [AUTOREPAIR_PREFIX, 'src/**/*.ts', /\$\{AUTOREPAIR_PREFIX\}([a-z]+)/g],
-  ['ocf:node-offline:', 'src/ganeti/node-roles.ts', /\bvalue\('(\w+)'\)/g],
+  ['ocf:node-offline:', 'src/ganeti/node-roles.ts', /\breadNewest\('(\w+)'\)/g],
   ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{PREFIX\}([a-z-]+)/g],
   ['ocf:maintenance:', 'src/maintenance/**/*.ts', /(?:\$\{PREFIX\}|rollingTag\(')([a-z-]+)/g],
   ['maintd:', 'src/state/incident-tags.ts', /(?:\$\{PREFIX\}|^ {2}(?=repair))([a-z]+)/gm],
