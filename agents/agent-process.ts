@@ -1,13 +1,13 @@
 // Connects a resource agent to its process: the real `Env`, the log, the output and the exit code.
 
-import { realEnv } from '../src/env/real.ts';
-import { bufferedLog } from '../src/ocf/log.ts';
+import { createRealEnv } from '../src/env/real.ts';
+import { createBufferedLog } from '../src/ocf/log.ts';
 import { ExitCode } from '../src/ocf/result.ts';
 import { type Agent, runAgent } from '../src/ocf/run-agent.ts';
 
 /** Runs one action of a resource agent, sets the exit code, prints the result and flushes the log. */
 export async function runAgentProcess(agent: Agent, args: readonly string[]): Promise<void> {
-  const buffered = bufferedLog({ isTerminal: () => process.stderr.isTTY === true, write: writeError });
+  const buffered = createBufferedLog({ isTerminal: () => process.stderr.isTTY === true, write: writeError });
 
   try {
     const flushLog = async (): Promise<void> => {
@@ -19,7 +19,7 @@ export async function runAgentProcess(agent: Agent, args: readonly string[]): Pr
       }
     };
 
-    const env = realEnv(process.env, buffered.log, flushLog);
+    const env = createRealEnv(process.env, buffered.log, flushLog);
     const answer = await runAgent(agent, env, args);
 
     // Set the exit code before any output, so that a full disk cannot turn a successful stop into a failure.

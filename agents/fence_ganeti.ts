@@ -3,30 +3,36 @@
 import { text } from 'node:stream/consumers';
 import project from '../package.json' with { type: 'json' };
 import type { LogLevel } from '../src/env/env.ts';
-import { fenceHelp, fenceMetadata, readLines, readOptions, toSettings } from '../src/fencing/parameters.ts';
+import {
+  formatFenceHelp,
+  formatFenceMetadata,
+  parseFenceOptions,
+  parseParameterLines,
+  toFenceSettings,
+} from '../src/fencing/parameters.ts';
 
 /** Runs one action of the fence agent. Pacemaker passes the parameters on standard input, not as arguments. */
 export async function main(args: readonly string[]): Promise<void> {
   const input =
     args.length > 0
-      ? readOptions(args)
-      : ({ kind: 'ok', value: readLines(await text(process.stdin)) } as const);
-  if (input.kind === 'ok' && input.value.help !== undefined) return print(fenceHelp());
+      ? parseFenceOptions(args)
+      : ({ kind: 'ok', value: parseParameterLines(await text(process.stdin)) } as const);
+  if (input.kind === 'ok' && input.value.help !== undefined) return print(formatFenceHelp());
   if (input.kind === 'ok' && input.value.version !== undefined) return print(`${project.version}\n`);
 
-  const parsed = input.kind === 'ok' ? toSettings(input.value) : input;
+  const parsed = input.kind === 'ok' ? toFenceSettings(input.value) : input;
   if (parsed.kind === 'failed') return fail(`${parsed.message}. Nothing was done.`);
 
   const settings = parsed.value;
-  if (settings.action === 'metadata') return print(fenceMetadata());
+  if (settings.action === 'metadata') return print(formatFenceMetadata());
 
-  const { realEnv } = await import('../src/env/real.ts');
+  const { createRealEnv } = await import('../src/env/real.ts');
   const { fence } = await import('../src/fencing/fence.ts');
   const log = (level: LogLevel, message: string): void => {
     if (level !== 'debug') process.stderr.write(`${level.toUpperCase()}: ${message}\n`);
   };
 
-  const result = await fence(realEnv(process.env, log), settings);
+  const result = await fence(createRealEnv(process.env, log), settings);
   if (result.code === 1) return fail(result.text);
 
   process.exitCode = result.code;

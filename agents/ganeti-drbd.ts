@@ -1,11 +1,11 @@
 // The entry point of `ganeti-drbd`, which answers DRBD's fence-peer handler, and enables or disables it.
 
 import { runDrbdTask } from '../src/drbd/program.ts';
-import { realEnv } from '../src/env/real.ts';
+import { createRealEnv } from '../src/env/real.ts';
 
 /** Runs the DRBD task that the first argument names, and exits with 1 if the task fails. */
 export async function main([task = '']: readonly string[]): Promise<void> {
-  const env = realEnv(process.env, (level, message) => {
+  const env = createRealEnv(process.env, (level, message) => {
     if (level !== 'debug') process.stderr.write(`${message}\n`);
   });
 

@@ -1,14 +1,14 @@
 // The entry point of `ganeti-fence-wait`, which makes the decision for the fence agent `fence_ganeti_wait`.
 
 import { holdFencing } from '../src/cluster/hold-fencing.ts';
-import { realEnv } from '../src/env/real.ts';
+import { createRealEnv } from '../src/env/real.ts';
 
 /** The exit code that refuses fencing (EX_TEMPFAIL). Any other code, even from a crash, lets it proceed. */
 const EXIT_REFUSED = 75;
 
 /** Delays, refuses or allows the fencing of the node that the first argument names. */
 export async function main([node = '']: readonly string[]): Promise<void> {
-  const env = realEnv(process.env, (level, message) => {
+  const env = createRealEnv(process.env, (level, message) => {
     if (level !== 'debug') process.stderr.write(`${message}\n`);
   });
 

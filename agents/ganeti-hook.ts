@@ -3,7 +3,7 @@
 
 import project from '../package.json' with { type: 'json' };
 import type { Env } from '../src/env/env.ts';
-import { realEnv } from '../src/env/real.ts';
+import { createRealEnv } from '../src/env/real.ts';
 import { readInstanceHookFacts } from '../src/instances/instance-hook.ts';
 import { decideHook } from '../src/instances/rules/instance-hook.ts';
 
@@ -12,7 +12,7 @@ const EXIT_MESSAGE = 65;
 
 /** Runs the hook that Ganeti's variables describe. With `master-stopped`, kills the jobs on this node. */
 export async function main([argument]: readonly string[]): Promise<void> {
-  const env = realEnv(process.env, () => {});
+  const env = createRealEnv(process.env, () => {});
   const instance = env.vars.GANETI_INSTANCE_NAME;
 
   if (argument === 'master-stopped') return runMasterStoppedHook(env);
@@ -20,14 +20,14 @@ export async function main([argument]: readonly string[]): Promise<void> {
 }
 
 async function runMasterStoppedHook(env: Env): Promise<void> {
-  const { assessMode } = await import('../src/permissions/guard.ts');
+  const { assessSituationFromTags } = await import('../src/permissions/guard.ts');
   const { endOwnJobs } = await import('../src/permissions/master-daemons.ts');
-  await endOwnJobs(env, assessMode(env));
+  await endOwnJobs(env, assessSituationFromTags(env));
 }
 
 async function runClusterHook(env: Env): Promise<void> {
-  const { runHook } = await import('../src/setup/hook.ts');
-  const answer = await runHook(env, project.version);
+  const { runNodeChangeHook } = await import('../src/setup/hook.ts');
+  const answer = await runNodeChangeHook(env, project.version);
   if (answer.kind !== 'nothing') failHook(answer.text);
 }
 

@@ -5,18 +5,18 @@ import { setFlagsFromString } from 'node:v8';
 import project from '../package.json' with { type: 'json' };
 import { readSetting } from '../src/cluster/rules/setting-tags.ts';
 import {
-  chooseHttpPlace,
-  describeMaintenanceDaemon,
+  chooseListenAddress,
+  createMaintdCommand,
   lookUpPort,
-  type MaintenanceOptions,
+  type MaintdOptions,
 } from '../src/daemon/options.ts';
 import type { Env, Log } from '../src/env/env.ts';
-import { HttpChild } from '../src/env/http-child.ts';
-import type { HttpAnswer, HttpPlace } from '../src/env/http-server.ts';
-import { MAINTD_LOG, MAINTD_PID_FILE } from '../src/env/paths.ts';
-import { openForAppend, realEnv, realFiles, testRoot } from '../src/env/real.ts';
+import { HttpServerProcess } from '../src/env/http-child.ts';
+import type { HttpAnswer, ListenAddress } from '../src/env/http-server.ts';
+import { MAINTD_LOG_FILE, MAINTD_PID_FILE } from '../src/env/paths.ts';
+import { createRealEnv, createRealFiles, openForAppend, resolveTestRoot } from '../src/env/real.ts';
 import { readClusterTags, readSsconf } from '../src/ganeti/ssconf.ts';
-import type { SharedStatus } from '../src/health/observe.ts';
+import type { StatusCache } from '../src/health/observe.ts';
 import type { MaintdView } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
 import { Reason } from '../src/problems/codes.ts';
@@ -31,10 +31,10 @@ const SCRIPT_ARGS = process.argv[1]?.endsWith('.ts') === true ? [process.argv[1]
 
 /** Runs the maintenance daemon. Without `-f`, starts the daemon in the background and returns. */
 export async function main(args: readonly string[]): Promise<void> {
-  const command = describeMaintenanceDaemon().version(`ganeti-ha ${project.version}`);
+  const command = createMaintdCommand().version(`ganeti-ha ${project.version}`);
   command.parse([...args], { from: 'user' });
 
-  const options = command.opts<MaintenanceOptions>();
+  const options = command.opts<MaintdOptions>();
   const { foreground, voting, yesDoIt } = options;
   if (!voting && yesDoIt !== true) {
     command.error('error: --no-voting needs --yes-do-it. Nothing was started.');
@@ -48,14 +48,14 @@ export async function main(args: readonly string[]): Promise<void> {
 }
 
 /** Runs the daemon and its HTTP server until the daemon stops, and returns the exit code. */
-async function runInForeground(options: MaintenanceOptions): Promise<number> {
+async function runInForeground(options: MaintdOptions): Promise<number> {
   setFlagsFromString(LOW_MEMORY_V8_FLAGS);
-  const env = realEnv(process.env, createLog(options));
+  const env = createRealEnv(process.env, createLog(options));
   const port = options.port ?? (await lookUpPort(env));
 
   const { runMaintenanceDaemon } = await import('../src/daemon/daemon.ts');
-  const { shareClusterView } = await import('../src/health/observe.ts');
-  const sharedStatus = shareClusterView(env);
+  const { createStatusCache } = await import('../src/health/observe.ts');
+  const sharedStatus = createStatusCache(env);
 
   let lastView: MaintdView | undefined;
   const http = createHttp(env, sharedStatus, () => lastView);
@@ -66,7 +66,7 @@ async function runInForeground(options: MaintenanceOptions): Promise<number> {
     const ssconf = readSsconf(env.files).value;
     if (ssconf === undefined) return;
 
-    const place = chooseHttpPlace(ssconf.clusterTags, options, { host: view.masterIp, port });
+    const place = chooseListenAddress(ssconf.clusterTags, options, { host: view.masterIp, port });
     if (place === undefined) {
       http.stop();
     } else {
@@ -82,7 +82,7 @@ async function runInForeground(options: MaintenanceOptions): Promise<number> {
 }
 
 /** Creates the daemon's log function, which never throws, because a full disk must not stop repairs. */
-function createLog({ debug, log: file }: MaintenanceOptions): Log {
+function createLog({ debug, log: file }: MaintdOptions): Log {
   process.stderr.on('error', () => {});
 
   return (level, message) => {
@@ -93,7 +93,7 @@ function createLog({ debug, log: file }: MaintenanceOptions): Log {
       process.stderr.write(line);
     } else {
       // The file is opened for each line, because logrotate moves it.
-      realFiles('').append(file, line);
+      createRealFiles('').append(file, line);
     }
   };
 }
@@ -107,9 +107,9 @@ const HTTP_PROBLEM_MS = 15_000;
 /** Creates the supervisor of the HTTP server, and connects each path to the state of the daemon. */
 function createHttp(
   env: Env,
-  sharedStatus: SharedStatus,
+  sharedStatus: StatusCache,
   getLastView: () => MaintdView | undefined,
-): HttpChild {
+): HttpServerProcess {
   let explanations: HttpAnswer | undefined;
   const answer = async (path: HttpPath): Promise<HttpAnswer> => {
     // The modules are loaded on demand, because many daemons never receive a request.
@@ -131,13 +131,13 @@ function createHttp(
     return answerRequest(path, { ...view, seen, showsReports }, env.clock.now());
   };
 
-  const onLastingFailure = (reason: string, { host }: HttpPlace): void => {
+  const onLastingFailure = (reason: string, { host }: ListenAddress): void => {
     // A missing master IP is reported separately, with a different remedy.
     const isMasterIpMissing = host === getLastView()?.masterIp && reason.includes('EADDRNOTAVAIL');
     if (!isMasterIpMissing) publishHttpProblem(env, reason);
   };
 
-  return new HttpChild({
+  return new HttpServerProcess({
     command: [process.execPath, ...SCRIPT_ARGS, 'ganeti-ha-http'],
     log: env.log,
     answers: HTTP_PATHS.map((path) => () => answer(path)),
@@ -183,8 +183,8 @@ const POLL_MS = 50;
  * @returns The daemon's exit code if it exits first. Otherwise 0, even after a timeout.
  */
 async function startInBackground(args: readonly string[], timeoutMs: number): Promise<number> {
-  const env = realEnv(process.env, () => {});
-  const file = testRoot(process.env.GANETI_HA_ROOT, env.host.uid) + MAINTD_LOG;
+  const env = createRealEnv(process.env, () => {});
+  const file = resolveTestRoot(process.env.GANETI_HA_ROOT, env.host.uid) + MAINTD_LOG_FILE;
   const output = openOutput(file);
 
   // The daemon gets its own session, so that it outlives the agent that started it.
@@ -208,7 +208,7 @@ async function startInBackground(args: readonly string[], timeoutMs: number): Pr
   child.unref();
 
   if (code !== undefined && code !== 0) {
-    process.stderr.write(`it ended with code ${code}: see ${MAINTD_LOG}\n`);
+    process.stderr.write(`it ended with code ${code}: see ${MAINTD_LOG_FILE}\n`);
   }
   return code ?? 0;
 }

@@ -15,7 +15,7 @@ export function main(args: readonly string[]): Promise<void> {
 
 /** Returns the agent's metadata as XML. The imports are lazy to keep `monitor` fast. */
 async function loadMetadata(): Promise<string> {
-  const { metadataXml } = await import('../src/ocf/metadata.ts');
+  const { formatMetadataXml } = await import('../src/ocf/metadata.ts');
   const { ganetiMaster } = await import('../ocf-metadata/ganeti-master.ts');
-  return metadataXml(ganetiMaster);
+  return formatMetadataXml(ganetiMaster);
 }

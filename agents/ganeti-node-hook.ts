@@ -1,16 +1,16 @@
 // The entry point of the `maintd-*` hooks, through which the master queries and instructs each node.
 
 import project from '../package.json' with { type: 'json' };
-import { realEnv } from '../src/env/real.ts';
-import { asciiJson } from '../src/ganeti/json.ts';
-import { answerWithReports } from '../src/incidents/kept-reports.ts';
+import { createRealEnv } from '../src/env/real.ts';
+import { toAsciiJson } from '../src/ganeti/json.ts';
 import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';
+import { answerWithReports } from '../src/incidents/report-store.ts';
 import { answerGuestsRequest } from '../src/instances/node-hook.ts';
 
 /** Runs the task that the first argument names, and prints the answer that noded returns to the master. */
 export async function main([task = '']: readonly string[]): Promise<void> {
   // noded adds standard error to the answer, so nothing may be logged there.
-  const env = realEnv(process.env, () => {});
+  const env = createRealEnv(process.env, () => {});
 
   switch (task) {
     case 'diagnose':
@@ -26,12 +26,12 @@ export async function main([task = '']: readonly string[]): Promise<void> {
       return printAnswer(await answerCheckRequest(env, project.version));
     }
     case 'logbook': {
-      const { answerWithLogbook } = await import('../src/report/logbook.ts');
-      return printJson(answerWithLogbook(env));
+      const { answerLogbookExchange } = await import('../src/report/logbook.ts');
+      return printJson(answerLogbookExchange(env));
     }
     case 'shun': {
-      const { answerExchange } = await import('../src/shunning/lists.ts');
-      const answer = await answerExchange(env);
+      const { answerShunListExchange } = await import('../src/shunning/lists.ts');
+      const answer = await answerShunListExchange(env);
       return answer.kind === 'ok' ? printJson(answer.value) : fail(answer.message);
     }
     default:
@@ -52,7 +52,7 @@ function printAnswer(answer: object | undefined): void {
 }
 
 function printJson(value: unknown): void {
-  process.stdout.write(`${asciiJson(value)}\n`);
+  process.stdout.write(`${toAsciiJson(value)}\n`);
 }
 
 /** Fails the hook with a reason, which the master shows. */

@@ -15,7 +15,7 @@ export function main(args: readonly string[]): Promise<void> {
 
 /** Returns the agent's metadata as XML. The imports are lazy to keep `monitor` fast. */
 async function loadMetadata(): Promise<string> {
-  const { metadataXml } = await import('../src/ocf/metadata.ts');
+  const { formatMetadataXml } = await import('../src/ocf/metadata.ts');
   const { ganetiNode } = await import('../ocf-metadata/ganeti-node.ts');
-  return metadataXml(ganetiNode);
+  return formatMetadataXml(ganetiNode);
 }

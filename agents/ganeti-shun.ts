@@ -1,11 +1,11 @@
 // The entry point of `ganeti-shun`, an out-of-band helper for Ganeti.
 
-import { realEnv } from '../src/env/real.ts';
+import { createRealEnv } from '../src/env/real.ts';
 import { runShun } from '../src/shunning/program.ts';
 
 /** Runs one out-of-band command. Every failure exits with 1, as Ganeti expects. */
 export async function main(args: readonly string[]): Promise<void> {
-  const env = realEnv(process.env, () => {});
+  const env = createRealEnv(process.env, () => {});
   const result = await runShun(env, args);
 
   if (result.kind === 'failed') {

@@ -1,11 +1,11 @@
 // The entry point of the program that systemd runs when it stops `ganeti-shutdown.service`.
 
-import { realEnv } from '../src/env/real.ts';
+import { createRealEnv } from '../src/env/real.ts';
 import { prepareShutdown } from '../src/maintenance/shutdown.ts';
 
 /** Prepares the cluster for the shutdown of this host, if the host is really shutting down. */
 export async function main(): Promise<void> {
-  const env = realEnv(process.env, (level, message) => {
+  const env = createRealEnv(process.env, (level, message) => {
     if (level !== 'debug') process.stderr.write(`${message}\n`);
   });
 

@@ -1,7 +1,7 @@
 // The entry point of `gnt-ha`, which connects its commands to the terminal.
 
 import project from '../package.json' with { type: 'json' };
-import { realEnv } from '../src/env/real.ts';
+import { createRealEnv } from '../src/env/real.ts';
 
 /** Runs the command line tool `gnt-ha`. */
 export async function main(args: readonly string[]): Promise<void> {
@@ -23,7 +23,7 @@ export async function main(args: readonly string[]): Promise<void> {
 
   const version = `${project.version}\nNode.js ${process.versions.node}, OpenSSL ${process.versions.openssl}`;
   const caller = { version, confirm, interrupted: waitForInterrupt, terminal: readTerminalSize };
-  const result = await runCommandLine(realEnv(process.env, log), args, write, caller);
+  const result = await runCommandLine(createRealEnv(process.env, log), args, write, caller);
   process.exitCode = result.code;
 }
 

@@ -5,15 +5,15 @@ import { basename, dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
 import {
-  DAEMON_UTIL_HOOK,
+  DAEMON_UTIL_HOOK_PATH,
   DOCS_DIR,
   EVENT_LOG_FILE,
-  EXAMPLE_FILE,
   HOOKS_DIR,
   NOTIFY_DIR,
   OWN_LOG_DIR,
+  SETUP_EXAMPLE_FILE,
   SHIPPED_HOOKS_DIR,
-  SIMULATE_DIR,
+  SIMULATED_FAULTS_DIR,
 } from '../../src/env/paths.ts';
 import { GATE_HOOKS } from '../../src/ganeti/conditions.ts';
 import { bashCompletion } from '../completion/bash.ts';
@@ -120,7 +120,7 @@ export function stageContents(
   bundledPackages: readonly string[],
 ): void {
   cpSync(root, stage, { recursive: true, verbatimSymlinks: true });
-  for (const folder of [dirname(EVENT_LOG_FILE), OWN_LOG_DIR, SIMULATE_DIR, NOTIFY_DIR]) {
+  for (const folder of [dirname(EVENT_LOG_FILE), OWN_LOG_DIR, SIMULATED_FAULTS_DIR, NOTIFY_DIR]) {
     mkdirSync(join(stage, folder), { recursive: true });
   }
   for (const [pattern, folder] of COPIES) {
@@ -145,8 +145,8 @@ export function stageContents(
     ['usr/share/bash-completion/completions/gnt-ha', bashCompletion()],
     ['usr/share/fish/vendor_completions.d/gnt-ha.fish', source('../completion/gnt-ha.fish')],
     ['usr/share/zsh/vendor-completions/_gnt-ha', source('../completion/_gnt-ha')],
-    [DAEMON_UTIL_HOOK, source('../../agents/hooks/daemon-util-hook')],
-    [EXAMPLE_FILE, exampleFile()],
+    [DAEMON_UTIL_HOOK_PATH, source('../../agents/hooks/daemon-util-hook')],
+    [SETUP_EXAMPLE_FILE, exampleFile()],
     [SCHEMA_FILE, jsonSchema()],
     ['etc/cron.d/ganeti-ha-notify', source('cron')],
     ['etc/logrotate.d/ganeti-ha', source('logrotate')],

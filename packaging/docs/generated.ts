@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
-import { metadataXml } from '../../src/ocf/metadata.ts';
+import { formatMetadataXml } from '../../src/ocf/metadata.ts';
 import { DASHBOARD_FILE, dashboardJson } from './dashboard.ts';
 import { reasonPages } from './reason-pages.ts';
 import { agentsPage } from './reference/agents.ts';
@@ -52,7 +52,7 @@ export interface GeneratedFile {
 export function generatedFiles(): GeneratedFile[] {
   const metadata = AGENTS.map((agent) => ({
     path: `ocf-metadata/${agent.name}.xml`,
-    text: metadataXml(agent),
+    text: formatMetadataXml(agent),
   }));
   return [
     ...metadata,

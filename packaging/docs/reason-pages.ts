@@ -1,7 +1,7 @@
 // The heading and the summary of each reason's page, from the tables of codes and remedies.
 
 import { isReasonCode, REASONS } from '../../src/problems/reasons.ts';
-import { REMEDIES } from '../../src/problems/remedies.ts';
+import { DEFAULT_REMEDIES } from '../../src/problems/remedies.ts';
 import { formatRemedy } from '../../src/problems/remedy.ts';
 
 /** `read` returns the page as it is now. All before its first section is replaced. */
@@ -16,7 +16,7 @@ export function reasonPages(
       const sections = /^## .*/ms.exec(read(path) ?? '')?.[0] ?? '';
       return {
         path,
-        text: `# ${code}: ${title}\n\nSeverity: ${severity}. ${formatRemedy(REMEDIES[code])}\n\n${sections}`,
+        text: `# ${code}: ${title}\n\nSeverity: ${severity}. ${formatRemedy(DEFAULT_REMEDIES[code])}\n\n${sections}`,
       };
     });
 }

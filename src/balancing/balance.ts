@@ -1,12 +1,12 @@
 // Balances the cluster: runs hbal as planned, and finds out which jobs it submitted.
 
 import type { Failure } from '../env/attempt.ts';
-import type { Env, Outcome } from '../env/env.ts';
+import type { CommandOutcome, Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
-import { type InstanceJob, queryMoves } from '../ganeti/instances.ts';
+import { type InstanceJob, queryMoveJobs } from '../ganeti/instances.ts';
 import { type LuxiResult, withLuxi } from '../ganeti/luxi.ts';
-import { findLack, surveyNodes } from '../ganeti/needs.ts';
+import { findUnmetRequirement, surveyNodes } from '../ganeti/requirements.ts';
 import { runHbal } from '../permissions/jobs.ts';
 import type { RepairFacts, RepairInstance } from '../repair/facts.ts';
 import { groupOnlineNodes } from '../repair/rules/diagnose.ts';
@@ -42,7 +42,10 @@ const HBAL_TIMEOUT_MS = 120_000;
  *
  * A call can take minutes, so the daemon's loop must not wait for it. Calls must not overlap.
  */
-export async function balance(env: Env, input: Omit<BalancingFacts, 'pinned'>): Promise<BalancingResult> {
+export async function balanceCluster(
+  env: Env,
+  input: Omit<BalancingFacts, 'pinned'>,
+): Promise<BalancingResult> {
   const moves = await loadMoves(env);
   if (moves.kind === 'failed') {
     return { kind: 'ran', jobs: [], failures: [`${moves.message} No instance was balanced.`] };
@@ -93,7 +96,9 @@ async function listRestrictedInstances(
 
   const canRunEverywhere = ({ name, primary }: RepairInstance): boolean => {
     const group = online.get(nodes.get(primary)?.group ?? '') ?? [];
-    return group.every((node) => survey?.answers.has(node) && !findLack(survey, name, node, true));
+    return group.every(
+      (node) => survey?.answers.has(node) && !findUnmetRequirement(survey, name, node, true),
+    );
   };
   return instances.filter((instance) => !canRunEverywhere(instance)).map(({ name }) => name);
 }
@@ -106,7 +111,7 @@ type BalancedEvent = Extract<LogEvent, { event: 'balanced' }>;
  *
  * @param facts The state of the cluster before the jobs ran.
  */
-export async function describeMoves(
+export async function loadMoveEvents(
   env: Env,
   jobIds: readonly number[],
   facts: RepairFacts,
@@ -137,7 +142,7 @@ function toBalancedEvent(
 
 function loadMoves(env: Env): Promise<LuxiResult<readonly InstanceJob[]>> {
   const options = { requestMs: 30_000, connectMs: 5_000 };
-  return withLuxi(env, options, (call) => queryMoves(call, env.clock.now() - REST_MS));
+  return withLuxi(env, options, (call) => queryMoveJobs(call, env.clock.now() - REST_MS));
 }
 
 /**
@@ -152,13 +157,13 @@ async function findNewJobs(env: Env, before: readonly InstanceJob[]): Promise<re
   return moves.value.filter(({ id, source }) => source === 'hbal' && !oldIds.has(id)).map(({ id }) => id);
 }
 
-function readJobIds(outcome: Outcome | Failure): readonly number[] {
+function readJobIds(outcome: CommandOutcome | Failure): readonly number[] {
   const line = 'stdout' in outcome ? /^Got job IDs (.+)$/m.exec(outcome.stdout)?.[1] : undefined;
   return line?.split(', ').map(Number) ?? [];
 }
 
 /** Returns why hbal has failed, or undefined if it has succeeded. A run without moves is a success. */
-function findFailure(outcome: Outcome | Failure): string | undefined {
+function findFailure(outcome: CommandOutcome | Failure): string | undefined {
   if (outcome.kind === 'failed') return outcome.message;
   if (outcome.kind !== 'exited') return describeOutcome(outcome);
 

@@ -2,14 +2,14 @@
 
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { formatTime } from '../env/format.ts';
-import { JOB_MARK } from '../ganeti/conditions.ts';
+import { MAINTD_JOB_MARK } from '../ganeti/conditions.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import type { RepairFacts, RepairInstance, RepairNode, RepairPlan } from '../repair/facts.ts';
-import { groupOnlineNodes, storageOf } from '../repair/rules/diagnose.ts';
+import { getStorageKind, groupOnlineNodes } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
 import { readRepairTagState } from '../repair/tags.ts';
-import { findEvacuation } from '../state/incident-tags.ts';
+import { findEvacuationMode } from '../state/incident-tags.ts';
 import { findPlannedWork } from '../state/maintenance-tags.ts';
 
 /** The values of the `balance.*` settings. */
@@ -24,7 +24,7 @@ export interface BalanceSettings {
 }
 
 /** Reads the settings of balancing from the cluster tags, or returns undefined if balancing is off. */
-export function balanceSettings(clusterTags: readonly string[]): BalanceSettings | undefined {
+export function readBalanceSettings(clusterTags: readonly string[]): BalanceSettings | undefined {
   if (!readSetting(clusterTags, 'balance.enabled')) return undefined;
 
   return {
@@ -87,7 +87,7 @@ export function planBalancing(input: BalancingFacts): BalancingPlan {
 }
 
 /** The reason that is shown while balancing is forbidden, or no repair pass succeeds. */
-export const REPAIRS_STOPPED = 'repairs are paused, switched off or not possible now';
+export const REPAIRS_STOPPED_TEXT = 'repairs are paused, switched off or not possible now';
 
 /**
  * Returns why no instance may move now. The status page shows the text, so it quotes only names and numbers.
@@ -96,7 +96,7 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
   const { nowMs, situation } = facts;
 
   // The text of the refusal may quote the reason for a pause, which the status page must not show.
-  if (!isAllowed(situation, 'balance')) return REPAIRS_STOPPED;
+  if (!isAllowed(situation, 'balance')) return REPAIRS_STOPPED_TEXT;
 
   const work = findWorkInProgress(facts, plan);
   if (work !== undefined) return work;
@@ -124,7 +124,7 @@ function findWorkInProgress({ nodes, jobs, nowMs }: RepairFacts, plan: RepairPla
   const plannedWork = findPlannedWork(nodes.values(), nowMs);
   if (plannedWork !== undefined) return plannedWork;
 
-  const faultyNode = [...nodes.values()].find(({ tags }) => findEvacuation(tags) !== undefined);
+  const faultyNode = [...nodes.values()].find(({ tags }) => findEvacuationMode(tags) !== undefined);
   if (faultyNode !== undefined) return `${faultyNode.name} has reported a fault, and is being emptied`;
 
   const repair = plan.instances.find(({ state, action }) => state === 'pending' || action.kind !== 'none');
@@ -159,7 +159,8 @@ function createMoveCheck({ facts, pinned }: BalancingFacts): (instance: RepairIn
 
   return (instance) => {
     const { name, primary, secondary = primary, tags, observed } = instance;
-    const hasMovableDisks = (storageOf(instance) ?? 'local') !== 'local' && instance.undeclared === undefined;
+    const hasMovableDisks =
+      (getStorageKind(instance) ?? 'local') !== 'local' && instance.undeclared === undefined;
     const hasOnlineNodes = [primary, secondary].every((node) => facts.nodes.get(node)?.state === 'online');
 
     // hbal fails over an instance that Ganeti lists as down, which would start or restart its guest.
@@ -196,7 +197,7 @@ function listArguments(
 
   // The reason is exactly our mark, because the source is always `hbal` and a job filter compares whole
   // texts.
-  args.push('--reason', JOB_MARK);
+  args.push('--reason', MAINTD_JOB_MARK);
 
   if (!diskMoves) args.push('--no-disk-moves');
   if (load !== undefined) args.push('--mond=yes', '--exit-on-missing-mond-data');

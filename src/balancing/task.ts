@@ -2,16 +2,16 @@
 
 import type { Env } from '../env/env.ts';
 import { formatCount } from '../env/format.ts';
-import { MAINTD_LOG } from '../env/paths.ts';
+import { MAINTD_LOG_FILE } from '../env/paths.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import { logEvents } from '../repair/log.ts';
 import type { RepairPassReport } from '../repair/pass.ts';
-import { logEntryText } from '../state/event-texts.ts';
+import { describeLogEntry } from '../state/event-texts.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
-import { balance, describeMoves } from './balance.ts';
-import { type BalancingFacts, balanceSettings, planBalancing, REPAIRS_STOPPED } from './rules.ts';
+import { balanceCluster, loadMoveEvents } from './balance.ts';
+import { type BalancingFacts, planBalancing, REPAIRS_STOPPED_TEXT, readBalanceSettings } from './rules.ts';
 
-const FAILED_TEXT = `The last run has failed. See: ${MAINTD_LOG}`;
+const FAILED_TEXT = `The last run has failed. See: ${MAINTD_LOG_FILE}`;
 
 /** Runs hbal when a repair pass finds it due, and keeps a status text about balancing. */
 export class BalanceTask implements Task<RepairPassReport> {
@@ -44,7 +44,7 @@ export class BalanceTask implements Task<RepairPassReport> {
 
   follow(outcome: PassOutcome<RepairPassReport>): void {
     const pass = outcome.value;
-    const settings = balanceSettings(pass?.facts.clusterTags ?? readClusterTags(this.#env.files));
+    const settings = readBalanceSettings(pass?.facts.clusterTags ?? readClusterTags(this.#env.files));
     this.status = settings && this.#plan(settings, pass);
   }
 
@@ -58,7 +58,7 @@ export class BalanceTask implements Task<RepairPassReport> {
     if (dueMs > this.#env.clock.now()) this.#dueMs = dueMs;
 
     if (this.#input === undefined) {
-      if (pass === undefined) return this.#describeWait(REPAIRS_STOPPED);
+      if (pass === undefined) return this.#describeWait(REPAIRS_STOPPED_TEXT);
 
       const input = { settings, facts: pass.facts, plan: pass.plan, lastMs: this.#lastMs };
       const plan = planBalancing({ ...input, pinned: new Set() });
@@ -92,13 +92,13 @@ export class BalanceTask implements Task<RepairPassReport> {
 
 /** Runs hbal and logs its moves. Returns a sentence for the status, or undefined if the run has failed. */
 async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'pinned'>): Promise<string | undefined> {
-  const result = await balance(env, input);
+  const result = await balanceCluster(env, input);
   if (result.kind === 'wait') return 'At the last run no instance was allowed to move';
 
   const { jobs, failures } = result;
-  const events = await describeMoves(env, jobs, input.facts);
+  const events = await loadMoveEvents(env, jobs, input.facts);
   logEvents(env, 'maintd', events);
-  for (const event of events) env.log('info', logEntryText(event));
+  for (const event of events) env.log('info', describeLogEntry(event));
   if (jobs.length > events.length) {
     env.log('warning', `luxid did not describe all balancing jobs: ${jobs.join(', ')}`);
   }

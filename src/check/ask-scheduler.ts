@@ -1,13 +1,17 @@
 // Simulates node failures with Pacemaker's scheduler for `gnt-ha check`, using few runs in a large cluster.
 
 import { findNode } from '../cluster/rules/node.ts';
-import { keepsQuorumWithout, listMayBeOff } from '../cluster/rules/quorum.ts';
+import { keepsQuorumWithout, listNodesThatMayBeOff } from '../cluster/rules/quorum.ts';
 import type { NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { findPacemakerMasters } from '../pacemaker/cib.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
-import { querySchedule, type Schedule, type ScheduleAnswer } from '../pacemaker/scheduler.ts';
+import {
+  type SchedulerPrediction,
+  type SchedulerPredictionAnswer,
+  simulateNodeFailures,
+} from '../pacemaker/scheduler.ts';
 import { type CheckFacts, listPacemakerNodes, type SimulatedFailure } from './rules/facts.ts';
 
 type CibFacts = Pick<CheckFacts, 'snapshot' | 'votes' | 'placement'>;
@@ -24,7 +28,7 @@ const MAX_SINGLE_RUNS = 4;
  * @param failures For each failure, the Ganeti names of the nodes that fail together.
  * @param atOnce How many scheduler runs may be active at a time.
  */
-export async function askScheduler(
+export async function simulateFailures(
   env: Env,
   facts: CibFacts,
   failures: readonly (readonly string[])[],
@@ -94,7 +98,11 @@ function groupPlainNodes(facts: CibFacts, nodes: readonly string[]): readonly (r
  * is fenced and the master keeps both roles, because another node of the group may have caused any other
  * result.
  */
-function selectPlainSchedule(facts: CibFacts, answer: ScheduleAnswer, node: string): Schedule | undefined {
+function selectPlainSchedule(
+  facts: CibFacts,
+  answer: SchedulerPredictionAnswer,
+  node: string,
+): SchedulerPrediction | undefined {
   const name = findNode(facts.snapshot.cluster, node).pacemaker?.name ?? '';
   if (answer.kind === 'unknown' || facts.placement === undefined) return undefined;
 
@@ -112,7 +120,7 @@ function findOnlineNodes({ snapshot }: CibFacts, nodes: readonly string[]): read
 }
 
 function hasQuorumWithout({ snapshot, votes }: CibFacts, failed: readonly string[]): boolean {
-  const gone = [...failed, ...listMayBeOff(snapshot)];
+  const gone = [...failed, ...listNodesThatMayBeOff(snapshot)];
   return votes.kind === 'ok' && keepsQuorumWithout(votes.value, snapshot.cluster, gone);
 }
 
@@ -121,16 +129,16 @@ async function runScheduler(
   facts: CibFacts,
   failed: readonly string[],
   hasQuorum: boolean,
-): Promise<ScheduleAnswer> {
+): Promise<SchedulerPredictionAnswer> {
   const { votes, placement } = facts;
   if (votes.kind === 'unknown') return votes;
   if (placement === undefined) return { kind: 'unknown', message: 'crm_mon does not list the resources' };
 
-  return await querySchedule(env, findOnlineNodes(facts, failed), hasQuorum, placement.instances);
+  return await simulateNodeFailures(env, findOnlineNodes(facts, failed), hasQuorum, placement.instances);
 }
 
 /** Asks the scheduler what a member would do if it were cut off from all other members. */
-export function askAboutIsolation(env: Env, snapshot: NodesSnapshot): Promise<ScheduleAnswer> {
+export function simulateIsolation(env: Env, snapshot: NodesSnapshot): Promise<SchedulerPredictionAnswer> {
   const members = listPacemakerNodes(snapshot).filter(({ type, online }) => type === 'member' && online);
-  return querySchedule(env, members.slice(1), false, []);
+  return simulateNodeFailures(env, members.slice(1), false, []);
 }

@@ -1,12 +1,12 @@
 // Keeps Pacemaker from using the fence devices that a check has found to be wrong.
 
-import { askNetwork } from '../cluster/peers.ts';
+import { askIfNodesAreUp } from '../cluster/peers.ts';
 import { ganetiNameOf } from '../cluster/rules/node.ts';
 import { hasQuorum, isFencingOn, type NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { distrustDevice, trustDevice } from '../fencing/distrust.ts';
-import type { Distrust } from '../pacemaker/distrust.ts';
-import { ringSequence } from '../pacemaker/membership.ts';
+import type { DistrustedDevice } from '../pacemaker/distrust.ts';
+import { readRingSequence } from '../pacemaker/membership.ts';
 import { type CheckFacts, isOnMaster, listPacemakerNodes } from './rules/facts.ts';
 import { collectFencingFacts } from './rules/fencing-plan.ts';
 import { planDistrust } from './rules/wrong-devices.ts';
@@ -28,7 +28,7 @@ export async function updateDistrust(env: Env, facts: CheckFacts): Promise<boole
   return [...stored, ...deleted].includes(true);
 }
 
-async function storeIfCertain(env: Env, snapshot: NodesSnapshot, record: Distrust): Promise<boolean> {
+async function storeIfCertain(env: Env, snapshot: NodesSnapshot, record: DistrustedDevice): Promise<boolean> {
   const isCertain = record.fault !== 'says-off' || (await hasStayedUp(env, snapshot, record.node));
   if (!isCertain) return false;
 
@@ -41,6 +41,6 @@ async function storeIfCertain(env: Env, snapshot: NodesSnapshot, record: Distrus
  * Scenario: `a-node-that-dies-during-a-check-is-fenced-by-its-bmc`.
  */
 async function hasStayedUp(env: Env, { cluster, ssconf }: NodesSnapshot, name: string): Promise<boolean> {
-  const [asked] = await askNetwork(env, [ganetiNameOf(cluster, name) ?? name], ssconf);
-  return asked?.answers === true && ringSequence(env) === cluster.ring;
+  const [asked] = await askIfNodesAreUp(env, [ganetiNameOf(cluster, name) ?? name], ssconf);
+  return asked?.answers === true && readRingSequence(env) === cluster.ring;
 }

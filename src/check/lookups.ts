@@ -3,10 +3,10 @@
 
 import * as v from 'valibot';
 import {
-  asksServerFirst,
   HOSTS_FILE,
   isHostName,
-  isListed,
+  isInHostsFile,
+  isNameServerAskedFirst,
   NSSWITCH_FILE,
   parseHosts,
 } from '../cluster/rules/hosts-file.ts';
@@ -16,7 +16,7 @@ import type { ConfiguredDevice } from '../fencing/devices.ts';
 import { readClusterName, readSsconf } from '../ganeti/ssconf.ts';
 
 /** The schema of a node's report on how much it depends on DNS. */
-export const LOOKUPS = v.object({
+export const DNS_REPORT_SCHEMA = v.object({
   /** The node names and the cluster name that are missing from /etc/hosts. */
   names: v.array(v.string()),
   /** The host names of BMCs and other fence devices that are missing from /etc/hosts. */
@@ -27,21 +27,21 @@ export const LOOKUPS = v.object({
   isServerFirst: v.boolean(),
 });
 
-export type Lookups = v.InferOutput<typeof LOOKUPS>;
+export type DnsReport = v.InferOutput<typeof DNS_REPORT_SCHEMA>;
 
 /**
  * Reports the names that are missing or outdated in /etc/hosts. Returns undefined if ssconf cannot be read.
  */
-export function reportLookups(
+export function reportDnsDependencies(
   { files, host }: Pick<Env, 'files' | 'host'>,
   devices: readonly ConfiguredDevice[],
-): Lookups | undefined {
+): DnsReport | undefined {
   const ssconf = readSsconf(files).value;
   if (ssconf === undefined) return undefined;
 
   const entries = parseHosts(readText({ files }, HOSTS_FILE));
   const findMissing = (names: readonly string[], like?: string): string[] =>
-    [...new Set(names)].filter((name) => isHostName(name) && !isListed(entries, name, like));
+    [...new Set(names)].filter((name) => isHostName(name) && !isInHostsFile(entries, name, like));
 
   const { nodeList, masterIp, primaryIps } = ssconf;
   const cluster = readClusterName(files) ?? '';
@@ -58,6 +58,6 @@ export function reportLookups(
     names: findMissing([host.nodename, ...nodeList, cluster], masterIp),
     outdated,
     devices: findMissing(devices.map(({ options }) => options.ip ?? options.ipaddr ?? '')),
-    isServerFirst: asksServerFirst(readText({ files }, NSSWITCH_FILE)),
+    isServerFirst: isNameServerAskedFirst(readText({ files }, NSSWITCH_FILE)),
   };
 }

@@ -1,8 +1,8 @@
 // Checks on a master candidate that the programs needed for a master failover can start.
 
-import type { Env, Outcome } from '../env/env.ts';
-import { TRIED_PROGRAM } from '../env/paths.ts';
-import { uptimeMs } from '../env/process.ts';
+import type { CommandOutcome, Env } from '../env/env.ts';
+import { GNT_CLUSTER_TRIAL_FILE } from '../env/paths.ts';
+import { readUptimeMs } from '../env/process.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
@@ -10,7 +10,7 @@ import { isNumber, isText, readStateFile } from '../state/state-file.ts';
  * A reason why a node cannot become master, as a phrase that follows the node's name.
  * A `doubt` is a timeout, which may only mean that the node is busy.
  */
-export type Obstacle = string | { readonly doubt: string };
+export type MasterRoleObstacle = string | { readonly doubt: string };
 
 const TIMEOUT_MS = 15_000;
 
@@ -19,7 +19,10 @@ const TIMEOUT_MS = 15_000;
  *
  * @param mayRemember Whether a cached success of `gnt-cluster` may be used.
  */
-export function tryMasterPrograms(env: Env, mayRemember: boolean): Promise<(Obstacle | undefined)[]> {
+export function tryMasterPrograms(
+  env: Env,
+  mayRemember: boolean,
+): Promise<(MasterRoleObstacle | undefined)[]> {
   return Promise.all([
     tryGntCluster(env, mayRemember),
     tryProgram(env, 'ganeti-wconfd'),
@@ -27,11 +30,11 @@ export function tryMasterPrograms(env: Env, mayRemember: boolean): Promise<(Obst
   ]);
 }
 
-async function tryProgram(env: Env, program: string): Promise<Obstacle | undefined> {
+async function tryProgram(env: Env, program: string): Promise<MasterRoleObstacle | undefined> {
   return findObstacle(program, await env.run({ program, args: ['--version'], timeoutMs: TIMEOUT_MS }));
 }
 
-function findObstacle(program: string, outcome: Outcome): Obstacle | undefined {
+function findObstacle(program: string, outcome: CommandOutcome): MasterRoleObstacle | undefined {
   if (outcome.kind === 'timed-out') return { doubt: `gets no answer from ${program} in time` };
   if (outcome.kind === 'not-found') return `has no program ${program}`;
   return outcome.kind === 'exited' && outcome.code === 0
@@ -68,18 +71,18 @@ const ALSO_LOADED = [
  * Checks that `gnt-cluster` starts. Loading its 300 modules is a quarter of a check's cost on a node, so with
  * `mayRemember` a recent success is reused unless a loaded file has changed. A failure is never cached.
  */
-async function tryGntCluster(env: Env, mayRemember: boolean): Promise<Obstacle | undefined> {
+async function tryGntCluster(env: Env, mayRemember: boolean): Promise<MasterRoleObstacle | undefined> {
   const program = 'gnt-cluster';
-  const atMs = uptimeMs(env) ?? Number.NaN;
+  const atMs = readUptimeMs(env) ?? Number.NaN;
 
-  const last = readStateFile<Success>(env, TRIED_PROGRAM, {
+  const last = readStateFile<Success>(env, GNT_CLUSTER_TRIAL_FILE, {
     atMs: isNumber,
     files: Array.isArray,
     hash: isText,
   });
   const isRecent = mayRemember && last !== undefined && atMs - last.atMs < SUCCESS_VALID_MS;
   if (isRecent && last.hash === hashFiles(env, last.files)) return undefined;
-  env.files.remove(TRIED_PROGRAM);
+  env.files.remove(GNT_CLUSTER_TRIAL_FILE);
 
   // PYTHONVERBOSE makes Python print each file that it loads.
   const vars = { PYTHONVERBOSE: '1' };
@@ -92,7 +95,7 @@ async function tryGntCluster(env: Env, mayRemember: boolean): Promise<Obstacle |
   const modules = new Set(outcome.stderr.match(/(?<=[ '])\/[^\s']+\.(?:pyc?|so)\b/g));
   const files = [...ALSO_LOADED, ...modules];
   const success: Success = { atMs, files, hash: hashFiles(env, files) };
-  if (modules.size > 0) env.files.write(TRIED_PROGRAM, JSON.stringify(success));
+  if (modules.size > 0) env.files.write(GNT_CLUSTER_TRIAL_FILE, JSON.stringify(success));
   return undefined;
 }
 

@@ -4,25 +4,25 @@ import type { Env } from '../env/env.ts';
 import {
   type FencingSetup,
   listFenceResources,
-  listNeverRetried,
+  listResourcesWithoutFailureTimeout,
   readFencingSetup,
 } from '../fencing/devices.ts';
 import {
   type ConfiguredResource,
-  configuredAgents,
-  configuredConnections,
   INFINITY,
   isTrue,
-  OWN_CONNECTION,
-  pairsOf,
+  listConfiguredAgents,
+  listRemoteConnections,
+  parseScore,
   parseSeconds,
+  readNvpairs,
   readStoredConfiguration,
-  scoreOf,
+  SETUP_CONNECTION_DESCRIPTION,
 } from '../pacemaker/cib.ts';
 import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
-import { type Distrust, readDistrust } from '../pacemaker/distrust.ts';
-import { MAX_ATTEMPTS } from '../pacemaker/holds.ts';
-import { childOf, childrenOf, queryXml, type XmlElement } from '../pacemaker/tools.ts';
+import { type DistrustedDevice, readDistrustedDevices } from '../pacemaker/distrust.ts';
+import { MAX_ATTEMPTS_SETTING } from '../pacemaker/holds.ts';
+import { childOf, childrenOf, queryXml, type XmlElement } from '../pacemaker/xml.ts';
 
 /** The parts of Pacemaker's configuration that `gnt-ha check` compares with the documentation. */
 export interface PacemakerSetup {
@@ -37,7 +37,7 @@ export interface PacemakerSetup {
   readonly fencesForNodeAgent: boolean;
   readonly constraints: ConstraintSetup;
   readonly fencing: FencingSetup;
-  readonly distrusted: readonly Distrust[];
+  readonly distrusted: readonly DistrustedDevice[];
   /** The ids of the fence devices without a recurring monitor. */
   readonly unmonitored: readonly string[];
   /** The ids of the fence devices and agents without `failure-timeout`. */
@@ -80,14 +80,14 @@ interface ConstraintSetup {
  * Reads the stored CIB, and the timeouts that the agents advertise. Returns undefined if the CIB is
  * unreadable.
  */
-export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerSetup | undefined> {
+export async function readPacemakerSetup(env: Env, timeoutMs: number): Promise<PacemakerSetup | undefined> {
   const configuration = await readStoredConfiguration(env);
   if (configuration === undefined) return undefined;
 
-  const defaults = pairsOf(childOf(configuration, 'op_defaults'), 'meta_attributes');
+  const defaults = readNvpairs(childOf(configuration, 'op_defaults'), 'meta_attributes');
   const properties = readClusterProperties(configuration);
   const fallbackSeconds = parseSeconds(defaults.timeout) ?? DEFAULT_TIMEOUT_SECONDS;
-  const agents = configuredAgents(configuration);
+  const agents = listConfiguredAgents(configuration);
   const agentSetups = await Promise.all(
     agents.map(async (agent) => {
       const needed = await queryAdvertisedTimeouts(env, agent.type, timeoutMs);
@@ -95,26 +95,26 @@ export async function readSetup(env: Env, timeoutMs: number): Promise<PacemakerS
     }),
   );
 
-  const connections = configuredConnections(configuration);
+  const connections = listRemoteConnections(configuration);
   return {
     agents: agentSetups,
     hasRemoteNodes: connections.length > 0,
     ownConnections: connections
-      .filter(({ settings }) => settings.attributes.description === OWN_CONNECTION)
+      .filter(({ settings }) => settings.attributes.description === SETUP_CONNECTION_DESCRIPTION)
       .map(({ id, settings }) => ({
         name: id,
-        address: pairsOf(settings, 'instance_attributes').server ?? id,
+        address: readNvpairs(settings, 'instance_attributes').server ?? id,
       })),
     hasStartupFencing: isTrue(properties['startup-fencing'] ?? 'true'),
-    givesUpFencing: !(scoreOf(properties[MAX_ATTEMPTS.property]) >= MAX_ATTEMPTS.value),
+    givesUpFencing: !(parseScore(properties[MAX_ATTEMPTS_SETTING.property]) >= MAX_ATTEMPTS_SETTING.value),
     fencesForNodeAgent: agents.some((agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent)),
     constraints: readConstraints(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
-    distrusted: readDistrust(env),
+    distrusted: readDistrustedDevices(env),
     unmonitored: listFenceResources(configuration)
       .filter((device) => !hasMonitor(device))
       .map(({ id }) => id),
-    neverRetried: listNeverRetried(configuration),
+    neverRetried: listResourcesWithoutFailureTimeout(configuration),
   };
 }
 
@@ -128,7 +128,7 @@ function readAgentSetup(
 ): AgentSetup {
   const clone = agent.containers.find(({ name }) => name === 'clone' || name === 'master');
   const hasNotify = agent.containers.some((container) =>
-    isTrue(pairsOf(container, 'meta_attributes').notify),
+    isTrue(readNvpairs(container, 'meta_attributes').notify),
   );
 
   const operations = listOperations(agent);
@@ -218,10 +218,10 @@ function readConstraints(
   const rules = childrenOf(constraints, 'rsc_location')
     .filter((location) => listNamedResources(location).some((name) => masters.includes(name)))
     .flatMap((location) => childrenOf(location, 'rule'));
-  const bans = rules.filter(({ attributes }) => scoreOf(attributes.score) <= -INFINITY);
+  const bans = rules.filter(({ attributes }) => parseScore(attributes.score) <= -INFINITY);
 
   return {
-    colocation: colocations.some(({ attributes }) => scoreOf(attributes.score) >= INFINITY),
+    colocation: colocations.some(({ attributes }) => parseScore(attributes.score) >= INFINITY),
     order: classifyOrder(orders),
     candidates: bans.some((rule) => testsAttribute(rule, 'ganeti-master-candidate', 'false')),
     manualFailover: rules.some((rule) => testsAttribute(rule, 'ganeti-master-moved', 'true')),
@@ -242,7 +242,7 @@ function listNamedResources({ name, attributes, children }: XmlElement): readonl
 
 function isMandatory({ attributes: { kind, score } }: XmlElement): boolean {
   if (kind !== undefined) return kind !== 'Optional';
-  return score === undefined || scoreOf(score) > 0;
+  return score === undefined || parseScore(score) > 0;
 }
 
 function testsAttribute(rule: XmlElement, attribute: string, value: string): boolean {

@@ -3,20 +3,20 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Env } from '../env/env.ts';
-import { uptimeMs } from '../env/process.ts';
-import { readNeeds } from '../ganeti/needs.ts';
+import { readUptimeMs } from '../env/process.ts';
+import { readNodeRequirements } from '../ganeti/requirements.ts';
 import { readCheckVerdict, writeInstanceList } from '../health/instances.ts';
-import type { ClusterStatus, SharedStatus } from '../health/observe.ts';
-import { describeClusterBasis, isNodeChanging } from '../health/rules/health.ts';
+import type { ClusterStatus, StatusCache } from '../health/observe.ts';
+import { fingerprintCluster, isNodeChanging } from '../health/rules/health.ts';
 import type { CheckVerdict } from '../health/rules/instances.ts';
-import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
+import { readCibFingerprint, readRingFingerprint } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
-import { loadPlaces } from '../repair/load-places.ts';
-import { keyOf } from '../state/problems.ts';
+import { loadPlacementFacts } from '../repair/load-placement.ts';
+import { toProblemKey } from '../state/problems.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
-import { addAdvice, concludeCheck, listKnownProblems, observeForCheck } from './observe.ts';
+import { addHailAdvice, evaluateAndPublishCheck, listKnownProblems, observeForCheck } from './observe.ts';
 import type { CheckFacts } from './rules/facts.ts';
 
 interface CheckPace {
@@ -49,7 +49,7 @@ interface CachedAnswers {
 }
 
 interface VerdictState {
-  /** The fingerprint of the cluster's current state, from `describeClusterBasis`. */
+  /** The fingerprint of the cluster's current state, from `fingerprintCluster`. */
   readonly basis: string;
   readonly last: CheckVerdict | null;
   /** Whether the last verdict has the same basis, and is not yet due for a periodic recheck. */
@@ -64,7 +64,7 @@ export class CheckTask implements Task<RepairSnapshot> {
   /** The occasion for which the task last requested a repair pass. */
   #occasion: unknown;
   readonly #env: Env;
-  readonly #getStatus: SharedStatus;
+  readonly #getStatus: StatusCache;
   readonly #isRecovering: () => boolean;
   #pass: RepairSnapshot | undefined;
   #instanceBasis: string | undefined;
@@ -77,7 +77,7 @@ export class CheckTask implements Task<RepairSnapshot> {
   /** The findings of the last verdict, and the uptime since which they have been the same. */
   #findings = { key: '', sinceMs: 0 };
 
-  constructor(env: Env, getStatus: SharedStatus, isRecovering: () => boolean) {
+  constructor(env: Env, getStatus: StatusCache, isRecovering: () => boolean) {
     this.#env = env;
     this.#getStatus = getStatus;
     this.#isRecovering = isRecovering;
@@ -98,7 +98,7 @@ export class CheckTask implements Task<RepairSnapshot> {
     const nowMs = this.#env.clock.monotonic();
     if (sinceEndMs < REST_MS.min + Math.min(tookMs, REST_MS.max)) return false;
 
-    const fingerprints = [this.#instanceBasis, cibIdentity(env), ringIdentity(env)];
+    const fingerprints = [this.#instanceBasis, readCibFingerprint(env), readRingFingerprint(env)];
     if (!isDeepStrictEqual(fingerprints, this.#fingerprints)) this.#changedMs ??= nowMs;
     this.#fingerprints = fingerprints;
 
@@ -126,7 +126,7 @@ export class CheckTask implements Task<RepairSnapshot> {
     if (status.plan.nodes.some(isNodeChanging)) return false;
 
     const problems = listKnownProblems(status);
-    const basis = describeClusterBasis(status, problems);
+    const basis = fingerprintCluster(status, problems);
     const last = readCheckVerdict(env);
     const isRecent = last?.basis.cluster === basis && !this.#isOutdated(last);
     if (!isRecent && pass.facts.instances.length > 0) {
@@ -142,7 +142,7 @@ export class CheckTask implements Task<RepairSnapshot> {
 
     const repairs = { kind: 'ok', value: await loadRepairFacts(env, pass, facts) } as const;
     const master = { ...facts.master, repairs };
-    concludeCheck(env, status, { ...facts, snapshot: status.snapshot, problems, master }, atMs);
+    evaluateAndPublishCheck(env, status, { ...facts, snapshot: status.snapshot, problems, master }, atMs);
     return true;
   }
 
@@ -150,12 +150,12 @@ export class CheckTask implements Task<RepairSnapshot> {
    * Whether a verdict is due for a recheck. Tracks how long its findings have lasted, to back off gradually.
    */
   #isOutdated({ basis, problems, isSettled, askedMs }: CheckVerdict): boolean {
-    const key = JSON.stringify([basis.cluster, problems.map(keyOf), isSettled]);
+    const key = JSON.stringify([basis.cluster, problems.map(toProblemKey), isSettled]);
     if (key !== this.#findings.key) this.#findings = { key, sinceMs: askedMs };
 
     const { min, max } = ASK_AGAIN_MS;
     const intervalMs = isSettled ? max : Math.min(max, Math.max(min, askedMs - this.#findings.sinceMs));
-    return (uptimeMs(this.#env) ?? 0) - askedMs >= intervalMs;
+    return (readUptimeMs(this.#env) ?? 0) - askedMs >= intervalMs;
   }
 
   /**
@@ -180,7 +180,7 @@ export class CheckTask implements Task<RepairSnapshot> {
     { basis, last, isRecent }: VerdictState,
   ): Promise<CachedAnswers> {
     const env = this.#env;
-    const read = readNeeds(env);
+    const read = readNodeRequirements(env);
     const needs = JSON.stringify(read.kind === 'ok' && [...read.value.ofInstances]);
 
     // The times differ if `gnt-ha check` has published a verdict since, which may rest on other answers.
@@ -189,7 +189,7 @@ export class CheckTask implements Task<RepairSnapshot> {
 
     const hasAllSchedules = cached?.facts.schedules.every(({ schedule }) => schedule.kind === 'ok');
     const schedules = hasAllSchedules ? cached?.facts.schedules : undefined;
-    const atMs = uptimeMs(env) ?? 0;
+    const atMs = readUptimeMs(env) ?? 0;
     const facts = await observeForCheck(env, status, { isDaemon: true, schedules });
 
     this.#answers = { facts, basis, needs, atMs };
@@ -205,12 +205,12 @@ async function loadRepairFacts(
 ): Promise<RepairFacts> {
   if (pass.facts.instances.length === 0) return pass.facts;
 
-  const facts = await loadPlaces(env, pass);
+  const facts = await loadPlacementFacts(env, pass);
 
   // The choice of `hail` matters only if some node may lack what an instance needs.
   const isLacking = [...(master?.readiness.values() ?? [])].some(
     (answer) => answer.kind === 'unknown' || answer.value.missing.length > 0,
   );
   const failures = schedules.map(({ failed }) => failed);
-  return isLacking ? await addAdvice(env, facts, failures) : facts;
+  return isLacking ? await addHailAdvice(env, facts, failures) : facts;
 }

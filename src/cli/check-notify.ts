@@ -4,7 +4,7 @@ import type { CommandIo, Env } from '../env/env.ts';
 import { formatCount } from '../env/format.ts';
 import { readClusterName } from '../ganeti/ssconf.ts';
 import { HEALTH_STATES } from '../health/rules/health.ts';
-import { listWaiting, sendTo } from '../notify/deliver.ts';
+import { listUndeliveredMessages, sendToReceiver } from '../notify/deliver.ts';
 import { completeMessage } from '../notify/rules.ts';
 import { readLogbook } from '../report/logbook.ts';
 import { describeReceiver, listReceivers } from '../state/receivers.ts';
@@ -25,11 +25,11 @@ export async function testNotifications(env: Env, io: CommandIo): Promise<number
     { nowMs, receivers, cluster: readClusterName(env.files) ?? 'Ganeti' },
   );
   const results = await Promise.all(
-    receivers.map(async (to) => ({ to, ...(await sendTo(env, to, message)) })),
+    receivers.map(async (to) => ({ to, ...(await sendToReceiver(env, to, message)) })),
   );
 
   const lines = results.map((sent) => {
-    const { length } = listWaiting(readLogbook(env), sent.to, nowMs);
+    const { length } = listUndeliveredMessages(readLogbook(env), sent.to, nowMs);
     const queued = length === 0 ? '' : ` (${formatCount(length, 'earlier notification')} queued)`;
     const result = sent.kind === 'done' ? 'accepted; check that it arrives' : `failed: ${sent.message}`;
     return `${describeReceiver(env, sent.to)}${queued}: ${result}`;

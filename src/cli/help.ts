@@ -3,7 +3,7 @@
 import { Reason } from '../problems/codes.ts';
 
 /** The part of the help that leads a new user from the installation through the first failure. */
-export const FIRST_STEPS = `  1. Observe, without acting:
+export const FIRST_STEPS_HELP = `  1. Observe, without acting:
        gnt-ha setup --mode observe --autorepair failover
        gnt-ha status
      The status page is at http://CLUSTER:1816/ui
@@ -21,7 +21,7 @@ export const FIRST_STEPS = `  1. Observe, without acting:
        gnt-node add node4`;
 
 /** The part of the help that lists the exit codes. */
-export const EXIT_STATUS = `  status, check   0 OK, 1 warning, 2 critical, 3 unknown or usage error
+export const EXIT_STATUS_HELP = `  status, check   0 OK, 1 warning, 2 critical, 3 unknown or usage error
   all others      0 done, 1 failed or refused, 2 usage error`;
 
 /** The summary of a command and its examples. An example consists of the arguments after the command's name. */

@@ -4,7 +4,7 @@ import { Command, CommanderError } from 'commander';
 import type { CommandIo, Env, LogLevel } from '../env/env.ts';
 import { checkCommand } from './check.ts';
 import { fenceCommand } from './fence.ts';
-import { EXIT_STATUS, FIRST_STEPS, findHelp } from './help.ts';
+import { EXIT_STATUS_HELP, FIRST_STEPS_HELP, findHelp } from './help.ts';
 import { incidentsCommand } from './incidents.ts';
 import { maintenanceCommand, readmitCommand, rehearseCommand, switchoverCommand } from './maintenance.ts';
 import { pauseCommand } from './pause.ts';
@@ -108,7 +108,7 @@ function describeProgram(version: string, io: CommandIo): Command {
       .commandsGroup('More:')
       .configureHelp({ subcommandTerm: (command) => command.name() })
       .helpCommand('help [command]', 'show the options of a command, with examples')
-      .addHelpText('after', `\nFirst steps:\n${FIRST_STEPS}\n\nExit status:\n${EXIT_STATUS}`)
+      .addHelpText('after', `\nFirst steps:\n${FIRST_STEPS_HELP}\n\nExit status:\n${EXIT_STATUS_HELP}`)
       .configureOutput({ writeOut: (text) => io.print(text), writeErr: io.warn })
   );
 }

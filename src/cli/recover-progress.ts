@@ -5,10 +5,10 @@ import type { Env } from '../env/env.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
-import { describeFailedStarts, type RecoverContext } from '../maintenance/recover.ts';
-import { describeProblem } from '../problems/problem.ts';
+import { describeFailedMasterStarts, type RecoverContext } from '../maintenance/recover.ts';
+import { formatProblemForTerminal } from '../problems/problem.ts';
 import { readLogbook } from '../report/logbook.ts';
-import type { FailureRecord, HitInstance } from '../report/records.ts';
+import type { AffectedInstance, FailureRecord } from '../report/records.ts';
 import { findClusterObstacle } from './why-facts.ts';
 
 const POLL_MS = 1_000;
@@ -85,7 +85,9 @@ async function describeObstacles(env: Env): Promise<readonly string[]> {
   const status = result.value;
 
   const obstacle = findClusterObstacle(status.health);
-  return obstacle === undefined ? [] : [describeProblem(obstacle), ...describeFailedStarts(status)];
+  return obstacle === undefined
+    ? []
+    : [formatProblemForTerminal(obstacle), ...describeFailedMasterStarts(status)];
 }
 
 function readNodesToRecover(env: Env, nodes: readonly string[], { snapshot }: ClusterStatus): NodesToRecover {
@@ -168,7 +170,7 @@ function describeInstanceProgress(
 function listAffectedInstances(
   records: readonly FailureRecord[],
   { nodes, primaries }: NodesToRecover,
-): readonly HitInstance[] {
+): readonly AffectedInstance[] {
   return [...new Set(records)]
     .flatMap(({ instances }) => instances ?? [])
     .filter(({ instance, from }) => nodes.includes(from) || primaries?.includes(instance))

@@ -1,7 +1,7 @@
 // `gnt-ha recover`: lets an administrator confirm that a node is off, and follows the recovery to its end.
 
 import { Command, Option } from 'commander';
-import { hasQuorum, situationOf } from '../cluster/rules/snapshot.ts';
+import { hasQuorum, situationFromSnapshot } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { resolveNames } from '../ganeti/names.ts';
@@ -12,16 +12,16 @@ import {
   beginRecovery,
   checkRecovery,
   describeBadCopies,
-  describeFailedStarts,
+  describeFailedMasterStarts,
   gainQuorum,
   liftOfflineLimit,
-  listUnconfirmed,
-  NOTHING_DONE,
+  listNodesNotConfirmedOff,
+  NOTHING_CHANGED_MESSAGE,
   type RecoverContext,
 } from '../maintenance/recover.ts';
 import { confirmOff } from '../permissions/power.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
-import { describeProblem } from '../problems/problem.ts';
+import { formatProblemForTerminal } from '../problems/problem.ts';
 import { followRecovery } from './recover-progress.ts';
 import { type ChangeFlags, failWith, NOT_CONFIRMED, type Subcommand, USAGE_ERROR } from './shared.ts';
 
@@ -59,12 +59,12 @@ async function recover(
   options: RecoverFlags,
   io: CommandIo,
 ): Promise<number | Attempt> {
-  if (env.host.uid !== 0) return failure(`Run this as root. ${NOTHING_DONE}`);
+  if (env.host.uid !== 0) return failure(`Run this as root. ${NOTHING_CHANGED_MESSAGE}`);
 
   const result = await observeStatus(env);
-  if (result.kind !== 'ok') return failure(`${result.text}\n${NOTHING_DONE}`);
+  if (result.kind !== 'ok') return failure(`${result.text}\n${NOTHING_CHANGED_MESSAGE}`);
   const status = result.value;
-  if (!status.isSetUp) return failure(`${describeProblem(NOT_SET_UP)}\n${NOTHING_DONE}`);
+  if (!status.isSetUp) return failure(`${formatProblemForTerminal(NOT_SET_UP)}\n${NOTHING_CHANGED_MESSAGE}`);
 
   const nonGanetiNode = status.snapshot.cluster.notInGaneti.find((name) => name === typed.join());
   if (nonGanetiNode !== undefined && !options.ignoreLimit) {
@@ -78,16 +78,20 @@ async function recover(
     ...instances.wrong.map((name) => `instance name "${name}"`),
   ];
   if (unknownNames.length > 0) {
-    return failWith(io, `The ${unknownNames[0]} is unknown or ambiguous. ${NOTHING_DONE}`, USAGE_ERROR);
+    return failWith(
+      io,
+      `The ${unknownNames[0]} is unknown or ambiguous. ${NOTHING_CHANGED_MESSAGE}`,
+      USAGE_ERROR,
+    );
   }
 
   const recovery = { env, io, nodes, ignored: instances.found };
   if (options.ignoreLimit) return await liftOfflineLimit(recovery, status, options.dryRun === true);
 
   const isRecoverable = await checkRecovery(recovery, status);
-  if (!isRecoverable) return failure(NOTHING_DONE);
+  if (!isRecoverable) return failure(NOTHING_CHANGED_MESSAGE);
 
-  const isConfirmed = options.yes || listUnconfirmed(nodes, status).length === 0;
+  const isConfirmed = options.yes || listNodesNotConfirmedOff(nodes, status).length === 0;
   if (isConfirmed && !options.dryRun) return await beginAndFollow(recovery, status);
   return await previewAndConfirm(recovery, status, options);
 }
@@ -101,17 +105,17 @@ async function previewAndConfirm(
   const { env, io, nodes } = recovery;
 
   await printBadCopies(recovery, status);
-  const failedStarts = describeFailedStarts(status);
+  const failedStarts = describeFailedMasterStarts(status);
   for (const line of failedStarts) io.warn(`${line}\n`);
 
   if (options.dryRun) {
     const outlook = failedStarts.length === 0 ? 'can be recovered' : 'may not be recoverable yet';
-    io.print(`${nodes.join(', ')} ${outlook}. ${NOTHING_DONE}\n`);
+    io.print(`${nodes.join(', ')} ${outlook}. ${NOTHING_CHANGED_MESSAGE}\n`);
     return DONE;
   }
 
   io.print(`${WARNING}\n`);
-  const unconfirmed = listUnconfirmed(nodes, status).join(', ');
+  const unconfirmed = listNodesNotConfirmedOff(nodes, status).join(', ');
   const isConfirmed = await io.confirm(`Have you made sure that ${unconfirmed} is off, and stays off?`);
   if (!isConfirmed) return NOT_CONFIRMED;
 
@@ -120,7 +124,7 @@ async function previewAndConfirm(
 }
 
 async function printBadCopies({ env, io, nodes }: RecoverContext, status: ClusterStatus): Promise<void> {
-  for (const node of listUnconfirmed(nodes, status)) {
+  for (const node of listNodesNotConfirmedOff(nodes, status)) {
     for (const line of await describeBadCopies(env, node, status)) io.print(line);
   }
 }
@@ -133,13 +137,13 @@ async function confirmNonGanetiNode(
   { dryRun, yes, ...io }: ChangeFlags & CommandIo,
 ): Promise<number | Attempt> {
   const { answer } = snapshot.cluster;
-  const situation = situationOf(snapshot, 'person');
+  const situation = situationFromSnapshot(snapshot, 'person');
   const isGone =
     answer.kind === 'ok' &&
     isAllowed(situation, 'confirm-off') &&
     answer.value.nodes.some((node) => node.name === name && !node.online && !node.pending);
-  if (!isGone) return failure(`${name} is up, or this node has no quorum. ${NOTHING_DONE}`);
-  if (dryRun) return failWith(io, NOTHING_DONE, 0);
+  if (!isGone) return failure(`${name} is up, or this node has no quorum. ${NOTHING_CHANGED_MESSAGE}`);
+  if (dryRun) return failWith(io, NOTHING_CHANGED_MESSAGE, 0);
 
   if (!yes) {
     const question = `${name} is not a Ganeti node, so it was not probed. Have you made sure that it is off?`;

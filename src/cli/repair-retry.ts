@@ -1,14 +1,14 @@
 // `gnt-ha repair --retry`: forgets the failed repairs of instances, so that new ones may start.
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
-import { operatorName } from '../env/process.ts';
+import { formatOperatorName } from '../env/process.ts';
 import { changeTags } from '../ganeti/opcodes.ts';
 import { runJobOnMaster } from '../maintenance/session.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import type { RepairRequest } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/log.ts';
-import { planForgettingFailures } from '../repair/rules/forget.ts';
+import { planFailureTagRemoval } from '../repair/rules/forget.ts';
 
 /**
  * Removes the tags that record failed repairs. Fails without a change if no new repair could follow now.
@@ -29,7 +29,7 @@ export async function forgetFailedRepairs(
 
   const changes = facts.instances
     .filter(({ name }) => plan.instances.some(({ instance }) => instance === name))
-    .map(({ name, tags, writtenTags = tags }) => ({ name, ...planForgettingFailures(writtenTags) }))
+    .map(({ name, tags, writtenTags = tags }) => ({ name, ...planFailureTagRemoval(writtenTags) }))
     .filter(({ remove }) => remove.length > 0);
   if (changes.length === 0) return DONE;
 
@@ -39,7 +39,7 @@ export async function forgetFailedRepairs(
   );
   if (busy !== undefined) return refuse(`job ${busy.id} has to end first`);
 
-  const operator = operatorName(env);
+  const operator = formatOperatorName(env);
   const why = { source: 'gnt-ha', text: `repair --retry by ${operator}`, nowMs: env.clock.now() };
   const ops = changes.flatMap((change) => changeTags({ kind: 'instance', name: change.name }, change, why));
   const removed = await runJobOnMaster({ env, operator }, ops);

@@ -1,25 +1,25 @@
 // The plan of the repairs, as `gnt-ha repair`, `gnt-ha status --all` and `gnt-ha why` show it.
 
-import { formatTime, listSome } from '../env/format.ts';
+import { formatTime, formatTruncatedList } from '../env/format.ts';
 import { toShownState } from '../instances/rules/health.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
-import { remedyOf } from '../problems/problem.ts';
+import { getRemedy } from '../problems/problem.ts';
 import { formatRemedy, formatRemedyLines, type Remedy, toSentence } from '../problems/remedy.ts';
 import {
-  type Action,
   type InstancePlan,
-  type Policy,
+  type PlannedAction,
   type PolicySource,
   REPAIR_HEALTH_STATES,
   type RepairFacts,
   type RepairPlan,
+  type RepairPolicy,
   type StepKind,
   type TagChange,
 } from '../repair/facts.ts';
 import { adviseOnInstance } from '../repair/rules/advice.ts';
 import { describeCause } from '../repair/rules/problems.ts';
 import { readRepairTagState } from '../repair/tags.ts';
-import { STEP_TEXTS } from '../state/event-texts.ts';
+import { REPAIR_STEP_TEXTS } from '../state/event-texts.ts';
 import { formatSection } from './shared.ts';
 
 /** The repair plan, in the form in which it is printed as text or JSON. */
@@ -48,7 +48,7 @@ interface InstanceView extends Pick<InstancePlan, 'instance' | 'state' | 'becaus
 }
 
 type NextStepView =
-  | Extract<Action, { kind: 'none' | 'wait' }>
+  | Extract<PlannedAction, { kind: 'none' | 'wait' }>
   | (Partial<TagChange> & {
       readonly kind: 'repair';
       readonly step: StepKind;
@@ -57,7 +57,7 @@ type NextStepView =
   | (TagChange & { readonly kind: 'tag'; readonly outcome: InstancePlan['ended'] });
 
 /** Prepares a plan for display, without the healthy instances that need no action. `facts` is the input of `plan`. */
-export function repairView(plan: RepairPlan, facts: RepairFacts): RepairView {
+export function toRepairView(plan: RepairPlan, facts: RepairFacts): RepairView {
   const count = (state: string): number =>
     plan.instances.filter((entry) => entry.state === state).length + (state === 'healthy' ? plan.healthy : 0);
 
@@ -69,7 +69,7 @@ export function repairView(plan: RepairPlan, facts: RepairFacts): RepairView {
       .map((entry) => toInstanceView(entry, facts)),
     expired: plan.expired,
     warnings: plan.warnings.map(
-      (warning) => `${toSentence(warning.text)} ${formatRemedy(remedyOf(warning))}`,
+      (warning) => `${toSentence(warning.text)} ${formatRemedy(getRemedy(warning))}`,
     ),
   };
 }
@@ -107,8 +107,8 @@ function toNextStep({ action, ended, tags }: InstancePlan): NextStepView {
 }
 
 /** Formats the number of instances in each state, one entry for each cause, and the warnings. */
-export function repairStatusText(view: RepairView): string {
-  const counts = countsText({ ...view.counts, healthy: 0 }) || 'none needed';
+export function formatRepairStatus(view: RepairView): string {
+  const counts = formatRepairCounts({ ...view.counts, healthy: 0 }) || 'none needed';
   return [`repairs: ${counts}`, ...listRepairLines(view), ''].join('\n');
 }
 
@@ -137,7 +137,7 @@ const STATE_TEXTS: Readonly<Record<string, string>> = {
 };
 
 /** Formats the number of instances in each repair state, for example `1 failed, 2 pending`. */
-export function countsText(counts: object): string {
+export function formatRepairCounts(counts: object): string {
   return Object.entries(counts)
     .filter(([, count]) => count > 0)
     .map(([state, count]) => `${count} ${STATE_TEXTS[state] ?? state}`)
@@ -152,7 +152,7 @@ export function formatRepairs(group: readonly InstanceView[]): readonly string[]
   const jobs = [...new Set(group.flatMap(({ jobs, unfinished }) => [...jobs, ...unfinished]))].map(String);
   const details = [describeRepair(first)];
   if (first.sinceMs !== null) details.push(`since ${formatTime(first.sinceMs)}`);
-  if (jobs.length > 0) details.push(`${jobs.length === 1 ? 'job' : 'jobs'} ${listSome(jobs)}`);
+  if (jobs.length > 0) details.push(`${jobs.length === 1 ? 'job' : 'jobs'} ${formatTruncatedList(jobs)}`);
 
   return [
     `${group.map(({ instance }) => instance).join(', ')}: ${details.join('; ')}`,
@@ -162,7 +162,7 @@ export function formatRepairs(group: readonly InstanceView[]): readonly string[]
 
 function describeRepair({ observed, mirror, state, policy, next }: InstanceView): string {
   const found = mirror === 'none' ? observed : `${observed}, mirror ${mirror}`;
-  const step = next.kind === 'repair' ? `; next step: ${STEP_TEXTS[next.step]}` : '';
+  const step = next.kind === 'repair' ? `; next step: ${REPAIR_STEP_TEXTS[next.step]}` : '';
   const allowed = state === 'not-allowed' ? '' : `; policy ${formatPolicy(policy)}`;
   return `${found}; repair ${STATE_TEXTS[state] ?? state}${allowed}${step}`;
 }
@@ -173,7 +173,7 @@ function listReasons({ instance, because, remedy, next }: InstanceView, name: st
   return reasons.map((text) => text.replaceAll(` ${instance}`, ` ${name}`));
 }
 
-function formatPolicy(policy: Policy): string {
+function formatPolicy(policy: RepairPolicy): string {
   if (policy.kind === 'none') return 'none';
 
   const untilMs = policy.kind === 'suspended' ? policy.untilMs : undefined;

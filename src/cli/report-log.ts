@@ -1,15 +1,15 @@
 // The event log as `gnt-ha report --log` and `gnt-ha why --verbose` print it.
 
-import { formatTime, listSome } from '../env/format.ts';
+import { formatTime, formatTruncatedList } from '../env/format.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { LogEntry } from '../state/event-log.ts';
-import { logEntryText } from '../state/event-texts.ts';
+import { describeLogEntry } from '../state/event-texts.ts';
 
 /** The fields of an entry that name its nodes and instances. */
 const SUBJECT_FIELDS = ['node', 'nodes', 'instance', 'instances', 'blocked', 'from', 'to', 'about'];
 
 /** Whether the entry concerns this node or instance. The name may be short, and Ganeti may no longer know it. */
-export function isAbout(entry: LogEntry, typed: string): boolean {
+export function isLogEntryAbout(entry: LogEntry, typed: string): boolean {
   const names = Object.entries(entry)
     .filter(([field]) => SUBJECT_FIELDS.includes(field))
     .flatMap(([, value]) => value);
@@ -21,7 +21,7 @@ export function isAbout(entry: LogEntry, typed: string): boolean {
 }
 
 /** Formats one entry: time, event, and what triggered the pass. */
-export function entryText(entry: LogEntry, text = logEntryText(entry)): string {
+export function formatLogLine(entry: LogEntry, text = describeLogEntry(entry)): string {
   return `${formatTime(entry.at)}  ${text}  [${entry.trigger}]`;
 }
 
@@ -30,7 +30,7 @@ function findCause(entry: LogEntry): string | undefined {
   if (!('instance' in entry)) return undefined;
   if (entry.event === 'repair-ended' && entry.outcome === 'success') return 'repaired';
   return /^\S+: (?:job \d+: )?(.*)/s
-    .exec(logEntryText(entry))?.[1]
+    .exec(describeLogEntry(entry))?.[1]
     ?.replaceAll(` ${entry.instance}`, ' INSTANCE');
 }
 
@@ -56,6 +56,6 @@ export function formatLog(entries: readonly LogEntry[]): readonly string[] {
   }
 
   return lines.map(({ first, cause, names }) =>
-    entryText(first, names.length > 1 ? `${listSome(names)}: ${cause}` : undefined),
+    formatLogLine(first, names.length > 1 ? `${formatTruncatedList(names)}: ${cause}` : undefined),
   );
 }

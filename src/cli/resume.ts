@@ -3,9 +3,13 @@
 import { Command } from 'commander';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
-import { operatorName } from '../env/process.ts';
-import { endHindrance, findHindrances, forgetFailures } from '../maintenance/cleanup.ts';
-import { activePauses, type Pause, pauseText } from '../permissions/rules/overrides.ts';
+import { formatOperatorName } from '../env/process.ts';
+import {
+  clearPacemakerFailures,
+  queryBlockingSettings,
+  removeBlockingSetting,
+} from '../maintenance/cleanup.ts';
+import { describePauses, listActivePauses, type Pause } from '../permissions/rules/overrides.ts';
 import { endPause, readOverrides } from '../permissions/stored-overrides.ts';
 import { acceptOldConfiguration } from '../state/run-state.ts';
 import { readMasterTime } from './pause.ts';
@@ -48,7 +52,7 @@ async function resume(env: Env, command: Command, terminal: CommandIo): Promise<
   const overrides = result.value;
 
   const nowMs = overrides.pauses.length === 0 ? 0 : await readMasterTime(env, io);
-  const pauses = activePauses(overrides.pauses, nowMs).filter(
+  const pauses = listActivePauses(overrides.pauses, nowMs).filter(
     ({ id }) => ids.length === 0 || ids.includes(id),
   );
   const unknown = ids.find((id) => !pauses.some((pause) => pause.id === id));
@@ -84,17 +88,21 @@ interface Restraint {
  */
 function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
   return pauses.map((pause) => ({
-    kind: pauses.length === 1 && pause.who === operatorName(env) ? 'own-pause' : 'pause',
-    text: `pause ${pauseText([pause])}`,
+    kind: pauses.length === 1 && pause.who === formatOperatorName(env) ? 'own-pause' : 'pause',
+    text: `pause ${describePauses([pause])}`,
     advice: `To end it, so that failed nodes are fenced again, run: gnt-ha resume ${pause.id}`,
     end: () => endPause(env, pause.id),
   }));
 }
 
 async function listSettings(env: Env, io: CommandIo): Promise<readonly Restraint[]> {
-  const search = await findHindrances(env);
+  const search = await queryBlockingSettings(env);
   if (search.kind === 'ok') {
-    return search.value.map((found) => ({ ...found, kind: 'setting', end: () => endHindrance(env, found) }));
+    return search.value.map((found) => ({
+      ...found,
+      kind: 'setting',
+      end: () => removeBlockingSetting(env, found),
+    }));
   }
 
   io.warn(`Pacemaker's settings were not checked. ${search.message}\n`);
@@ -123,7 +131,7 @@ async function endRestraints(
   const mayRetry = haveAllEnded || (await io.confirm('Let Pacemaker retry failed resources anyway?'));
   if (!mayRetry) return code;
 
-  const cleared = await forgetFailures(env, io);
+  const cleared = await clearPacemakerFailures(env, io);
   return cleared.kind === 'failed' ? cleared : code;
 }
 
@@ -158,5 +166,5 @@ async function acceptOldConfigHere(env: Env, io: CommandIo): Promise<Attempt> {
   if (!isConfirmed) return NOT_CONFIRMED;
 
   const accepted = acceptOldConfiguration(env);
-  return accepted.kind === 'failed' ? accepted : await forgetFailures(env, io);
+  return accepted.kind === 'failed' ? accepted : await clearPacemakerFailures(env, io);
 }

@@ -3,24 +3,29 @@
 import { type Failure, failure } from '../env/attempt.ts';
 import type { CommandIo } from '../env/env.ts';
 import { formatCount, formatTable } from '../env/format.ts';
-import { type FenceDevice, findForeignBmc, findUnsafeDevice, type ResolvedDevice } from '../fencing/rules.ts';
-import { resolveBmc, type Trial, tryConfiguredDevice } from '../fencing/trial.ts';
-import type { XmlElement } from '../pacemaker/tools.ts';
-import { deviceId, hasFenceDevices, readOwnDevices } from '../setup/cib.ts';
+import {
+  type FenceDevice,
+  findBmcMismatch,
+  findUnsafeDevice,
+  type ResolvedDevice,
+} from '../fencing/rules.ts';
+import { type DeviceTrialResult, resolveBmc, tryConfiguredDevice } from '../fencing/trial.ts';
+import type { XmlElement } from '../pacemaker/xml.ts';
+import { hasFenceDevices, readManagedFenceDevices, toFenceDeviceId } from '../setup/cib.ts';
 import { type BmcProposal, findCommonNetwork } from '../setup/rules/bmc.ts';
 import {
   compareDevice,
   type DevicePlan,
-  deriveDevices,
-  findDeviceKey,
+  EMPTY_DEVICE_PLAN,
+  findDeviceConfigKey,
   isNewMachine,
-  listFilesOf,
-  NO_DEVICES,
+  listDevicePasswordFiles,
   planDevices,
+  planDevicesForNewNodes,
 } from '../setup/rules/devices.ts';
-import { type Edits, type Mistake, mistake } from '../setup/rules/entries.ts';
+import { type ConfigEdits, type ConfigMistake, toConfigMistake } from '../setup/rules/entries.ts';
 import type { MembershipPlan, SetupStep } from '../setup/rules/facts.ts';
-import { deviceKey } from '../setup/rules/schema.ts';
+import { toDeviceKey } from '../setup/rules/schema.ts';
 import type { SetupFlags, SetupRun } from './setup-options.ts';
 
 /**
@@ -33,12 +38,12 @@ export async function confirmBmcs(
   proposals: readonly BmcProposal[],
   { yes, dryRun, hasNetwork }: SetupFlags & { readonly hasNetwork: boolean },
   io: CommandIo,
-): Promise<{ readonly kind: 'confirmed'; readonly edits: Edits } | Failure> {
+): Promise<{ readonly kind: 'confirmed'; readonly edits: ConfigEdits } | Failure> {
   const table = formatTable(proposals.map(({ node, address }) => ['', node, address]));
   io.print(`The nodes report these BMC addresses:\n${table.join('\n')}\n`);
 
   const edits = Object.fromEntries(
-    proposals.map(({ node, address }) => [deviceKey(0, 'nodes', node), address]),
+    proposals.map(({ node, address }) => [toDeviceKey(0, 'nodes', node), address]),
   );
   if (dryRun || proposals.every(({ isAccepted }) => isAccepted)) return { kind: 'confirmed', edits };
 
@@ -54,13 +59,13 @@ export async function confirmBmcs(
 
   if (network) {
     const isAccepted = await io.confirm(`Accept BMC addresses in ${network} for nodes that you add later?`);
-    if (isAccepted) edits[deviceKey(0, 'network')] = network;
+    if (isAccepted) edits[toDeviceKey(0, 'network')] = network;
   }
   return { kind: 'confirmed', edits };
 }
 
 /** A run of setup that has planned the members of the cluster, and plans their fencing next. */
-export interface ClusterToFence extends SetupRun, Extract<MembershipPlan, { kind: 'planned' }> {
+export interface SetupRunWithMembers extends SetupRun, Extract<MembershipPlan, { kind: 'planned' }> {
   /** Pacemaker's configuration. Undefined if the cluster does not exist yet. */
   readonly present: XmlElement | undefined;
 }
@@ -77,7 +82,9 @@ export interface WorkingDevices {
  * Plans the fence devices, and tests those that are new or have changed. The others are left to the check at the end of
  * setup, so that a broken BMC does not block an unrelated change.
  */
-export async function findWorkingDevices(cluster: ClusterToFence): Promise<WorkingDevices | Mistake> {
+export async function findWorkingDevices(
+  cluster: SetupRunWithMembers,
+): Promise<WorkingDevices | ConfigMistake> {
   const { env, present, settings, nodesOnly } = cluster;
   if (!cluster.isArmed) return { kind: 'working', devices: [], removals: [] };
 
@@ -99,7 +106,7 @@ export async function findWorkingDevices(cluster: ClusterToFence): Promise<Worki
     compareDevice(device, present, settings.record?.optionNames ?? []),
   );
   const hasChangedFile = (device: FenceDevice): boolean =>
-    listFilesOf(device).some((path) => settings.changed.includes(path));
+    listDevicePasswordFiles(device).some((path) => settings.changed.includes(path));
   const untested = changes
     .filter(({ device, isChanged }) => isChanged || hasChangedFile(device))
     .map(({ device }) => device);
@@ -118,17 +125,17 @@ export async function findWorkingDevices(cluster: ClusterToFence): Promise<Worki
 /** Returns the reason why the devices are unsafe, with the setting of the first device that makes them so. */
 function findUnsafe(
   devices: readonly ResolvedDevice[],
-  { settings, facts }: ClusterToFence,
-): Mistake | undefined {
+  { settings, facts }: SetupRunWithMembers,
+): ConfigMistake | undefined {
   const message = findUnsafeDevice(devices);
   if (message === undefined) return undefined;
 
   const device = devices.find((_, index) => findUnsafeDevice(devices.slice(0, index + 1)) !== undefined);
-  return mistake(message, device && findDeviceKey(settings.entries, facts, device));
+  return toConfigMistake(message, device && findDeviceConfigKey(settings.entries, facts, device));
 }
 
 /** Returns an error message if the cluster or a new node would have no fencing, given that no device is planned. */
-function findMissingFencing(cluster: ClusterToFence): string | undefined {
+function findMissingFencing(cluster: SetupRunWithMembers): string | undefined {
   const { nodesOnly, facts, present, steps, waitSeconds } = cluster;
   if (nodesOnly === true) return undefined;
   if (!hasFenceDevices(present)) return waitSeconds === undefined ? WITHOUT_FENCING : undefined;
@@ -136,32 +143,38 @@ function findMissingFencing(cluster: ClusterToFence): string | undefined {
   const hasNewNode = facts.nodes.some(
     ({ name, report }) => report !== undefined && isNewMachine(facts, name),
   );
-  return steps.length > 0 && hasNewNode && readOwnDevices(present).length === 0 ? NODES_CHANGED : undefined;
+  return steps.length > 0 && hasNewNode && readManagedFenceDevices(present).length === 0
+    ? NODES_CHANGED
+    : undefined;
 }
 
 /**
  * Plans the devices of the first fencing method. In a hook's run, or if the file lists no device, the existing devices
  * stay, and a new node gets a copy of them if that is safe.
  */
-function planFirstMethod({ nodesOnly, settings, facts, present, steps }: ClusterToFence): DevicePlan {
+function planFirstMethod({ nodesOnly, settings, facts, present, steps }: SetupRunWithMembers): DevicePlan {
   const described = planDevices(settings, facts, present);
-  const hasOwn = readOwnDevices(present).length > 0;
+  const hasOwn = readManagedFenceDevices(present).length > 0;
 
   if (nodesOnly === true) {
-    return deriveDevices(facts, present, described.kind === 'planned' && hasOwn ? described.devices : []);
+    return planDevicesForNewNodes(
+      facts,
+      present,
+      described.kind === 'planned' && hasOwn ? described.devices : [],
+    );
   }
 
   const keepsExisting = settings.entries.devices.length === 0 && steps.length > 0 && hasOwn;
-  return keepsExisting ? deriveDevices(facts, present) : described;
+  return keepsExisting ? planDevicesForNewNodes(facts, present) : described;
 }
 
 /** Plans the devices of the second fencing method. A hook's run adds only those of a new node, if the file has its plugs. */
-function planSecondMethod({ nodesOnly, settings, facts, present }: ClusterToFence): DevicePlan {
+function planSecondMethod({ nodesOnly, settings, facts, present }: SetupRunWithMembers): DevicePlan {
   const described = planDevices(settings, facts, present, 1);
   if (nodesOnly !== true) return described;
 
-  const known = readOwnDevices(present, 'second').map(({ node }) => node);
-  if (described.kind === 'failed' || known.length === 0) return NO_DEVICES;
+  const known = readManagedFenceDevices(present, 'second').map(({ node }) => node);
+  if (described.kind === 'failed' || known.length === 0) return EMPTY_DEVICE_PLAN;
   return { kind: 'planned', devices: described.devices.filter(({ node }) => !known.includes(node)) };
 }
 
@@ -179,7 +192,10 @@ const SLOW_DEVICE_MS = 5_000;
 const DEVICE_TIMEOUT_MS = 60_000;
 
 /** Asks each device for the power status of its node. Returns whether all belong to their nodes, and say "on". */
-async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterToFence): Promise<boolean> {
+async function tryDevices(
+  devices: readonly ResolvedDevice[],
+  cluster: SetupRunWithMembers,
+): Promise<boolean> {
   const { env, settings } = cluster;
   const { print, warn } = cluster.io;
   if (devices.length === 0) return true;
@@ -188,9 +204,9 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
   let slowestMs = 0;
   print(`Trying ${formatCount(devices.length, 'fence device')} ...\n`);
   for (const device of devices) {
-    const path = listFilesOf(device).find((file) => settings.copies.has(file)) ?? '';
+    const path = listDevicePasswordFiles(device).find((file) => settings.copies.has(file)) ?? '';
     const { content, source } = settings.copies.get(path) ?? {};
-    const configured = { ...device, id: deviceId(device) };
+    const configured = { ...device, id: toFenceDeviceId(device) };
     const trial = await tryConfiguredDevice(env, configured, device.node, DEVICE_TIMEOUT_MS, content?.trim());
 
     const problem = findProblem(device, trial, cluster);
@@ -209,7 +225,7 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
   if (problems.size === 0) print(`All answer, the slowest after ${(slowestMs / 1_000).toFixed(1)} s.\n`);
   if (slowestMs > SLOW_DEVICE_MS) {
     warn(
-      `That is slow, and delays each failover. With fence_ipmilan try: --set ${deviceKey(0, 'options', 'cipher')}=3\n`,
+      `That is slow, and delays each failover. With fence_ipmilan try: --set ${toDeviceKey(0, 'options', 'cipher')}=3\n`,
     );
   }
   return problems.size === 0;
@@ -218,21 +234,21 @@ async function tryDevices(devices: readonly ResolvedDevice[], cluster: ClusterTo
 /** Judges the test of one device. Returns undefined if the device has passed. */
 function findProblem(
   device: ResolvedDevice,
-  trial: Trial,
-  { settings: { entries, record }, facts }: ClusterToFence,
-): Mistake | undefined {
+  trial: DeviceTrialResult,
+  { settings: { entries, record }, facts }: SetupRunWithMembers,
+): ConfigMistake | undefined {
   const { node, agent, cord, options, addresses = [] } = device;
   const name =
     cord === undefined ? `The fence device of ${node}` : `Plug ${options.plug} of ${options.ip} for ${node}`;
 
   const own = facts.nodes.find(({ report }) => report?.hostname === node)?.report?.bmcAddresses ?? [];
-  const foreign = findForeignBmc(node, addresses, own);
-  const key = findDeviceKey(entries, facts, device);
-  if (foreign !== undefined) return mistake(foreign, key);
+  const foreign = findBmcMismatch(node, addresses, own);
+  const key = findDeviceConfigKey(entries, facts, device);
+  if (foreign !== undefined) return toConfigMistake(foreign, key);
   if (trial.kind === 'off') {
-    return mistake(`${name} says "off", but that node runs. It belongs to another machine`, key);
+    return toConfigMistake(`${name} says "off", but that node runs. It belongs to another machine`, key);
   }
-  if (trial.kind === 'no-answer') return mistake(`${name} does not answer: ${trial.message}`, key);
+  if (trial.kind === 'no-answer') return toConfigMistake(`${name} does not answer: ${trial.message}`, key);
 
   const unknown = trial.ignored?.find(
     (option) => record?.optionNames.includes(option) && option in options && !option.startsWith('pcmk_'),
@@ -240,5 +256,5 @@ function findProblem(
   if (unknown === undefined) return undefined;
 
   const message = `${agent} does not know the option ${unknown}. Remove it`;
-  return mistake(message, findDeviceKey(entries, facts, device, unknown));
+  return toConfigMistake(message, findDeviceConfigKey(entries, facts, device, unknown));
 }

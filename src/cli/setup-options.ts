@@ -2,11 +2,11 @@
 
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { CommandIo, Env } from '../env/env.ts';
-import { EXAMPLE_FILE, SETUP_FILE } from '../env/paths.ts';
+import { SETUP_EXAMPLE_FILE, SETUP_FILE } from '../env/paths.ts';
 import type { DrbdFacts } from '../setup/rules/drbd.ts';
-import type { Edits } from '../setup/rules/entries.ts';
+import type { ConfigEdits } from '../setup/rules/entries.ts';
 import type { SetupFacts } from '../setup/rules/facts.ts';
-import { deviceKey, explainUnknownKey, KEY_RULES, KEYS } from '../setup/rules/schema.ts';
+import { CONFIG_KEYS, explainUnknownKey, KEY_RULES, toDeviceKey } from '../setup/rules/schema.ts';
 import type { SetupSettings } from '../setup/settings.ts';
 import type { ChangeFlags } from './shared.ts';
 
@@ -14,12 +14,12 @@ import type { ChangeFlags } from './shared.ts';
 export interface SetupFlags extends ChangeFlags {
   readonly mode?: string;
   readonly fence?: string;
-  readonly bmc?: Edits;
+  readonly bmc?: ConfigEdits;
   readonly user?: string;
   readonly passwordFile?: string;
   readonly autorepair?: string;
   readonly notify?: readonly string[];
-  readonly set?: Edits;
+  readonly set?: ConfigEdits;
   readonly undo?: boolean;
   readonly report?: boolean;
   readonly nodesOnly?: boolean;
@@ -41,13 +41,13 @@ export interface SetupRun extends SetupContext {
   readonly isUnconfirmed: boolean;
 }
 
-const DESCRIPTION = `Apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. Use gnt-node add to add a node later. All settings are listed in ${EXAMPLE_FILE}`;
+const DESCRIPTION = `Apply the configuration file ${SETUP_FILE} to all nodes, and check the result. Run it on the Ganeti master. It shows its plan and asks first. The options edit that file, so you need each of them only once. Use gnt-node add to add a node later. All settings are listed in ${SETUP_EXAMPLE_FILE}`;
 
 const BMC_HELP =
   'BMC addresses as NODE=ADDRESS[:PORT],... or a network such as 10.0.9.0/24, to accept any detected address in it (default: detect them and ask)';
 
 /** Defines the command `gnt-ha setup` with its options. */
-export function describeSetup(): Command {
+export function defineSetupCommand(): Command {
   const command = new Command('setup')
     .description(DESCRIPTION)
     .addOption(
@@ -64,7 +64,7 @@ export function describeSetup(): Command {
       new Option(
         '--autorepair <policy>',
         'allowed repairs; failover restarts instances on other nodes, and reinstall also erases those that cannot fail over',
-      ).choices(KEYS['repairs.policy'].values),
+      ).choices(CONFIG_KEYS['repairs.policy'].values),
     )
     .option(
       '--notify <target>',
@@ -88,7 +88,7 @@ export function describeSetup(): Command {
     .addOption(new Option('--report', 'for setup on the master').conflicts([...editing, 'undo']).hideHelp());
 }
 
-function addSetting(text: string, before: Edits = {}): Edits {
+function addSetting(text: string, before: ConfigEdits = {}): ConfigEdits {
   const [, key, value = ''] = /^([\w.-]+\+?)=(.*)$/s.exec(text) ?? [];
   if (key === undefined) throw new InvalidArgumentError('Expected NAME=VALUE.');
 
@@ -101,28 +101,28 @@ function addSetting(text: string, before: Edits = {}): Edits {
   return { ...before, [key]: isList ? [...earlier, ...value.split(',').filter(Boolean)] : value };
 }
 
-function addBmcs(list: string, before: Edits = {}): Edits {
+function addBmcs(list: string, before: ConfigEdits = {}): ConfigEdits {
   const toSetting = (item: string): string =>
-    /^[\d.]+\/\d+$/.test(item) ? `${deviceKey(0, 'network')}=${item}` : deviceKey(0, 'nodes', item);
+    /^[\d.]+\/\d+$/.test(item) ? `${toDeviceKey(0, 'network')}=${item}` : toDeviceKey(0, 'nodes', item);
   return list.split(',').reduce((edits, item) => addSetting(toSetting(item), edits), before);
 }
 
 /** Returns the changes that the options make to the configuration file. */
-export function readEdits({ files }: Env, flags: SetupFlags): Edits {
+export function toSettingEdits({ files }: Env, flags: SetupFlags): ConfigEdits {
   // The path is stored as an absolute one, because a later run has another working directory.
   const directory = files.readLink('/proc/self/cwd') ?? '.';
   const passwordFile = flags.passwordFile?.replace(/^(?=[^/])/, () => `${directory}/`);
 
   const values = {
     mode: flags.mode ?? (flags.fence ? 'armed' : undefined),
-    [deviceKey(0, 'agent')]: flags.fence,
-    [deviceKey(0, 'user')]: flags.user,
-    [deviceKey(0, 'password-file')]: passwordFile,
+    [toDeviceKey(0, 'agent')]: flags.fence,
+    [toDeviceKey(0, 'user')]: flags.user,
+    [toDeviceKey(0, 'password-file')]: passwordFile,
     'repairs.policy': flags.autorepair,
     'notifications.receivers': flags.notify,
   };
 
-  const edits: Record<string, Edits[string]> = {};
+  const edits: Record<string, ConfigEdits[string]> = {};
   for (const [key, value] of Object.entries(values)) {
     if (value !== undefined) edits[key] = value;
   }

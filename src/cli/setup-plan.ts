@@ -1,37 +1,42 @@
 // Combines the plans for each part of the cluster into the plan that `gnt-ha setup` offers.
 
-import { findDrift, readSetting } from '../cluster/rules/setting-tags.ts';
-import { listSome } from '../env/format.ts';
+import { findSettingsDrift, readSetting } from '../cluster/rules/setting-tags.ts';
+import { formatTruncatedList } from '../env/format.ts';
 import { hashText } from '../env/hash.ts';
-import { WAIT_AGENT } from '../fencing/devices.ts';
-import { isOwnConf } from '../pacemaker/corosync-conf.ts';
-import { parseXml } from '../pacemaker/tools.ts';
+import { FENCE_WAIT_AGENT } from '../fencing/devices.ts';
+import { isWrittenBySetup } from '../pacemaker/corosync-conf.ts';
+import { parseXml } from '../pacemaker/xml.ts';
 import { formatWithRemedy } from '../problems/remedy.ts';
-import { findDifferences, findOtherAgents, keepProperties, parameterConfiguration } from '../setup/cib.ts';
-import { addWaits, type ConfigurationPart, planConfiguration } from '../setup/rules/configuration.ts';
-import { planCopies } from '../setup/rules/copies.ts';
-import { listPendingKeys } from '../setup/rules/differences.ts';
-import { hasOwnFencing, planHandlerOff, planHandlerOn } from '../setup/rules/drbd.ts';
+import {
+  buildAgentResourcesXml,
+  buildParametersXml,
+  findDifferences,
+  listCustomAgentIds,
+} from '../setup/cib.ts';
+import { addWaitSteps, type ConfigurationPart, planConfiguration } from '../setup/rules/configuration.ts';
+import { listIneffectiveSettings } from '../setup/rules/differences.ts';
+import { hasSiteFencingPolicy, planDisableHandler, planEnableHandler } from '../setup/rules/drbd.ts';
 import type { SetupStep } from '../setup/rules/facts.ts';
 import { planHookLinks } from '../setup/rules/hook-links.ts';
-import { hasOwnLines, planHostsFiles } from '../setup/rules/hosts-file.ts';
-import { type LevelPlan, planLevels } from '../setup/rules/levels.ts';
-import { planMode } from '../setup/rules/mode.ts';
-import { planNames } from '../setup/rules/names.ts';
-import { areAllNodesOwn } from '../setup/rules/plan.ts';
+import { hasManagedHostsLines, planHostsFiles } from '../setup/rules/hosts-file.ts';
+import { type FencingLevelPlan, planFencingLevels } from '../setup/rules/levels.ts';
+import { planModeChange } from '../setup/rules/mode.ts';
+import { planNodeNameAttributes } from '../setup/rules/names.ts';
+import { mayTearDownCluster } from '../setup/rules/plan.ts';
 import { planReceivers } from '../setup/rules/receivers.ts';
 import { listOnlineNodes } from '../setup/rules/remote.ts';
-import { addRenamedPairs, addRenamedSteps } from '../setup/rules/renamed-properties.ts';
+import { addNewPropertyNamesToSteps, addNewPropertyNamesToXml } from '../setup/rules/renamed-properties.ts';
+import { planFileDistribution } from '../setup/rules/shared-files.ts';
 import { planTags } from '../setup/rules/tags.ts';
 import { describeWatchdog } from '../setup/rules/watchdog.ts';
-import { listTargets } from '../setup/settings.ts';
-import type { ClusterToFence, WorkingDevices } from './setup-fencing.ts';
+import { listNotificationTargets } from '../setup/settings.ts';
+import type { SetupRunWithMembers, WorkingDevices } from './setup-fencing.ts';
 import type { SetupPlan } from './setup-run.ts';
 
 /** Returns all steps of a run of setup in their order, and prints what the administrator must know before confirming. */
-export async function planSetup(cluster: ClusterToFence, tried: WorkingDevices): Promise<SetupPlan> {
+export async function planSetup(cluster: SetupRunWithMembers, tried: WorkingDevices): Promise<SetupPlan> {
   const { outline, steps } = addMode(await planAll(cluster, tried), cluster);
-  return { outline, steps: addRenamedSteps(cluster.facts, steps) };
+  return { outline, steps: addNewPropertyNamesToSteps(cluster.facts, steps) };
 }
 
 /**
@@ -40,13 +45,13 @@ export async function planSetup(cluster: ClusterToFence, tried: WorkingDevices):
  */
 function addMode(
   plan: SetupPlan,
-  { facts, present, settings, isArmed, nodesOnly }: ClusterToFence,
+  { facts, present, settings, isArmed, nodesOnly }: SetupRunWithMembers,
 ): SetupPlan {
   if (nodesOnly) return plan;
 
-  const { outline, first, disable, last } = planMode(facts, settings.entries, present);
-  const off = isArmed ? [] : planHandlerOff(facts, facts.drbd);
-  const on = isArmed ? planHandlerOn(facts, facts.drbd) : [];
+  const { outline, first, disable, last } = planModeChange(facts, settings.entries, present);
+  const off = isArmed ? [] : planDisableHandler(facts, facts.drbd);
+  const on = isArmed ? planEnableHandler(facts, facts.drbd) : [];
   return {
     outline: [...outline, ...plan.outline, ...listTexts([...off, ...on])],
     steps: [...first, ...off, ...disable, ...plan.steps, ...last, ...on],
@@ -58,23 +63,31 @@ function listTexts(steps: readonly { readonly text: string }[]): readonly string
 }
 
 /** Plans everything except the change of the mode, and prints the notes on the plan. */
-async function planAll(cluster: ClusterToFence, tried: WorkingDevices): Promise<SetupPlan> {
+async function planAll(cluster: SetupRunWithMembers, tried: WorkingDevices): Promise<SetupPlan> {
   const { facts, present, waitSeconds, remote, settings, nodesOnly, last: afterStart = [] } = cluster;
   const members = facts.nodes.filter((node) => !remote.includes(node));
-  const forming = [...cluster.steps, ...planNames(facts, members, present)];
+  const forming = [...cluster.steps, ...planNodeNameAttributes(facts, members, present)];
 
   const dropsSecond = !nodesOnly && settings.entries.devices.length === 1;
-  const levels = planLevels({ facts, devices: tried.devices, present, waitSeconds, dropsSecond });
+  const levels = planFencingLevels({ facts, devices: tried.devices, present, waitSeconds, dropsSecond });
   const parts = await planMissingParts(cluster, levels);
-  const last = [...levels.removals, ...tried.removals, ...planNames(facts, remote, present), ...afterStart];
+  const last = [
+    ...levels.removals,
+    ...tried.removals,
+    ...planNodeNameAttributes(facts, remote, present),
+    ...afterStart,
+  ];
   printNotes(cluster, levels.foreign);
 
   // The name of a receiver changes with its target, and does not show the secret in a URL.
-  const targets = listTargets(settings).map((target) => ({ target, hash: hashText(target) }));
+  const targets = listNotificationTargets(settings).map((target) => ({ target, hash: hashText(target) }));
   const notify = planReceivers(facts, nodesOnly ? undefined : targets);
-  const copies = planCopies(facts, settings, settings.entries.devices.length > 0, remote);
+  const copies = planFileDistribution(facts, settings, settings.entries.devices.length > 0, remote);
   // The first lines in /etc/hosts are offered separately, after the check. Later runs keep them current.
-  const upkeep = [...planHookLinks(facts), ...(hasOwnLines(facts) ? planHostsFiles(facts).steps : [])];
+  const upkeep = [
+    ...planHookLinks(facts),
+    ...(hasManagedHostsLines(facts) ? planHostsFiles(facts).steps : []),
+  ];
   const tags = nodesOnly ? [] : planTags(settings.record?.tags ?? [], facts.tags);
 
   const outline = [
@@ -90,29 +103,29 @@ async function planAll(cluster: ClusterToFence, tried: WorkingDevices): Promise<
 
 /** Returns the line of the outline that says how the Pacemaker cluster is formed or changed. */
 function describeMembershipChange(
-  { facts, steps, nodesOnly }: ClusterToFence,
-  members: ClusterToFence['facts']['nodes'],
+  { facts, steps, nodesOnly }: SetupRunWithMembers,
+  members: SetupRunWithMembers['facts']['nodes'],
   forming: readonly SetupStep[],
 ): string {
-  const isNew = steps.length > 0 && !areAllNodesOwn(facts);
+  const isNew = steps.length > 0 && !mayTearDownCluster(facts);
   if (isNew) {
-    const names = listSome(listOnlineNodes(facts).map(({ name }) => name));
+    const names = formatTruncatedList(listOnlineNodes(facts).map(({ name }) => name));
     return `form a new Pacemaker cluster of ${names}, which starts at each boot`;
   }
 
-  const joining = members.filter(({ report }) => report && !isOwnConf(report.corosyncConf));
+  const joining = members.filter(({ report }) => report && !isWrittenBySetup(report.corosyncConf));
   const isJoin = steps.length > 0 && joining.length > 0;
   if (!isJoin) return listTexts(forming).join('; ');
 
   // A hook only joins the node. In any other run the steps may do more than that.
-  const added = `add ${listSome(joining.map(({ name }) => name))} to the Pacemaker cluster`;
+  const added = `add ${formatTruncatedList(joining.map(({ name }) => name))} to the Pacemaker cluster`;
   return nodesOnly ? added : [added, ...listTexts(forming)].join('; ');
 }
 
 /** Returns the steps that add what Pacemaker's configuration lacks. */
 async function planMissingParts(
-  cluster: ClusterToFence,
-  { devices, xml: levels }: LevelPlan,
+  cluster: SetupRunWithMembers,
+  { devices, xml: levels }: FencingLevelPlan,
 ): Promise<readonly SetupStep[]> {
   const { facts, present, settings, isArmed, nodesOnly = false } = cluster;
   const setsFencing = devices.length > 0 || (!isArmed && !nodesOnly) || facts.watchdog;
@@ -120,7 +133,7 @@ async function planMissingParts(
   const wanted = [...planned.wanted];
 
   if (levels !== undefined) {
-    const text = levels.includes(WAIT_AGENT)
+    const text = levels.includes(FENCE_WAIT_AGENT)
       ? 'delay fencing during a pause, and while a node may be restarting'
       : 'set the order of the fencing methods';
     wanted.push({ text, xml: levels });
@@ -128,18 +141,18 @@ async function planMissingParts(
 
   const value = settings.entries['agents.non-candidate'];
   if (value !== undefined && !nodesOnly) {
-    const xml = parameterConfiguration('ganeti-master', { non_candidate: value });
+    const xml = buildParametersXml('ganeti-master', { non_candidate: value });
     wanted.push({ text: `set agents.non-candidate to ${value}`, xml });
   }
 
   // Keep only the parts that differ from the present configuration.
   const parts: ConfigurationPart[] = [];
   for (const part of wanted) {
-    const xml = addRenamedPairs(facts, part.xml, present);
+    const xml = addNewPropertyNamesToXml(facts, part.xml, present);
     const element = await parseXml(xml);
     if (element !== undefined && findDifferences(element, present).length > 0) parts.push({ ...part, xml });
   }
-  return addWaits(parts, planned.remote);
+  return addWaitSteps(parts, planned.remote);
 }
 
 /**
@@ -147,30 +160,34 @@ async function planMissingParts(
  *
  * @param foreign The nodes whose fencing levels were configured by hand.
  */
-function printNotes(cluster: ClusterToFence, foreign: readonly string[]): void {
+function printNotes(cluster: SetupRunWithMembers, foreign: readonly string[]): void {
   const { facts, present, settings } = cluster;
   const { print } = cluster.io;
 
-  const others = findOtherAgents(present);
+  const others = listCustomAgentIds(present);
   if (others.length > 0) {
     print(`Pacemaker already runs the agents of ganeti-ha: ${others.join(', ')}. They stay as they are.\n`);
   }
-  for (const text of keepProperties(present).conflicts) print(`${text}\n`);
+  for (const text of buildAgentResourcesXml(present).conflicts) print(`${text}\n`);
 
   if (settings.adopted.length > 0) {
     print(`Settings adopted from the cluster's tags: ${settings.adopted.join(', ')}\n`);
   }
-  const drift = settings.previous && findDrift(settings.previous.tags, facts.tags);
+  const drift = settings.previous && findSettingsDrift(settings.previous.tags, facts.tags);
   if (drift) print(`Drift: ${formatWithRemedy(drift.text, drift.remedy)}\n`);
   if (readSetting(settings.record?.tags ?? [], 'repairs.policy') === undefined) {
     print('Only instances with an autorepair tag fail over. To allow it for all: --autorepair failover\n');
   }
-  for (const note of listPendingKeys(settings.entries, facts)) print(`${settings.explain(note)}.\n`);
+  for (const note of listIneffectiveSettings(settings.entries, facts)) print(`${settings.explain(note)}.\n`);
 
   if (foreign.length > 0) {
     print(`Your fencing levels for ${foreign.join(', ')} stay. Add the new devices to them yourself.\n`);
   }
-  if (cluster.isArmed && facts.drbd.parameters?.isEnabled === true && hasOwnFencing(facts.drbd.parameters)) {
+  if (
+    cluster.isArmed &&
+    facts.drbd.parameters?.isEnabled === true &&
+    hasSiteFencingPolicy(facts.drbd.parameters)
+  ) {
     print('DRBD gets no fence-peer handler until you remove --fencing from drbd:disk-custom.\n');
   }
 

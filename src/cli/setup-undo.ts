@@ -1,18 +1,18 @@
 // `gnt-ha setup --undo`: removes ganeti-ha from the cluster.
 
-import { tagsOfSetting } from '../cluster/rules/setting-tags.ts';
+import { filterTagsOfSetting } from '../cluster/rules/setting-tags.ts';
 import { type Attempt, DONE } from '../env/attempt.ts';
 import { SETTINGS_DIR } from '../env/paths.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
-import { planDissolution, planRoleRemoval } from '../setup/apply.ts';
-import { queryConfiguration } from '../setup/observe.ts';
-import { planHandlerOff } from '../setup/rules/drbd.ts';
+import { planClusterTeardown, planResourceRemoval } from '../setup/apply.ts';
+import { queryCibConfiguration } from '../setup/observe.ts';
+import { planDisableHandler } from '../setup/rules/drbd.ts';
 import { planHostsUndo } from '../setup/rules/hosts-file.ts';
-import { planWaitRemoval } from '../setup/rules/levels.ts';
-import { REMOVE_TAG } from '../setup/rules/mode.ts';
-import { areAllNodesOwn } from '../setup/rules/plan.ts';
+import { planWaitDeviceRemoval } from '../setup/rules/levels.ts';
+import { REMOVE_OBSERVE_TAG_STEP } from '../setup/rules/mode.ts';
+import { mayTearDownCluster } from '../setup/rules/plan.ts';
 import { planRemoteUndo } from '../setup/rules/remote.ts';
-import { addRenamedSteps } from '../setup/rules/renamed-properties.ts';
+import { addNewPropertyNamesToSteps } from '../setup/rules/renamed-properties.ts';
 import type { SetupContext } from './setup-options.ts';
 import { confirmAndRun } from './setup-run.ts';
 
@@ -22,17 +22,17 @@ export async function undoSetup(context: SetupContext): Promise<Attempt> {
   printWhatIsRemoved(context);
   printWhatStays(context);
 
-  const present = await queryConfiguration(env);
+  const present = await queryCibConfiguration(env);
   if (context.dryRun) return DONE;
 
-  const isOwn = areAllNodesOwn(facts);
+  const isOwn = mayTearDownCluster(facts);
   // A cluster that does not run has no resources to stop.
   const isRunning = !isOwn || present !== undefined;
-  const steps = [...planHandlerOff(facts, facts.drbd), ...planHostsUndo(facts)];
-  if (!isOwn) steps.push(...addRenamedSteps(facts, planWaitRemoval(present)));
-  if (isRunning) steps.push(...planRoleRemoval());
-  if (isOwn) steps.push(...planDissolution(facts));
-  if (isObserveOnly(facts.tags)) steps.push(REMOVE_TAG);
+  const steps = [...planDisableHandler(facts, facts.drbd), ...planHostsUndo(facts)];
+  if (!isOwn) steps.push(...addNewPropertyNamesToSteps(facts, planWaitDeviceRemoval(present)));
+  if (isRunning) steps.push(...planResourceRemoval());
+  if (isOwn) steps.push(...planClusterTeardown(facts));
+  if (isObserveOnly(facts.tags)) steps.push(REMOVE_OBSERVE_TAG_STEP);
 
   const undone = await confirmAndRun(context, steps);
   if (undone.kind === 'done') io.print('Done.\n');
@@ -40,12 +40,12 @@ export async function undoSetup(context: SetupContext): Promise<Attempt> {
 }
 
 function printWhatIsRemoved({ facts, io: { print } }: SetupContext): void {
-  if (planHandlerOff(facts, facts.drbd).length > 0) {
+  if (planDisableHandler(facts, facts.drbd).length > 0) {
     print('The fence-peer handler is removed from DRBD, and suspended I/O resumes.\n');
   }
   print('The resources ganeti-master and ganeti-node are removed from Pacemaker.\n');
 
-  const isOwn = areAllNodesOwn(facts);
+  const isOwn = mayTearDownCluster(facts);
   if (isOwn) {
     print('Then Pacemaker and Corosync are stopped on all nodes, and their configuration is deleted.\n');
   }
@@ -62,7 +62,7 @@ function printWhatIsRemoved({ facts, io: { print } }: SetupContext): void {
 function printWhatStays({ facts, io: { print } }: SetupContext): void {
   print("Ganeti's daemons and instances keep running.\n");
 
-  for (const tag of tagsOfSetting(facts.tags, 'repairs.policy')) {
+  for (const tag of filterTagsOfSetting(facts.tags, 'repairs.policy')) {
     print(`The repair policy stays, because harep uses it. To remove it: gnt-cluster remove-tags ${tag}\n`);
   }
   print(`The settings and passwords in ${SETTINGS_DIR} stay. A purge of the package removes them.\n`);

@@ -8,10 +8,10 @@ import type { ClusterStatus } from '../health/observe.ts';
 import { HEALTH_STATES } from '../health/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Severity } from '../problems/meanings/meaning.ts';
-import { type Problem, remedyOf } from '../problems/problem.ts';
+import { getRemedy, type Problem } from '../problems/problem.ts';
 import { REASONS } from '../problems/reasons.ts';
 import type { Remedy } from '../problems/remedy.ts';
-import { askMaster } from './shared.ts';
+import { runGntHaOnMaster } from './shared.ts';
 
 /** The exit code of a monitoring plugin that has no answer, also after a usage error. */
 export const EXIT_UNKNOWN = HEALTH_STATES.indexOf('unknown');
@@ -31,7 +31,7 @@ export async function forwardToMaster(
 ): Promise<number | undefined> {
   if (command.opts().here === true || !canAskMaster(status)) return undefined;
 
-  const answer = await askMaster(env, status.snapshot.ssconf, command.parent?.args ?? []);
+  const answer = await runGntHaOnMaster(env, status.snapshot.ssconf, command.parent?.args ?? []);
   if (answer !== undefined) io.print(answer.stdout);
   return answer?.code;
 }
@@ -45,7 +45,7 @@ export interface ProblemJson extends Pick<Problem, 'code' | 'text' | 'cause' | '
 /** Converts a problem for the JSON output, with its severity and its effective remedy. */
 export function toProblemJson(problem: Problem): ProblemJson {
   const { code, text, cause, node, instances } = problem;
-  return { code, severity: REASONS[code].severity, text, remedy: remedyOf(problem), cause, node, instances };
+  return { code, severity: REASONS[code].severity, text, remedy: getRemedy(problem), cause, node, instances };
 }
 
 /** Replaces a file atomically. Root must not replace a device or a symbolic link because of a typing mistake. */

@@ -2,31 +2,31 @@
 
 import type { NodeStateName } from '../cluster/rules/node-state.ts';
 import { isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
-import { formatCount, listSome } from '../env/format.ts';
+import { formatCount, formatTruncatedList } from '../env/format.ts';
 import { isAgentSource, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import { isInstanceDown } from '../health/rules/instances.ts';
 import { listShownProblems, mergeNodeProblems, outlineProblem } from '../health/texts.ts';
-import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
+import { computeOfflineLimit, listNodesCountedAgainstLimit } from '../nodes/rules/offline.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { findMode } from '../permissions/rules/observe-only.ts';
 import type { Pause } from '../permissions/rules/overrides.ts';
-import { activePauses } from '../permissions/rules/overrides.ts';
+import { listActivePauses } from '../permissions/rules/overrides.ts';
 import type { Problem } from '../problems/problem.ts';
-import { is } from '../problems/reasons.ts';
+import { matchReason } from '../problems/reasons.ts';
 import type { FailureRecord } from '../report/records.ts';
-import type { Report } from '../report/rules/report.ts';
+import type { FailureReport } from '../report/rules/report.ts';
 import { makeReport } from '../report/rules/report.ts';
 import type { RepairState } from '../state/repair-state.ts';
 import type { RepairView } from './repair-view.ts';
 import type { ProblemJson } from './show.ts';
 import { toProblemJson } from './show.ts';
 import type { DecisionView } from './why-node.ts';
-import { findDecision, findGanetiRole } from './why-node.ts';
+import { findGanetiRole, findNodeDecision } from './why-node.ts';
 
 /** The output of `gnt-ha status`, in which null means unknown. docs/reference/json.md describes the fields. */
-export interface Status extends Pick<ClusterStatus, 'mayFail' | 'successors' | 'gaps'> {
+export interface StatusView extends Pick<ClusterStatus, 'mayFail' | 'successors' | 'gaps'> {
   readonly health: ClusterHealth['state'];
   readonly summary: string;
   readonly isActing: boolean;
@@ -53,7 +53,7 @@ export interface Status extends Pick<ClusterStatus, 'mayFail' | 'successors' | '
   readonly repairPlan: RepairView | undefined;
   readonly incidents: NonNullable<RepairState['incidents']> | null;
   readonly balancing: string | null;
-  readonly failure: Report | null;
+  readonly failure: FailureReport | null;
 }
 
 interface NodeStatusView {
@@ -71,11 +71,11 @@ interface NodeStatusView {
  * @param failure The most recent failure.
  * @param repairPlan The plan of the repairs, which only `--all` shows.
  */
-export function toStatus(
+export function toStatusView(
   status: ClusterStatus,
   failure: FailureRecord | undefined,
   repairPlan?: RepairView,
-): Status {
+): StatusView {
   const { snapshot, plan, health } = status;
   const { cluster, overrides, ssconf, ganeti, nowMs } = snapshot;
   const { input } = plan;
@@ -98,11 +98,15 @@ export function toStatus(
       state,
       pacemaker: pacemaker === undefined ? 'unknown' : formatFlags(pacemaker),
       ganeti: findGanetiRole(node, snapshot),
-      pending: findDecision(plan, node),
+      pending: findNodeDecision(plan, node),
     })),
     instances: health.instances?.map(({ isAbsent: _, ...line }) => line) ?? null,
-    limit: { slots: slotsOf(input), taken: takenSlots(input), massFailure: input.massFailure.kind },
-    pauses: overrides.kind === 'ok' ? activePauses(overrides.value.pauses, nowMs) : null,
+    limit: {
+      slots: computeOfflineLimit(input),
+      taken: listNodesCountedAgainstLimit(input),
+      massFailure: input.massFailure.kind,
+    },
+    pauses: overrides.kind === 'ok' ? listActivePauses(overrides.value.pauses, nowMs) : null,
     jobs: jobs?.map((job) => ({ id: job.id, status: job.status, summary: job.summary.join(', ') })) ?? null,
     repairs: repairs?.counts ?? null,
     repairPlan,
@@ -120,7 +124,7 @@ function listProblemsByUrgency(health: ClusterHealth): readonly Problem[] {
   const down = new Set(health.instances?.filter(isInstanceDown).map(({ instance }) => instance));
   const ofDown = shown.filter(({ instances }) => instances?.some((name) => down.has(name)));
 
-  return [...new Set([...shown.filter(is('critical')), ...ofDown, ...shown])];
+  return [...new Set([...shown.filter(matchReason('critical')), ...ofDown, ...shown])];
 }
 
 /** Returns the line that a monitoring system shows: the worst problem, and the numbers of nodes and instances. */
@@ -150,7 +154,7 @@ function describeWorstProblem(health: ClusterHealth, problems: readonly Problem[
   // The title of a reason code states a failure, so it would overstate a mere doubt.
   const isDoubt = health.state === 'unknown' && worst.isPublic;
   const title = isDoubt ? worst.text.replace(/\.$/, '') : outlineProblem(worst);
-  const names = worst.instances?.length ? `: ${listSome(worst.instances, ', ', 3)}` : '';
+  const names = worst.instances?.length ? `: ${formatTruncatedList(worst.instances, ', ', 3)}` : '';
   const more = problems.length > 1 ? ` (and ${formatCount(problems.length - 1, 'more problem')})` : '';
   return title + names + more;
 }
@@ -160,7 +164,7 @@ function describeAbsentInstances({ instances }: ClusterHealth): string | undefin
   const absent = (instances ?? []).filter(({ isAbsent }) => isAbsent).map(({ instance }) => instance);
   if (absent.length === 0) return undefined;
 
-  return `waiting for ${listSome(absent)} to run (see: gnt-ha why ${absent[0]})`;
+  return `waiting for ${formatTruncatedList(absent)} to run (see: gnt-ha why ${absent[0]})`;
 }
 
 function formatFlags({

@@ -1,7 +1,7 @@
 // The text of `gnt-ha status`. A line that would say nothing is left out.
 
 import { OFFLINE_LIMIT_WINDOW_MS } from '../cluster/rules/pass-settings.ts';
-import { formatAge, formatCount, formatTable, listSome } from '../env/format.ts';
+import { formatAge, formatCount, formatTable, formatTruncatedList } from '../env/format.ts';
 import {
   describeProtection,
   formatProblemLines,
@@ -10,12 +10,12 @@ import {
   summarizeInstances,
 } from '../health/texts.ts';
 import { MODE_TEXTS } from '../permissions/rules/observe-only.ts';
-import { pauseText } from '../permissions/rules/overrides.ts';
+import { describePauses } from '../permissions/rules/overrides.ts';
 import type { Problem } from '../problems/problem.ts';
 import { REASONS } from '../problems/reasons.ts';
-import { countsText, repairStatusText } from './repair-view.ts';
+import { formatRepairCounts, formatRepairStatus } from './repair-view.ts';
 import { formatSection } from './shared.ts';
-import type { Status } from './status-json.ts';
+import type { StatusView } from './status-json.ts';
 
 /** The number of instances above which they are shown in groups. */
 const MAX_INSTANCES = 12;
@@ -28,7 +28,7 @@ const MAX_NAMES = 3;
  *
  * @param isAll Whether to list every instance and every problem, without grouping.
  */
-export function statusText(status: Status, nowMs: number, isAll: boolean): string {
+export function formatStatus(status: StatusView, nowMs: number, isAll: boolean): string {
   const { health, summary, problems, incidents, repairPlan, gaps } = status;
   const shown = isAll ? problems : mergeNodeProblems(problems);
   const faults = (incidents ?? []).map(({ node, status: stage, text }) => `${node}, ${stage}: ${text}`);
@@ -42,7 +42,7 @@ export function statusText(status: Status, nowMs: number, isAll: boolean): strin
     '',
     ...listNodes(status),
     ...listInstances(sortByUrgency(status.instances ?? []), isAll),
-    ...(repairPlan === undefined ? [] : ['', repairStatusText(repairPlan).trimEnd()]),
+    ...(repairPlan === undefined ? [] : ['', formatRepairStatus(repairPlan).trimEnd()]),
     ...formatSection('not known on this node', gaps),
     '',
   ].join('\n');
@@ -53,7 +53,7 @@ function formatWithSeverity(problem: Problem): readonly string[] {
   return formatProblemLines(problem).map((line, index) => (index === 0 ? severity : '').padEnd(9) + line);
 }
 
-function listClusterLines(status: Status, nowMs: number): readonly (readonly [string, string])[] {
+function listClusterLines(status: StatusView, nowMs: number): readonly (readonly [string, string])[] {
   const { quorum, mayFail, instances, limit, pauses, jobs, repairs, failure } = status;
   const failed = failure && `${failure.what} ${formatAge(nowMs - failure.atMs)} ago. ${failure.result}`;
 
@@ -62,10 +62,13 @@ function listClusterLines(status: Status, nowMs: number): readonly (readonly [st
     ['quorum', formatQuorum(quorum, mayFail)],
     ['master', formatMaster(status)],
     ['instances', summarizeInstances(instances)],
-    ['repairs', countsText(repairs ?? {})],
-    ['jobs', listSome((jobs ?? []).map(({ id, status: stage, summary }) => `${id} ${stage} ${summary}`))],
+    ['repairs', formatRepairCounts(repairs ?? {})],
+    [
+      'jobs',
+      formatTruncatedList((jobs ?? []).map(({ id, status: stage, summary }) => `${id} ${stage} ${summary}`)),
+    ],
     ['balancing', status.balancing ?? ''],
-    ['pause', pauseText(pauses ?? [])],
+    ['pause', describePauses(pauses ?? [])],
     ['limit', formatLimit(limit, mayFail)],
     [failure?.kind ?? '', failed === null ? '' : `${failed} See: gnt-ha report`],
   ];
@@ -79,7 +82,7 @@ function formatQuorum(quorum: boolean | null, mayFail: number | null): string {
     : `yes, also after the loss of ${formatCount(mayFail, 'node')}`;
 }
 
-function formatMaster({ master: { ganeti, pacemaker, agree }, successors, nodes }: Status): string {
+function formatMaster({ master: { ganeti, pacemaker, agree }, successors, nodes }: StatusView): string {
   if (nodes.some(({ node, state }) => node === ganeti && state === 'lost')) return `${ganeti}, which is lost`;
   if (pacemaker?.length === 0) return `none; the last one was ${ganeti}`;
   if (agree === false) return `Ganeti ${ganeti}, Pacemaker ${pacemaker?.join(', ')}: THEY DO NOT AGREE`;
@@ -91,13 +94,13 @@ function formatMaster({ master: { ganeti, pacemaker, agree }, successors, nodes 
 }
 
 /** Describes the offline limit if it would hold up the next failure. A failure that costs the quorum waits anyway. */
-function formatLimit({ slots, taken, massFailure }: Status['limit'], mayFail: number | null): string {
+function formatLimit({ slots, taken, massFailure }: StatusView['limit'], mayFail: number | null): string {
   if (massFailure !== 'none') return `more nodes failed than the ${slots} that may be marked offline at once`;
   if (taken.length === 0 || taken.length < slots || mayFail === 0) return '';
-  return `after ${listSome(taken)}, one more failed node would wait up to ${OFFLINE_LIMIT_WINDOW_MS / 60_000} minutes to be marked offline`;
+  return `after ${formatTruncatedList(taken)}, one more failed node would wait up to ${OFFLINE_LIMIT_WINDOW_MS / 60_000} minutes to be marked offline`;
 }
 
-function listNodes({ nodes, instances }: Status): readonly string[] {
+function listNodes({ nodes, instances }: StatusView): readonly string[] {
   const byNode = Map.groupBy(instances ?? [], ({ node }) => node);
   const rows = nodes.map(({ node, state, pacemaker, ganeti }) => {
     const count = instances === null ? '?' : String(byNode.get(node)?.length ?? 0);
@@ -111,7 +114,7 @@ function listNodes({ nodes, instances }: Status): readonly string[] {
  * Scenario: `the-output-fits-twelve-nodes-and-a-hundred-instances`.
  */
 function listInstances(
-  instances: Readonly<NonNullable<Status['instances']>>,
+  instances: Readonly<NonNullable<StatusView['instances']>>,
   isAll: boolean,
 ): readonly string[] {
   if (instances.length === 0) return [];

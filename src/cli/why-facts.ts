@@ -2,7 +2,7 @@
 
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { messageOf } from '../env/format.ts';
+import { errorMessageOf } from '../env/format.ts';
 import { readConfig } from '../ganeti/config.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { listSsconfLines } from '../ganeti/ssconf.ts';
@@ -10,10 +10,10 @@ import { inspectRole } from '../health/inspect.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import type { RoleFacts } from '../master/rules/role.ts';
-import { decide } from '../nodes/rules/plan.ts';
+import { planNodePass } from '../nodes/rules/plan.ts';
 import { Reason, type ReasonCode } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import { is } from '../problems/reasons.ts';
+import { matchReason } from '../problems/reasons.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import { observeRepairs } from '../repair/pass.ts';
 import { readLogbook } from '../report/logbook.ts';
@@ -48,7 +48,7 @@ export interface WhyFacts extends Pick<ClusterStatus, 'snapshot' | 'plan' | 'hea
 }
 
 /** Collects the facts for a question about the node or instance `typed`, or for any question if no name is given. */
-export async function gatherFacts(env: Env, status: ClusterStatus, typed?: string): Promise<WhyFacts> {
+export async function gatherWhyFacts(env: Env, status: ClusterStatus, typed?: string): Promise<WhyFacts> {
   const { snapshot, plan, health, gaps, events } = status;
   const primaries = readPrimaries(env);
   const needsInstances = typed === undefined || resolveName(typed, [...primaries.keys()]) !== undefined;
@@ -56,7 +56,7 @@ export async function gatherFacts(env: Env, status: ClusterStatus, typed?: strin
   const [role, observed] = await Promise.all([
     inspectRole(env, snapshot, typed),
     needsInstances && snapshot.onMaster
-      ? observeRepairs({ env, trigger: 'why', unattended: true })
+      ? observeRepairs({ env, trigger: 'why', isUnattended: true })
       : undefined,
   ]);
 
@@ -94,7 +94,7 @@ export function findClusterObstacle({ problems }: ClusterHealth): Problem | unde
   ];
 
   return problems.find(
-    (problem) => stopsAll.includes(problem.code) || is('stops-repairs', 'stalls')(problem),
+    (problem) => stopsAll.includes(problem.code) || matchReason('stops-repairs', 'stalls')(problem),
   );
 }
 
@@ -134,11 +134,11 @@ export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyF
   }
 
   try {
-    // Nothing acts on these facts. Wrong content can only make `decide` or `use` throw.
+    // Nothing acts on these facts. Wrong content can only make `planNodePass` or `use` throw.
     const saved: WhyFacts & { format: unknown } = JSON.parse(read.value, fromJson);
     if (saved.format !== FORMAT) throw new Error('unknown format');
-    return use({ ...saved, plan: decide(saved.snapshot) });
+    return use({ ...saved, plan: planNodePass(saved.snapshot) });
   } catch (error) {
-    return unusable(`cannot be read by this version (${messageOf(error)})`);
+    return unusable(`cannot be read by this version (${errorMessageOf(error)})`);
   }
 }

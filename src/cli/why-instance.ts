@@ -5,14 +5,14 @@ import { findNode } from '../cluster/rules/node.ts';
 import { formatTime } from '../env/format.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection } from '../health/texts.ts';
-import { describeState, isAbsent, toShownState } from '../instances/rules/health.ts';
-import { stoppedTag } from '../maintenance/rules/tags.ts';
+import { describeState, isGuestAbsent, toShownState } from '../instances/rules/health.ts';
+import { formatStoppedTag } from '../maintenance/rules/tags.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { fillPlaceholders } from '../problems/problem.ts';
 import { advise, formatRemedyLines } from '../problems/remedy.ts';
 import type { InstancePlan, RepairInstance } from '../repair/facts.ts';
-import { planAhead } from '../repair/rules/plan.ts';
+import { planTagsAndSteps } from '../repair/rules/plan.ts';
 import { describeCause, findHoldup, listInstanceProblems } from '../repair/rules/problems.ts';
 import { isRepairProgressing } from '../repair/summary.ts';
 import { formatRepairs, toInstanceView } from './repair-view.ts';
@@ -29,14 +29,16 @@ export function explainInstance(name: string, facts: WhyFacts): Explanation {
   const instance = repairs?.instances.find((found) => found.name === name);
   if (repairs === undefined || instance === undefined) return explainWithoutMaster(name, facts);
 
-  const instancePlan = planAhead(repairs, () => 'ID').instances.find((found) => found.instance === name);
+  const instancePlan = planTagsAndSteps(repairs, () => 'ID').instances.find(
+    (found) => found.instance === name,
+  );
   const repair = instancePlan && toInstanceView(instancePlan, repairs);
   const outer = instancePlan && findOuterCause(instance, instancePlan, facts);
   const problems = outer === undefined ? findCauses(instance, instancePlan, facts) : [outer];
 
   const { template, primary, secondary = 'none', adminState, observed } = instance;
   const isForMaintenance =
-    observed.state.kind === 'stopped' && repairs.nodes.get(primary)?.tags?.includes(stoppedTag(name));
+    observed.state.kind === 'stopped' && repairs.nodes.get(primary)?.tags?.includes(formatStoppedTag(name));
   const state = isForMaintenance
     ? `${name} is stopped for the maintenance of ${primary}`
     : describeInstance(instance);
@@ -47,7 +49,7 @@ export function explainInstance(name: string, facts: WhyFacts): Explanation {
   return {
     name,
     // The instance's own problem already says that it is down or paused.
-    lead: isAbsent(observed.state) && problems[0]?.instances?.[0] === name ? [] : [state],
+    lead: isGuestAbsent(observed.state) && problems[0]?.instances?.[0] === name ? [] : [state],
     problems,
     notes: problems.length > 0 ? [] : outlook,
     evidence: formatSection('evidence', [
@@ -63,7 +65,7 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
   const shown = toShownState(state);
   if (shown === 'running' || shown === 'paused') return `${name} is ${shown} on ${primary}`;
   if (shown === 'stopped') return `${name} is stopped, because an administrator has shut it down in Ganeti`;
-  if (shown === 'busy') return `${name} is ${isAbsent(state) ? 'not running at the moment' : 'busy'}`;
+  if (shown === 'busy') return `${name} is ${isGuestAbsent(state) ? 'not running at the moment' : 'busy'}`;
   if (shown === 'down') return `${name} is down; it should be running on ${primary}`;
   if (shown === 'unknown') return `It is unknown whether ${name} is running on ${primary}`;
   return `${name}: ${describeState(state)}`;
@@ -116,7 +118,7 @@ function findCauses(
     return listed;
   }
 
-  const isDown = instance.adminState === 'up' && isAbsent(instance.observed.state);
+  const isDown = instance.adminState === 'up' && isGuestAbsent(instance.observed.state);
   const own = listInstanceProblems(
     instancePlan,
     repairs,

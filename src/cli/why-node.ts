@@ -3,14 +3,14 @@
 import { findNode } from '../cluster/rules/node.ts';
 import type { NodeStateName } from '../cluster/rules/node-state.ts';
 import type { GanetiSnapshot, NodesSnapshot } from '../cluster/rules/snapshot.ts';
-import { masterReportText } from '../cluster/rules/votes.ts';
-import { formatTable, formatTime, listSome } from '../env/format.ts';
+import { describeVotesForOtherMaster } from '../cluster/rules/votes.ts';
+import { formatTable, formatTime, formatTruncatedList } from '../env/format.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
-import { decideStartNow } from '../health/inspect.ts';
-import { isUnwell } from '../health/rules/instances.ts';
-import { isMissing, type MasterStatus, type Self } from '../master/rules/role.ts';
+import { decideStartWithoutWaiting } from '../health/inspect.ts';
+import { isInstanceUnavailable } from '../health/rules/instances.ts';
+import { isRoleFactRequest, type MasterStatus, type OwnNodeIdentity } from '../master/rules/role.ts';
 import type { StartAction } from '../master/rules/start.ts';
-import type { NodeDecision, Plan } from '../nodes/rules/plan.ts';
+import type { NodeDecision, NodePassPlan } from '../nodes/rules/plan.ts';
 import { findLastFencing, findRequesterOf } from '../pacemaker/fencing.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Evidence } from '../state/event-log.ts';
@@ -61,10 +61,12 @@ function describeIncidentsAndInstances(node: string, { incidents, health }: WhyF
     .map(({ status, text }) => `Its incident is ${status}: ${text}`);
 
   const notRunning = (health.instances ?? [])
-    .filter((entry) => entry.node === node && isUnwell(entry))
+    .filter((entry) => entry.node === node && isInstanceUnavailable(entry))
     .map(({ instance }) => instance);
   if (notRunning.length > 0) {
-    notes.push(`Not seen running there: ${listSome(notRunning)}. See: gnt-ha why ${notRunning[0]}`);
+    notes.push(
+      `Not seen running there: ${formatTruncatedList(notRunning)}. See: gnt-ha why ${notRunning[0]}`,
+    );
   }
   return notes;
 }
@@ -93,7 +95,7 @@ function describeFailureOf(node: string, { plan, events }: WhyFacts): readonly s
 
 function collectDetails(node: string, facts: WhyFacts): Pick<Explanation, 'evidence' | 'json'> {
   const { state, reasons } = findNode(facts.plan, node);
-  const decision = findDecision(facts.plan, node);
+  const decision = findNodeDecision(facts.plan, node);
   const evidence = evidenceAbout(node, facts.snapshot);
   const role = describeRole(node, facts);
 
@@ -116,7 +118,7 @@ type WithoutNode<Decision> = Decision extends unknown ? Omit<Decision, 'node'> :
 export type DecisionView = WithoutNode<NodeDecision>;
 
 /** Returns what the next pass will do with a node. Throws for a node that is not in the plan. */
-export function findDecision(plan: Plan, node: string): DecisionView {
+export function findNodeDecision(plan: NodePassPlan, node: string): DecisionView {
   const found = plan.nodes.find((entry) => entry.node === node);
   if (found === undefined) throw new Error(`no decision about ${node}`);
   const { node: _node, ...decision } = found;
@@ -133,8 +135,8 @@ interface MasterRoleView {
 
 /** Describes the master role on the node that was inspected. Returns undefined for any other node. */
 function describeRole(node: string, { role }: WhyFacts): MasterRoleView | undefined {
-  const decision = role && decideStartNow(role);
-  if (decision === undefined || isMissing(decision)) return undefined;
+  const decision = role && decideStartWithoutWaiting(role);
+  if (decision === undefined || isRoleFactRequest(decision)) return undefined;
 
   const { master, actions, refusal, warning } = decision;
   if (!('me' in master) || master.me !== node) return undefined;
@@ -156,14 +158,14 @@ const START_STEPS: { readonly [Kind in StartAction['do']]?: string } = {
   'start-master-daemons': 'start the missing parts of the role',
 };
 
-function describeStatus(master: MasterStatus & Self): string {
+function describeStatus(master: MasterStatus & OwnNodeIdentity): string {
   switch (master.kind) {
     case 'confirmed':
       return 'this node is the master';
     case 'other':
       return `ssconf here names ${master.ssconf.masterNode} as master`;
     case 'stale':
-      return `ssconf here names this node, but ${masterReportText(master)} as master`;
+      return `ssconf here names this node, but ${describeVotesForOtherMaster(master)} as master`;
     case 'doubtful':
       return `ssconf here names this node, but nothing confirms it: ${master.message}`;
   }

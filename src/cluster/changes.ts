@@ -1,9 +1,9 @@
 // Notices whether anything has changed since the last full pass, so that `monitor` can skip the next one.
 
 import type { Env } from '../env/env.ts';
-import { UNCHANGED_FILE } from '../env/paths.ts';
+import { LAST_IDLE_PASS_FILE } from '../env/paths.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
-import { cibIdentity, hasRingChangedWithin, ringIdentity } from '../pacemaker/membership.ts';
+import { hasRingChangedWithin, readCibFingerprint, readRingFingerprint } from '../pacemaker/membership.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import type { Problem } from '../problems/problem.ts';
 import { areKnownProblems } from '../state/problems.ts';
@@ -34,8 +34,8 @@ interface ChangeMarks {
  *
  * @returns Undefined if a full pass is needed.
  */
-export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
-  const lastPass = readStateFile<IdlePassRecord>(env, UNCHANGED_FILE, {
+export function readProblemsOfIdlePass(env: Env): readonly Problem[] | undefined {
+  const lastPass = readStateFile<IdlePassRecord>(env, LAST_IDLE_PASS_FILE, {
     ring: isText,
     cib: isText,
     until: isNumber,
@@ -48,7 +48,8 @@ export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
   const wasClockSetBack = lastPass.until > nowMs + UNCHANGED_MS;
   if (hasExpired || wasClockSetBack) return undefined;
 
-  const isUnchanged = lastPass.ring === ringIdentity(env) && lastPass.cib === readConfigurationMark(env);
+  const isUnchanged =
+    lastPass.ring === readRingFingerprint(env) && lastPass.cib === readConfigurationMark(env);
   return isUnchanged ? lastPass.problems : undefined;
 }
 
@@ -57,7 +58,7 @@ export function unresolvedProblems(env: Env): readonly Problem[] | undefined {
  * decides which nodes Pacemaker may give the master role.
  */
 function readConfigurationMark(env: Env): string | undefined {
-  const cib = cibIdentity(env);
+  const cib = readCibFingerprint(env);
   return cib !== undefined && isObserveOnly(readClusterTags(env.files)) ? `${cib} observe-only` : cib;
 }
 
@@ -74,16 +75,16 @@ const CATCH_UP_MS = 10_000;
  * @param trigger The OCF action. Only a monitor can run before Pacemaker knows of a new membership.
  * @returns Undefined if the result of this pass must not be reused.
  */
-export function readChangeMarks(env: Env, trigger?: string): ChangeMarks | undefined {
+export function readClusterFingerprints(env: Env, trigger?: string): ChangeMarks | undefined {
   if (trigger === 'monitor' && hasRingChangedWithin(env, CATCH_UP_MS)) return undefined;
 
-  const ring = ringIdentity(env);
+  const ring = readRingFingerprint(env);
   const cib = readConfigurationMark(env);
   return ring === undefined || cib === undefined ? undefined : { ring, cib };
 }
 
 /** Records that a pass found nothing to do, and which problems remain. */
-export function rememberUnchanged(
+export function recordIdlePass(
   env: Env,
   changeMarks: ChangeMarks | undefined,
   problems: readonly Problem[],
@@ -95,10 +96,10 @@ export function rememberUnchanged(
     until: env.clock.now() + UNCHANGED_MS,
     problems,
   };
-  env.files.write(UNCHANGED_FILE, JSON.stringify(record));
+  env.files.write(LAST_IDLE_PASS_FILE, JSON.stringify(record));
 }
 
 /** Discards the result of the last pass, so that the next `monitor` runs a full one. */
-export function forgetUnchanged(env: Env): void {
-  env.files.remove(UNCHANGED_FILE);
+export function requireFullPass(env: Env): void {
+  env.files.remove(LAST_IDLE_PASS_FILE);
 }

@@ -1,22 +1,22 @@
 // Holds back one attempt of Pacemaker to fence a node: during a pause, and while the node may still return.
 
 import type { Env } from '../env/env.ts';
-import { mapNames, pacemakerNameOf } from '../ganeti/names.ts';
+import { mapGanetiToPacemakerNames, pacemakerNameOf } from '../ganeti/names.ts';
 import { callNoded, isFromNoded, NODED_PORT } from '../ganeti/noded.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryPlacement, readProperties } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import {
-  ATTEMPT_MS,
+  type FencingHold,
   formatHold,
-  HOLD_TEXTS,
-  type Hold,
+  formatHoldPropertyName,
+  HOLD_PER_ATTEMPT_MS,
+  HOLD_REASON_TEXTS,
   type HoldReason,
-  holdProperty,
   isHeldNow,
   parseHold,
 } from '../pacemaker/holds.ts';
-import { ringSequence } from '../pacemaker/membership.ts';
+import { readRingSequence } from '../pacemaker/membership.ts';
 import { setProperty } from '../permissions/records.ts';
 import { assessSituation, type SituationFacts } from '../permissions/rules/situation.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
@@ -29,7 +29,7 @@ import {
   isMissingSinceRestart,
 } from './rules/hold.ts';
 import type { ClusterNode } from './rules/node.ts';
-import { returnWaitMs } from './rules/pass-settings.ts';
+import { readReturnWaitMs } from './rules/pass-settings.ts';
 
 const TIMEOUT_MS = 4_000;
 
@@ -48,19 +48,19 @@ type HoldOutcome = 'fence' | 'refuse';
 interface HoldAssessment {
   readonly decision: HoldDecision;
   /** The stored hold record, if it belongs to the node's current absence. */
-  readonly previous: Hold | undefined;
+  readonly previous: FencingHold | undefined;
   /** The hold record to store next, without its state. */
-  readonly next: Omit<Hold, 'state'>;
+  readonly next: Omit<FencingHold, 'state'>;
 }
 
 /**
- * Delays one fencing attempt for as long as there is a reason to wait, up to `ATTEMPT_MS`. If the state of
+ * Delays one fencing attempt for as long as there is a reason to wait, up to `HOLD_PER_ATTEMPT_MS`. If the state of
  * the cluster cannot be read at the start of the attempt, the node is fenced.
  *
  * @param node The node's name in Pacemaker.
  */
 export async function holdFencing(env: Env, node: string): Promise<HoldOutcome> {
-  const endMs = env.clock.monotonic() + ATTEMPT_MS;
+  const endMs = env.clock.monotonic() + HOLD_PER_ATTEMPT_MS;
   let isHolding = false;
 
   do {
@@ -105,19 +105,24 @@ async function recordHold(
   env: Env,
   node: string,
   { previous, next }: HoldAssessment,
-  state: Hold['state'],
+  state: FencingHold['state'],
 ): Promise<boolean> {
   const hasChanged = state !== previous?.state || next.reason !== previous.reason;
   if (hasChanged) {
     const texts = {
-      held: `is held back ${HOLD_TEXTS[next.reason]}`,
+      held: `is held back ${HOLD_REASON_TEXTS[next.reason]}`,
       over: 'goes on',
       returned: 'ends, because the node is back',
     };
     env.log('info', `the fencing of ${node} ${texts[state]}`);
   }
 
-  const written = await setProperty(env, holdProperty(node), formatHold({ ...next, state }), TIMEOUT_MS);
+  const written = await setProperty(
+    env,
+    formatHoldPropertyName(node),
+    formatHold({ ...next, state }),
+    TIMEOUT_MS,
+  );
   return written.kind === 'done';
 }
 
@@ -132,12 +137,12 @@ async function assessHold(env: Env, node: string): Promise<HoldAssessment | unde
 
   const state = answer.value;
   const nowMs = env.clock.now();
-  const ring = ringSequence(env) ?? 0;
+  const ring = readRingSequence(env) ?? 0;
   const ssconf = readSsconf(env.files).value;
   const clusterTags = ssconf?.clusterTags ?? [];
 
   // A record from an earlier absence of the node must not shorten this wait.
-  const stored = parseHold(properties.value[holdProperty(node)]);
+  const stored = parseHold(properties.value[formatHoldPropertyName(node)]);
   const waitedMs = findWaitedMs(stored, ring, nowMs);
   const previous = waitedMs === undefined ? undefined : stored;
 
@@ -150,7 +155,7 @@ async function assessHold(env: Env, node: string): Promise<HoldAssessment | unde
     isAnswering,
     isAfterRestart: previous?.reason === 'restart' || isMissingSinceRestart(node, state, placement),
     isHeld: isHeldNow(previous, nowMs),
-    hasTimeLeft: (waitedMs ?? 0) < returnWaitMs(clusterTags),
+    hasTimeLeft: (waitedMs ?? 0) < readReturnWaitMs(clusterTags),
   });
 
   const failures = state.fenceEvents.filter(({ target, status }) => target === node && status === 'failed');
@@ -166,7 +171,7 @@ function findPrimaryIp(
 ): string | undefined {
   if (ssconf === undefined) return undefined;
 
-  const names = mapNames(state.nodes, ssconf.nodeList);
+  const names = mapGanetiToPacemakerNames(state.nodes, ssconf.nodeList);
   for (const [ganetiName, address] of ssconf.primaryIps) {
     if (pacemakerNameOf(names, ganetiName) === pacemakerName) return address;
   }
@@ -185,7 +190,7 @@ interface FencingPrediction {
  *
  * @param noticedMs When the node left, or null if it has been missing since the agents started.
  */
-export async function predictHold(
+export async function predictFencingTime(
   env: Env,
   { clusterTags, primaryIps }: Ssconf,
   { node, pacemaker }: ClusterNode,
@@ -193,7 +198,7 @@ export async function predictHold(
 ): Promise<FencingPrediction> {
   const nowMs = env.clock.now();
   const overrides = await readOverrides(env);
-  const waitMs = returnWaitMs(clusterTags);
+  const waitMs = readReturnWaitMs(clusterTags);
   const heldFor = findHoldReason({
     isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
     canWait: waitMs > 0 && pacemaker?.type === 'member',
@@ -214,7 +219,11 @@ export async function predictHold(
  *
  * @param previous The hold record of an earlier check.
  */
-async function askIfAnswering(env: Env, address: string | undefined, previous?: Hold): Promise<boolean> {
+async function askIfAnswering(
+  env: Env,
+  address: string | undefined,
+  previous?: FencingHold,
+): Promise<boolean> {
   if (address === undefined) return false;
 
   const hasAnswered = previous?.state === 'held' && previous.reason === 'answers';

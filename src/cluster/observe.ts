@@ -1,22 +1,27 @@
 // Observes the cluster through Pacemaker and Corosync, and stores what later observations are compared with.
 
 import type { Env } from '../env/env.ts';
-import { CLOCK_FILE, HEALTHY_SINCE_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK } from '../env/paths.ts';
-import { readText, uptimeMs } from '../env/process.ts';
-import { mapNames, toListedSpelling } from '../ganeti/names.ts';
+import {
+  CLOCK_OFFSET_FILE,
+  HEALTHY_SINCE_FILE,
+  OBSERVATIONS_FILE,
+  OBSERVATIONS_LOCK_FILE,
+} from '../env/paths.ts';
+import { readText, readUptimeMs } from '../env/process.ts';
+import { mapGanetiToPacemakerNames, toListedSpelling } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import { readSimulations, type Simulations } from '../ocf/simulation.ts';
 import { readStoredConfiguration } from '../pacemaker/cib.ts';
 import { readWatchdogSeconds } from '../pacemaker/cluster-properties.ts';
 import { type ClusterState, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { readDistrust } from '../pacemaker/distrust.ts';
-import { corosyncMembers, readRingAgeMs, ringSequence } from '../pacemaker/membership.ts';
+import { readDistrustedDevices } from '../pacemaker/distrust.ts';
+import { queryCorosyncMembers, readRingAgeMs, readRingSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
 import { collectEvidence } from './rules/evidence.ts';
-import { addObservation, markAnswered, type Observations } from './rules/fencing-proof.ts';
-import { type ConditionRecord, isHealthy, updateConditions } from './rules/members.ts';
+import { addObservation, type FencingObservations, markAnsweredAfterFencing } from './rules/fencing-proof.ts';
+import { type HealthySinceRecord, isHealthy, updateHealthySince } from './rules/members.ts';
 import { type ClusterNode, toClusterNodes } from './rules/node.ts';
 import { determineNodeStates, type NodeStateInput } from './rules/node-state.ts';
 import { parseObservations } from './rules/parse-observations.ts';
@@ -40,12 +45,12 @@ interface ClusterRequest
  */
 export async function observeCluster(env: Env, request: ClusterRequest): Promise<ClusterSnapshot> {
   // Read the ring first, so that a membership change during the query does not count as observed.
-  const ring = ringSequence(env);
+  const ring = readRingSequence(env);
   const observedMs = env.clock.monotonic();
   const answer = await queryClusterState(env, CRM_MON_TIMEOUT_MS);
 
   const { ganetiNodes, simulatedUnproven } = request;
-  const names = mapNames(answer.kind === 'ok' ? answer.value.nodes : [], ganetiNodes);
+  const names = mapGanetiToPacemakerNames(answer.kind === 'ok' ? answer.value.nodes : [], ganetiNodes);
   const memory =
     answer.kind === 'ok' ? await recordAnswer(env, answer.value, ring, request) : NOTHING_RECORDED;
 
@@ -76,7 +81,7 @@ async function recordAnswer(
 ): Promise<RecordedInput> {
   const { nodes } = state;
   const areAllOnline = nodes.every(({ online, pending }) => online && !pending);
-  const members = areAllOnline ? undefined : await corosyncMembers(env, CRM_MON_TIMEOUT_MS);
+  const members = areAllOnline ? undefined : await queryCorosyncMembers(env, CRM_MON_TIMEOUT_MS);
 
   // Corosync and notifications may spell a node's name differently than crm_mon.
   const listed = nodes.map(({ name }) => name);
@@ -86,7 +91,7 @@ async function recordAnswer(
   const notifiedFenced = toListed(request.notifiedFenced);
 
   const watchdogSeconds = readWatchdogSeconds(await readStoredConfiguration(env, '-watchdog-timeout"'));
-  const distrusted = watchdogSeconds === undefined ? [] : readDistrust(env);
+  const distrusted = watchdogSeconds === undefined ? [] : readDistrustedDevices(env);
   const brokenWatchdogs = distrusted.filter(({ fault }) => fault === 'no-reset').map(({ node }) => node);
 
   const snapshot = {
@@ -97,7 +102,7 @@ async function recordAnswer(
     watchdogSeconds,
     brokenWatchdogs,
   };
-  const observeNow = (): Observations => {
+  const observeNow = (): FencingObservations => {
     const ringAgeMs = watchdogSeconds === undefined ? undefined : readRingAgeMs(env);
     return addObservation(readObservations(env), { ...snapshot, ringAgeMs }, env.clock.now());
   };
@@ -110,14 +115,19 @@ async function recordAnswer(
  * Updates the stored observations under a lock. Without it, a notify and a monitor at the same time could
  * overwrite each other's observations. If the lock is not free after 1 s, the update continues without it.
  */
-async function updateObservations(env: Env, observeNow: () => Observations): Promise<Observations> {
-  const update = (): Observations => {
+async function updateObservations(
+  env: Env,
+  observeNow: () => FencingObservations,
+): Promise<FencingObservations> {
+  const update = (): FencingObservations => {
     const observations = observeNow();
     writeObservations(env, observations);
     return observations;
   };
 
-  const updated = await withLock(env, OBSERVATIONS_LOCK, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => update());
+  const updated = await withLock(env, OBSERVATIONS_LOCK_FILE, OBSERVATIONS_LOCK_TIMEOUT_MS, async () =>
+    update(),
+  );
   return updated ?? update();
 }
 
@@ -125,7 +135,7 @@ async function updateObservations(env: Env, observeNow: () => Observations): Pro
  * Records that these nodes still answered after they had been fenced. Their fencing then no longer proves
  * that they are down.
  */
-export async function rememberAnswered(
+export async function recordAnswersAfterFencing(
   env: Env,
   nodes: readonly ClusterNode[],
   askedMs: number,
@@ -133,21 +143,21 @@ export async function rememberAnswered(
   const names = nodes.map(({ pacemaker }) => pacemaker?.name).filter((name) => name !== undefined);
   if (names.length === 0) return;
 
-  await withLock(env, OBSERVATIONS_LOCK, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => {
+  await withLock(env, OBSERVATIONS_LOCK_FILE, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => {
     const stored = readObservations(env);
     if (stored === undefined) return;
 
-    const marked = markAnswered(stored, names, askedMs);
+    const marked = markAnsweredAfterFencing(stored, names, askedMs);
     if (marked !== stored) writeObservations(env, marked);
   });
 }
 
-function writeObservations(env: Env, observations: Observations): void {
+function writeObservations(env: Env, observations: FencingObservations): void {
   const stored = env.files.write(OBSERVATIONS_FILE, JSON.stringify(observations));
   warnIfFailed(env, stored, 'the observations could not be saved: ');
 }
 
-function readObservations(env: Env): Observations | undefined {
+function readObservations(env: Env): FencingObservations | undefined {
   return parseObservations(readText(env, OBSERVATIONS_FILE));
 }
 
@@ -169,8 +179,8 @@ const REWRITE_AFTER_MS = 60_000;
  * set back is harmless: entries look newer, so slots become free later.
  * Scenario: `a-master-clock-set-forward-does-not-lift-the-offline-limit`.
  */
-export function clockSetForward(env: Env): { readonly ms: number; remember(): void } {
-  const upMs = uptimeMs(env);
+export function measureForwardClockStep(env: Env): { readonly ms: number; remember(): void } {
+  const upMs = readUptimeMs(env);
   if (upMs === undefined) return { ms: 0, remember: () => {} };
 
   const offsetMs = env.clock.now() - upMs;
@@ -190,14 +200,16 @@ export function clockSetForward(env: Env): { readonly ms: number; remember(): vo
     ms: offsetMs - Math.min(...kept.map((offset) => offset.offsetMs)),
     remember: () => {
       const isStored = unchanged.some(({ lastUpMs }) => upMs - lastUpMs < REWRITE_AFTER_MS);
-      if (!isStored) env.files.write(CLOCK_FILE, JSON.stringify({ offsets: kept }));
+      if (!isStored) env.files.write(CLOCK_OFFSET_FILE, JSON.stringify({ offsets: kept }));
     },
   };
 }
 
 /** Reads the stored clock offsets, skipping damaged entries. */
 function readClockOffsets(env: Env): readonly ClockOffset[] {
-  const stored = readStateFile<{ offsets: readonly unknown[] }>(env, CLOCK_FILE, { offsets: Array.isArray });
+  const stored = readStateFile<{ offsets: readonly unknown[] }>(env, CLOCK_OFFSET_FILE, {
+    offsets: Array.isArray,
+  });
   return (stored?.offsets ?? []).filter((offset) =>
     hasFields<ClockOffset>(offset, { offsetMs: isNumber, lastUpMs: isNumber }),
   );
@@ -214,7 +226,7 @@ export function observeForAgent(
   ssconf: Ssconf,
   notifiedFenced: readonly string[] = [],
 ): Promise<ClusterSnapshot> {
-  clockSetForward(env).remember();
+  measureForwardClockStep(env).remember();
 
   return observeCluster(env, {
     ganetiNodes: ssconf.nodeList,
@@ -235,7 +247,7 @@ export function observeForCommand(env: Env, ganetiNodes: readonly string[]): Pro
 }
 
 /** Whether the snapshot is at most `maxAgeMs` old, and no node has joined or left since. */
-export function isStillValid(
+export function isSnapshotCurrent(
   env: Env,
   { observedMs, ring, answer }: ClusterSnapshot,
   maxAgeMs: number,
@@ -244,11 +256,11 @@ export function isStillValid(
   if (hasRemoteNodes(answer)) return false;
 
   const isRecent = env.clock.monotonic() - observedMs < maxAgeMs;
-  return isRecent && ring !== undefined && ring === ringSequence(env);
+  return isRecent && ring !== undefined && ring === readRingSequence(env);
 }
 
 /** Updates and stores since when each node has been healthy. */
-export function recordHealthySince(env: Env, states: readonly ClusterNode[]): ConditionRecord {
+export function recordHealthySince(env: Env, states: readonly ClusterNode[]): HealthySinceRecord {
   const record = computeHealthySince(env, states);
   const written = env.files.write(HEALTHY_SINCE_FILE, JSON.stringify(record));
   warnIfFailed(env, written, 'how long nodes have been healthy could not be saved: ');
@@ -256,14 +268,14 @@ export function recordHealthySince(env: Env, states: readonly ClusterNode[]): Co
 }
 
 /** Returns since when each node has been healthy, without storing the result. */
-export function computeHealthySince(env: Env, states: readonly ClusterNode[]): ConditionRecord {
+export function computeHealthySince(env: Env, states: readonly ClusterNode[]): HealthySinceRecord {
   const healthy = states.filter(isHealthy).map(({ node }) => node);
-  return updateConditions(readHealthySince(env), healthy, ringSequence(env), env.clock.now());
+  return updateHealthySince(readHealthySince(env), healthy, readRingSequence(env), env.clock.now());
 }
 
 /** Reads since when each node has been healthy. A damaged or incompatible file restarts all these times. */
-function readHealthySince(env: Env): ConditionRecord | undefined {
-  return readStateFile<ConditionRecord>(env, HEALTHY_SINCE_FILE, {
+function readHealthySince(env: Env): HealthySinceRecord | undefined {
+  return readStateFile<HealthySinceRecord>(env, HEALTHY_SINCE_FILE, {
     atMs: isNumber,
     ring: isOptional(isNumber),
     nodes: (nodes) => isObject(nodes) && Object.values({ ...(nodes as object) }).every(isNumber),

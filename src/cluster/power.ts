@@ -9,7 +9,7 @@ import { assessSituation } from '../permissions/rules/situation.ts';
 import type { Purpose } from '../permissions/rules/table.ts';
 import { readOverrides } from '../permissions/stored-overrides.ts';
 import { observeForCommand } from './observe.ts';
-import { describeTarget } from './rules/fencing-target.ts';
+import { toFencingTarget } from './rules/fencing-target.ts';
 
 /**
  * Takes a fresh snapshot of the cluster, and fences a node if the permissions table allows it.
@@ -40,5 +40,5 @@ export async function observeAndFence(
     observedMs: cluster.observedMs,
   });
 
-  return await cutPower(env, situation, 'fence', describeTarget(node, { cluster, votes, resting }));
+  return await cutPower(env, situation, 'fence', toFencingTarget(node, { cluster, votes, resting }));
 }

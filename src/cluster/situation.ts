@@ -1,15 +1,15 @@
 // Examines the conditions of the permissions table, for callers that have no recent snapshot of the cluster.
 
 import type { Env } from '../env/env.ts';
-import { DRAIN_FLAG } from '../ganeti/jobs.ts';
+import { DRAIN_FLAG_FILE } from '../ganeti/jobs.ts';
 import { readClusterTags, readSsconf } from '../ganeti/ssconf.ts';
-import { isInPacemaker } from '../pacemaker/cib.ts';
+import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
-import { assessMode } from '../permissions/guard.ts';
+import { assessSituationFromTags } from '../permissions/guard.ts';
 import {
   assessSituation,
+  type ConditionFindings,
   examineQueue,
-  type Findings,
   withConditions,
 } from '../permissions/rules/situation.ts';
 import type { Purpose, Situation } from '../permissions/rules/table.ts';
@@ -25,7 +25,7 @@ const TIMEOUT_MS = 10_000;
  */
 export async function observeSituation(env: Env, purpose: Purpose): Promise<Situation> {
   const observedMs = env.clock.monotonic();
-  const hasPacemaker = isInPacemaker(env);
+  const hasPacemaker = isGanetiManagedByPacemaker(env);
   const [answer, overrides, master] = await Promise.all([
     hasPacemaker ? queryClusterState(env, TIMEOUT_MS) : undefined,
     hasPacemaker ? readOverrides(env) : toOverrides({}),
@@ -43,21 +43,21 @@ export async function observeSituation(env: Env, purpose: Purpose): Promise<Situ
 }
 
 /** Examines the file by which luxid decides whether the queue is drained. */
-export function examineDrainFlag({ files }: Env): Findings<'queue-drained'> {
-  const { kind } = files.stat(DRAIN_FLAG);
+export function examineDrainFlag({ files }: Env): ConditionFindings<'queue-drained'> {
+  const { kind } = files.stat(DRAIN_FLAG_FILE);
   return examineQueue(kind === 'unreadable' ? undefined : kind !== 'missing');
 }
 
 /** Examines only whether the master has been replaced, for commands that must work without Pacemaker. */
 export async function observeMastership(env: Env): Promise<Situation<'newer-master'>> {
-  return withConditions(assessMode(env, 'person'), await askForNewerMaster(env));
+  return withConditions(assessSituationFromTags(env, 'person'), await askForNewerMaster(env));
 }
 
 /**
  * Asks the online master candidates whether another node has replaced the master that ssconf names.
  * Scenario: `a-replaced-master-refuses-a-maintenance`.
  */
-async function askForNewerMaster(env: Env): Promise<Findings<'newer-master'>> {
+async function askForNewerMaster(env: Env): Promise<ConditionFindings<'newer-master'>> {
   const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return { 'newer-master': undefined };
 

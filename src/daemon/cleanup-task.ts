@@ -3,9 +3,9 @@
 import type { Env } from '../env/env.ts';
 import { retryDistrustedDevices } from '../fencing/distrust.ts';
 import { restartAnsweringDevices } from '../fencing/restart.ts';
-import { isInPacemaker, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
+import { isGanetiManagedByPacemaker, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { hasRestartedMonitor, type MonitorHistory, queryMonitorHistory } from '../pacemaker/lost-monitors.ts';
-import { cibIdentity } from '../pacemaker/membership.ts';
+import { readCibFingerprint } from '../pacemaker/membership.ts';
 import { clearResources } from '../permissions/pacemaker.ts';
 import type { LastRun, Task } from '../state/task.ts';
 
@@ -23,7 +23,7 @@ const TIMEOUT_MS = 5_000;
 const UNBLOCK_INTERVAL_MS = 600_000;
 
 /** Makes Pacemaker retry stopped fence devices and blocked agents, and restart lost monitors. */
-export class CleanupTask implements Task {
+export class PacemakerCleanupTask implements Task {
   readonly name = 'pacemaker-cleanup';
   readonly waitsFirst = true;
   readonly #env: Env;
@@ -41,18 +41,18 @@ export class CleanupTask implements Task {
 
   constructor(env: Env) {
     this.#env = env;
-    this.#cib = cibIdentity(env);
+    this.#cib = readCibFingerprint(env);
   }
 
   isDue({ sinceStartMs }: LastRun): boolean {
-    const hasCibChanged = cibIdentity(this.#env) !== this.#cib;
+    const hasCibChanged = readCibFingerprint(this.#env) !== this.#cib;
     return sinceStartMs >= (hasCibChanged ? INTERVAL_MS.afterChange : INTERVAL_MS.normal);
   }
 
   async run(): Promise<boolean> {
     const env = this.#env;
-    this.#cib = cibIdentity(env);
-    const placement = isInPacemaker(env) ? await queryPlacement(env, TIMEOUT_MS) : undefined;
+    this.#cib = readCibFingerprint(env);
+    const placement = isGanetiManagedByPacemaker(env) ? await queryPlacement(env, TIMEOUT_MS) : undefined;
     if (placement === undefined) return false;
 
     const blocked = placement.instances.filter(

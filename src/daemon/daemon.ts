@@ -3,30 +3,35 @@
 import { isDeepStrictEqual } from 'node:util';
 import { askPeers } from '../cluster/peers.ts';
 import { readSetting } from '../cluster/rules/setting-tags.ts';
-import { majorityMaster } from '../cluster/rules/votes.ts';
+import { findMajorityMaster } from '../cluster/rules/votes.ts';
 import { identifyMaster } from '../cluster/self.ts';
 import type { Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { messageOf, stackOf } from '../env/format.ts';
+import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import { EVENT_LOG_FILE, MAINTD_PID_FILE } from '../env/paths.ts';
-import { ownerLine, readText } from '../env/process.ts';
-import { JOB_MARK } from '../ganeti/conditions.ts';
+import { formatProcessIdentity, readText } from '../env/process.ts';
+import { MAINTD_JOB_MARK } from '../ganeti/conditions.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
-import { GANETI_CONFIG, readClusterTags, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
-import { type SharedStatus, shareClusterView } from '../health/observe.ts';
+import { GANETI_CONFIG_FILE, readClusterTags, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
+import { createStatusCache, type StatusCache } from '../health/observe.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
 import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
-import { type MaintdView, viewOf } from '../monitoring/daemon-view.ts';
-import { pendingJobs } from '../nodes/rules/jobs.ts';
-import { ringIdentity } from '../pacemaker/membership.ts';
+import { type MaintdView, toMaintdView } from '../monitoring/daemon-view.ts';
+import { listPendingJobs } from '../nodes/rules/jobs.ts';
+import { readRingFingerprint } from '../pacemaker/membership.ts';
 import { MAX_SITUATION_AGE_MS } from '../permissions/rules/conditions.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem, type Problem } from '../problems/problem.ts';
 import { type PassRefusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
-import { hasLastingExport } from '../repair/rules/blocking-jobs.ts';
-import { type FaultSummary, hasWaitingFailovers, nextPassIn, summarizePass } from '../repair/summary.ts';
+import { hasUninterruptibleExport } from '../repair/rules/blocking-jobs.ts';
+import {
+  computeNextPassDelayMs,
+  type FaultSummary,
+  hasWaitingFailovers,
+  summarizePass,
+} from '../repair/summary.ts';
+import { writeDaemonHeartbeat } from '../state/daemon-progress.ts';
 import { readEntriesForPass } from '../state/event-log.ts';
-import { promiseProgress } from '../state/progress.ts';
 import { NO_REPAIRS, type RepairState, writeRepairState } from '../state/repair-state.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 import { createTasks, type DaemonTasks } from './tasks.ts';
@@ -57,7 +62,7 @@ interface DaemonOptions {
   /** Receives what the daemon shows over HTTP, after each pass. */
   readonly publish?: (view: MaintdView) => void;
   /** The cluster status that the tasks share with the HTTP server. */
-  readonly view?: SharedStatus;
+  readonly view?: StatusCache;
 }
 
 /**
@@ -92,8 +97,8 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
   }
 
   // Set the progress deadline before the PID file, because the monitor replaces a daemon that has none.
-  const owner = ownerLine(env);
-  promiseProgress(env, owner, PROGRESS_MS.pass);
+  const owner = formatProcessIdentity(env);
+  writeDaemonHeartbeat(env, owner, PROGRESS_MS.pass);
 
   // The PID file needs no lock. Two daemons would do no harm, since only one pass runs at a time.
   const written = env.files.write(MAINTD_PID_FILE, owner);
@@ -102,7 +107,7 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
     return EXIT_FAILURE;
   }
 
-  const code = await workWhileMaster({ ...env, jobMark: JOB_MARK }, owner, options);
+  const code = await workWhileMaster({ ...env, jobMark: MAINTD_JOB_MARK }, owner, options);
   const why = code === 0 ? 'it was stopped' : 'this node is not master';
   env.log('info', `the maintenance daemon ends: ${why}`);
   return code;
@@ -121,7 +126,7 @@ async function isConfirmedByVote(env: Env): Promise<boolean> {
 
     const { masterNode, nodeList } = ssconf;
     const peers = await askPeers(env, ssconf, [{ ask: 'noded', nodes: nodeList }]);
-    if (majorityMaster(peers, nodeList) === masterNode) return true;
+    if (findMajorityMaster(peers, nodeList) === masterNode) return true;
   }
   return false;
 }
@@ -130,7 +135,7 @@ async function isConfirmedByVote(env: Env): Promise<boolean> {
 async function workWhileMaster(env: Env, owner: string, options: DaemonOptions): Promise<number> {
   const { clock } = env;
   let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
-  const tasks = createTasks(env, options.view ?? shareClusterView(env));
+  const tasks = createTasks(env, options.view ?? createStatusCache(env));
   const { runner } = tasks;
 
   for (;;) {
@@ -138,7 +143,7 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
     const markers = readChangeMarkers(env, tasks);
     if (!ownsPidFile(env, owner)) return 0;
 
-    promiseProgress(env, owner, PROGRESS_MS.pass);
+    writeDaemonHeartbeat(env, owner, PROGRESS_MS.pass);
     const isMaster = await isThisNodeMaster(env);
     if (!isMaster) return EXIT_NOT_MASTER;
 
@@ -146,17 +151,17 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
     const { pass, problems, state: newState } = await runMaintdPass(env, state, tasks);
     logNewReasons(env, state, newState);
     state = newState;
-    options.publish?.(viewOf(env, state, pass));
+    options.publish?.(toMaintdView(env, state, pass));
 
     // Waiting for nodes takes no CPU time, so it earns no rest, which would delay the failovers of a dead
     // node.
-    const waitedMs = (pass?.observation.waitedMs ?? 0) + (pass?.reconciled.tookMs ?? 0);
+    const waitedMs = (pass?.instancesSnapshot.waitedMs ?? 0) + (pass?.reconciled.tookMs ?? 0);
     const tookMs = clock.monotonic() - beganMs - waitedMs;
     env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
 
     // After the rest, the next pass begins when something changes or its time has come.
     const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
-    const nextPassMs = restEndMs + nextPassIn(state, pass);
+    const nextPassMs = restEndMs + computeNextPassDelayMs(state, pass);
     const isPassDue = (): boolean =>
       clock.monotonic() >= nextPassMs ||
       !isDeepStrictEqual(problems, runner.listProblems()) ||
@@ -180,7 +185,7 @@ async function runTasksWhile(isResting: () => boolean, context: RestContext): Pr
 
   do {
     if (clock.monotonic() >= renewMs) {
-      promiseProgress(env, owner, PROGRESS_MS.idle);
+      writeDaemonHeartbeat(env, owner, PROGRESS_MS.idle);
       writeRepairState(env, owner, { ...state, taskSuccesses: runner.successes });
       renewMs = clock.monotonic() + PROGRESS_MS.idle / 3;
     }
@@ -222,7 +227,7 @@ async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): P
       : summarizePass(last, outcome, atMs, faultsWithProblems);
 
   const pass = outcome.value;
-  const answers = [...(pass?.observation.answers ?? [])];
+  const answers = [...(pass?.instancesSnapshot.answers ?? [])];
   const dead = answers.filter(([, answer]) => answer.kind === 'dead').map(([node]) => node);
   return { state: { ...summary, dead, balancing: tasks.balancing.status }, pass, problems };
 }
@@ -248,8 +253,8 @@ async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): 
     repairs = await runRepairPass({
       env,
       trigger: 'maintd',
-      unattended: true,
-      offlining: readOfflineJobs(env),
+      isUnattended: true,
+      offlineJobs: readOfflineJobs(env),
       reachability: tasks.instances,
     });
     if (repairs.kind === 'refused') return { outcome: repairs };
@@ -257,8 +262,8 @@ async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): 
     const faults = await reactToFaults(env, repairs.value, tasks.faults, last.incidents);
     return { outcome: repairs, faults };
   } catch (error) {
-    env.log('error', `GNH011 the repair pass failed: ${stackOf(error)}`);
-    const text = `The repair pass fails (${messageOf(error)}), so no instance is repaired.`;
+    env.log('error', `GNH011 the repair pass failed: ${errorStackOf(error)}`);
+    const text = `The repair pass fails (${errorMessageOf(error)}), so no instance is repaired.`;
     return { outcome: { kind: 'refused', code: Reason.internalError, text }, repairs };
   }
 }
@@ -275,7 +280,7 @@ function logNewReasons(env: Env, last: RepairState, state: RepairState): void {
 
 /** Returns the unfinished jobs with which this host marks nodes offline, by node. */
 function readOfflineJobs(env: Env): ReadonlyMap<string, number> {
-  const jobs = pendingJobs(readEntriesForPass(env)).filter(({ what }) => what === 'offline');
+  const jobs = listPendingJobs(readEntriesForPass(env)).filter(({ what }) => what === 'offline');
   return new Map(jobs.map(({ node, job }) => [node, job]));
 }
 
@@ -298,12 +303,12 @@ function readChangeMarkers(env: Env, { runner, instances }: DaemonTasks): Change
   const files = [...['master_node', 'master_ip', 'cluster_tags'].map(ssconfPath), EVENT_LOG_FILE];
 
   return {
-    ofFailovers: { config: env.files.stat(GANETI_CONFIG), instanceChanges: instances.changes },
+    ofFailovers: { config: env.files.stat(GANETI_CONFIG_FILE), instanceChanges: instances.changes },
     others: {
       files: files.map((file) => env.files.stat(file)),
-      ring: ringIdentity(env),
+      ring: readRingFingerprint(env),
       taskChanges: runner.changes - instances.changes,
-      hasLastingExport: running.length > 0 && hasLastingExport(running, readClusterTags(env.files)),
+      hasLastingExport: running.length > 0 && hasUninterruptibleExport(running, readClusterTags(env.files)),
       killedJobs: listKilledJobs(env),
     },
   };

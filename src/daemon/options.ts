@@ -3,10 +3,10 @@
 import { Command } from 'commander';
 import { listIgnoredTags, readSetting } from '../cluster/rules/setting-tags.ts';
 import type { Env } from '../env/env.ts';
-import type { HttpPlace } from '../env/http-server.ts';
+import type { ListenAddress } from '../env/http-server.ts';
 
 /** The parsed options of `ganeti-maintd`. */
-export interface MaintenanceOptions {
+export interface MaintdOptions {
   readonly foreground?: true;
   readonly debug?: true;
   readonly port?: number;
@@ -31,11 +31,11 @@ export async function lookUpPort({ run }: Pick<Env, 'run'>): Promise<number> {
 }
 
 /** Returns the address and port of the HTTP server, or undefined if it is off. Options override settings. */
-export function chooseHttpPlace(
+export function chooseListenAddress(
   tags: readonly string[],
-  options: Pick<MaintenanceOptions, 'bind' | 'port'>,
-  defaults: HttpPlace,
-): HttpPlace | undefined {
+  options: Pick<MaintdOptions, 'bind' | 'port'>,
+  defaults: ListenAddress,
+): ListenAddress | undefined {
   const host = options.bind ?? readSetting(tags, 'web.address') ?? defaults.host;
   const port = options.port ?? readSetting(tags, 'web.port') ?? defaults.port;
 
@@ -45,7 +45,7 @@ export function chooseHttpPlace(
 }
 
 /** Describes the command line of the maintenance daemon, for its help and its man page. */
-export function describeMaintenanceDaemon(): Command {
+export function createMaintdCommand(): Command {
   return new Command('ganeti-maintd')
     .description('repairs instances and empties failing nodes, as long as this node is the Ganeti master')
     .option('-f, --foreground', 'do not run in the background, and log to standard error')

@@ -10,7 +10,7 @@ import type { LastRun, Task } from '../state/task.ts';
 const INTERVAL_MS = 30_000;
 
 /** Reports a stalled job queue. A job that never starts changes nothing else that the daemon would notice. */
-export class QueueTask implements Task {
+export class StalledQueueTask implements Task {
   readonly name = 'job-queue';
   readonly waitsFirst = true;
   problems: readonly Problem[] = [];

@@ -1,11 +1,11 @@
 // Runs the tasks of the maintenance daemon.
 
 import type { Env } from '../env/env.ts';
-import { messageOf, stackOf } from '../env/format.ts';
+import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
-import { noteProblem } from '../state/problems.ts';
+import { publishOneTimeProblem } from '../state/problems.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 
 /**
@@ -126,7 +126,7 @@ export class TaskRunner<Pass> {
 
       const limitMinutes = (task.limitMs ?? RUN_LIMIT_MS) / 60_000;
       const text = `The task "${task.name}" of ganeti-maintd has not ended within ${limitMinutes} minutes.`;
-      noteProblem(this.#env, {
+      publishOneTimeProblem(this.#env, {
         code: Reason.internalError,
         topic: task.name,
         isPublic: true,
@@ -147,9 +147,9 @@ export class TaskRunner<Pass> {
   }
 
   #logError({ name }: Task<Pass>, error: unknown): void {
-    if (this.#errors.get(name) !== messageOf(error)) {
-      this.#env.log('error', `GNH011 the task "${name}" failed: ${stackOf(error)}`);
+    if (this.#errors.get(name) !== errorMessageOf(error)) {
+      this.#env.log('error', `GNH011 the task "${name}" failed: ${errorStackOf(error)}`);
     }
-    this.#errors.set(name, messageOf(error));
+    this.#errors.set(name, errorMessageOf(error));
   }
 }

@@ -3,7 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { readText } from '../env/process.ts';
-import { isInPacemaker } from '../pacemaker/cib.ts';
+import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
 import { endPause, writePause } from '../permissions/stored-overrides.ts';
 import type { Task } from '../state/task.ts';
 
@@ -23,7 +23,7 @@ const PAUSE_MS = 300_000;
 const RENEW_MS = 60_000;
 
 /** Keeps a pause while `gnt-cluster upgrade` stops Ganeti's daemons and rewrites its configuration. */
-export class UpgradeTask implements Task {
+export class UpgradePauseTask implements Task {
   readonly name = 'upgrade-pause';
   readonly #env: Env;
   /** The monotonic time at which the pause is renewed, or undefined while this daemon keeps none. */
@@ -38,7 +38,7 @@ export class UpgradeTask implements Task {
     const isDue = isUpgradeRunning(env)
       ? env.clock.monotonic() >= (this.#renewMs ?? 0)
       : this.#renewMs !== undefined;
-    return isDue && isInPacemaker(env);
+    return isDue && isGanetiManagedByPacemaker(env);
   }
 
   async run(): Promise<boolean> {

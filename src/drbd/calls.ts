@@ -2,16 +2,16 @@
 // that one process can answer many.
 
 import type { Env } from '../env/env.ts';
-import { listSome } from '../env/format.ts';
+import { formatTruncatedList } from '../env/format.ts';
 import { DRBD_CALLS_DIR } from '../env/paths.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
 import { publishProblems, withdrawProblems } from '../state/problems.ts';
-import type { OwnDevice, Verdict } from './rules/node.ts';
+import type { FencePeerVerdict, LocalDevice } from './rules/node.ts';
 
 /** A call of the fence-peer handler that waits for its answer, represented by the file `MINOR.PID.call`. */
-export interface Call {
+export interface HandlerCall {
   readonly minor: number;
   readonly path: string;
   readonly ageMs: number;
@@ -21,8 +21,8 @@ export interface Call {
  * Returns the pending calls, and removes the files of handlers that were killed.
  * The device of a killed handler has to be resumed with `drbdsetup resume-io`.
  */
-export function listCalls({ files, host, clock }: Env): readonly Call[] {
-  const calls: Call[] = [];
+export function listHandlerCalls({ files, host, clock }: Env): readonly HandlerCall[] {
+  const calls: HandlerCall[] = [];
 
   for (const name of files.list(DRBD_CALLS_DIR)) {
     const [, minor, pid, state] = /^(\d+)\.(\d+)\.(\w+)$/.exec(name) ?? [];
@@ -42,7 +42,7 @@ export function listCalls({ files, host, clock }: Env): readonly Call[] {
 }
 
 /** Answers a call by renaming its file to `MINOR.PID.allow` or `MINOR.PID.refuse`, which ends the handler. */
-export function answerCall({ files }: Env, { path }: Call, answer: 'allow' | 'refuse'): void {
+export function answerHandlerCall({ files }: Env, { path }: HandlerCall, answer: 'allow' | 'refuse'): void {
   files.rename(path, path.replace(/call$/, answer));
 }
 
@@ -52,7 +52,7 @@ const LINKS_DIR = '/var/run/ganeti/instance-disks';
  * Returns the instance that uses a DRBD device, from the link `INSTANCE:INDEX` that Ganeti creates for each
  * disk of a guest (lib/backend.py, _SymlinkBlockDev).
  */
-export function findInstance({ files }: Env, minor: number): string | undefined {
+export function findInstanceOfDevice({ files }: Env, minor: number): string | undefined {
   const link = files
     .list(LINKS_DIR)
     .find((name) => files.readLink(`${LINKS_DIR}/${name}`) === `/dev/drbd${minor}`);
@@ -71,7 +71,10 @@ interface SuspendedDevice {
 /**
  * Reports the devices whose I/O stays suspended. `gnt-ha status` on this node shows them even without quorum.
  */
-export function publishSuspended(env: Env, verdicts: ReadonlyMap<Pick<OwnDevice, 'minor'>, Verdict>): void {
+export function publishSuspendedDevices(
+  env: Env,
+  verdicts: ReadonlyMap<Pick<LocalDevice, 'minor'>, FencePeerVerdict>,
+): void {
   const suspended: SuspendedDevice[] = [];
   for (const [{ minor }, verdict] of verdicts) {
     if (verdict.kind === 'wait') suspended.push({ minor, ...verdict });
@@ -88,13 +91,15 @@ export function publishSuspended(env: Env, verdicts: ReadonlyMap<Pick<OwnDevice,
 }
 
 function describeSuspension(env: Env, because: string, devices: readonly SuspendedDevice[]): Problem {
-  const instances = [...new Set(devices.map(({ minor }) => findInstance(env, minor) ?? `drbd${minor}`))];
+  const instances = [
+    ...new Set(devices.map(({ minor }) => findInstanceOfDevice(env, minor) ?? `drbd${minor}`)),
+  ];
 
   return {
     code: Reason.ioSuspended,
     topic: because,
     instances,
-    text: `DRBD has suspended the I/O of ${listSome(instances)}: the mirror is broken, and ${because}`,
+    text: `DRBD has suspended the I/O of ${formatTruncatedList(instances)}: the mirror is broken, and ${because}`,
     remedy: adviseOnSuspension(env, devices),
   };
 }

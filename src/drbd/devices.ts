@@ -3,25 +3,29 @@
 import { failure, type Result } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { DRBD_WITNESS, PACEMAKER_STOPPING } from '../env/paths.ts';
+import { DRBD_CONNECTION_HISTORY_FILE, PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { disconnectPeer } from '../permissions/drbd.ts';
-import { assessMode } from '../permissions/guard.ts';
+import { assessSituationFromTags } from '../permissions/guard.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
+import {
+  type ConnectionHistories,
+  markConnectionsLost,
+  updateConnectionHistories,
+} from './rules/connection-history.ts';
 import {
   type Device,
   type DeviceSettings,
-  hasPeer,
+  hasPeerAddress,
   isConnected,
   parseDevices,
   parseSettings,
 } from './rules/device.ts';
-import { endWitnesses, updateWitnesses, type Witnesses } from './rules/witness.ts';
 
 const TIMEOUT_MS = 5_000;
 
 /** The maximum number of devices for which `drbdsetup` or `drbdmeta` runs at the same time. */
-export const DEVICES_AT_ONCE = 8;
+export const MAX_PARALLEL_DEVICES = 8;
 
 /**
  * Returns the devices in /proc/drbd, or undefined if the kernel module is not loaded.
@@ -56,8 +60,11 @@ export async function queryDevices(env: Env): Promise<Result<readonly Configured
 }
 
 /** Returns the stored connection history of each device since this node booted. */
-export function readWitnesses(env: Env): Witnesses {
-  return readStateFile<{ minors: Witnesses }>(env, DRBD_WITNESS, { minors: isObject })?.minors ?? {};
+export function readConnectionHistories(env: Env): ConnectionHistories {
+  return (
+    readStateFile<{ minors: ConnectionHistories }>(env, DRBD_CONNECTION_HISTORY_FILE, { minors: isObject })
+      ?.minors ?? {}
+  );
 }
 
 /**
@@ -65,16 +72,20 @@ export function readWitnesses(env: Env): Witnesses {
  *
  * @param fenced The minors whose peers have just been fenced.
  */
-export function noteConnections(env: Env, devices: readonly Device[], fenced: readonly number[] = []): void {
-  const isMonitored = env.files.stat(PACEMAKER_STOPPING).kind !== 'file';
+export function saveConnectionHistories(
+  env: Env,
+  devices: readonly Device[],
+  fenced: readonly number[] = [],
+): void {
+  const isMonitored = env.files.stat(PACEMAKER_STOPPING_FILE).kind !== 'file';
   if (devices.length === 0 && isMonitored) return;
 
-  const updated = updateWitnesses(readWitnesses(env), devices, fenced, env.clock.now());
-  const minors = isMonitored ? updated : endWitnesses(updated);
+  const updated = updateConnectionHistories(readConnectionHistories(env), devices, fenced, env.clock.now());
+  const minors = isMonitored ? updated : markConnectionsLost(updated);
 
   // A stale history could show a lost connection as intact, so no file is better than the old one.
-  const written = env.files.write(DRBD_WITNESS, `${JSON.stringify({ minors })}\n`);
-  if (written.kind === 'failed') env.files.remove(DRBD_WITNESS);
+  const written = env.files.write(DRBD_CONNECTION_HISTORY_FILE, `${JSON.stringify({ minors })}\n`);
+  if (written.kind === 'failed') env.files.remove(DRBD_CONNECTION_HISTORY_FILE);
 }
 
 /**
@@ -84,7 +95,7 @@ export function noteConnections(env: Env, devices: readonly Device[], fenced: re
  *
  * @param addresses The secondary IP addresses of the fenced nodes.
  */
-export async function disconnectFenced(env: Env, addresses: readonly string[]): Promise<void> {
+export async function disconnectFencedPeers(env: Env, addresses: readonly string[]): Promise<void> {
   if (addresses.length === 0 || readDevices(env)?.some(isConnected) !== true) return;
 
   const queried = await queryDevices(env);
@@ -94,12 +105,12 @@ export async function disconnectFenced(env: Env, addresses: readonly string[]): 
   }
 
   const stale = queried.value.filter(
-    (device) => isConnected(device) && addresses.some((address) => hasPeer(device, address)),
+    (device) => isConnected(device) && addresses.some((address) => hasPeerAddress(device, address)),
   );
   const staleMinors = stale.map(({ minor }) => minor);
-  noteConnections(env, queried.value, staleMinors);
+  saveConnectionHistories(env, queried.value, staleMinors);
 
-  const situation = assessMode(env);
+  const situation = assessSituationFromTags(env);
   const links = stale.map(({ link }) => link).filter((link) => link !== undefined);
-  await mapLimited(links, DEVICES_AT_ONCE, (link) => disconnectPeer(env, situation, link));
+  await mapLimited(links, MAX_PARALLEL_DEVICES, (link) => disconnectPeer(env, situation, link));
 }

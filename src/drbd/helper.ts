@@ -3,9 +3,9 @@
 import { type Attempt, DONE } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { DRBD_HELPER } from '../env/paths.ts';
+import { DRBD_HELPER_PATH } from '../env/paths.ts';
 import { adjustDevice, type DeviceAdjustment, setHelperParameter } from '../permissions/drbd.ts';
-import { type ConfiguredDrbdDevice, DEVICES_AT_ONCE } from './devices.ts';
+import { type ConfiguredDrbdDevice, MAX_PARALLEL_DEVICES } from './devices.ts';
 import { FENCING_POLICY } from './rules/device.ts';
 
 const HELPER_PARAMETER_FILE = '/sys/module/drbd/parameters/usermode_helper';
@@ -19,11 +19,11 @@ const HELPER_PARAMETER_FILE = '/sys/module/drbd/parameters/usermode_helper';
 const MODPROBE_FILE = '/etc/modprobe.d/zz-ganeti-ha.conf';
 
 /** Ganeti's default usermode helper, which does nothing. */
-export const NO_HELPER = '/bin/true';
+export const NO_OP_HELPER_PATH = '/bin/true';
 
 /** Whether our helper script can call `path`: it needs no shell quoting, and is not our helper itself. */
-export function isPlainPath(path: string): boolean {
-  return /^\/[\w./+-]+$/.test(path) && path !== DRBD_HELPER;
+export function isValidSiteHelper(path: string): boolean {
+  return /^\/[\w./+-]+$/.test(path) && path !== DRBD_HELPER_PATH;
 }
 
 /**
@@ -55,7 +55,7 @@ export function readKernelHelper({ files }: Pick<Env, 'files'>): string | undefi
  * Returns the site's own helper, to which ours forwards each event, or undefined if ours is not installed.
  */
 export function readSiteHelper({ files }: Pick<Env, 'files'>): string | undefined {
-  return /^site=(.+)$/m.exec(files.read(DRBD_HELPER).value ?? '')?.[1];
+  return /^site=(.+)$/m.exec(files.read(DRBD_HELPER_PATH).value ?? '')?.[1];
 }
 
 async function setKernelHelper(env: Env, path: string): Promise<Attempt> {
@@ -72,8 +72,12 @@ export async function enableHandler(
   devices: readonly ConfiguredDrbdDevice[],
 ): Promise<Attempt> {
   const files = [
-    { path: DRBD_HELPER, text: formatHelper(isPlainPath(siteHelper) ? siteHelper : NO_HELPER), mode: 0o755 },
-    { path: MODPROBE_FILE, text: `options drbd usermode_helper=${DRBD_HELPER}\n`, mode: 0o644 },
+    {
+      path: DRBD_HELPER_PATH,
+      text: formatHelper(isValidSiteHelper(siteHelper) ? siteHelper : NO_OP_HELPER_PATH),
+      mode: 0o755,
+    },
+    { path: MODPROBE_FILE, text: `options drbd usermode_helper=${DRBD_HELPER_PATH}\n`, mode: 0o644 },
   ];
   for (const { path, text, mode } of files) {
     if (env.files.read(path).value === text) continue;
@@ -83,7 +87,7 @@ export async function enableHandler(
   }
 
   // Set the helper before the policy: with the policy and another helper, I/O would stay suspended.
-  const switched = await setKernelHelper(env, DRBD_HELPER);
+  const switched = await setKernelHelper(env, DRBD_HELPER_PATH);
   if (switched.kind === 'failed') return switched;
 
   const withoutPolicy = devices.filter(({ hasPolicy, volume }) => !hasPolicy && volume !== undefined);
@@ -105,7 +109,7 @@ export async function disableHandler(env: Env, devices: readonly ConfiguredDrbdD
     // Resume every device, because it may have lost its peer after its state was read.
     () => runOnEach(env, withPolicy, (minor) => ['resume-io', minor]),
     () => setKernelHelper(env, siteHelper),
-    () => env.files.remove(DRBD_HELPER),
+    () => env.files.remove(DRBD_HELPER_PATH),
   ];
 
   for (const step of steps) {
@@ -124,7 +128,7 @@ async function runOnEach(
   devices: readonly ConfiguredDrbdDevice[],
   toArgs: (minor: string) => DeviceAdjustment,
 ): Promise<Attempt> {
-  const attempts = await mapLimited(devices, DEVICES_AT_ONCE, ({ minor }) =>
+  const attempts = await mapLimited(devices, MAX_PARALLEL_DEVICES, ({ minor }) =>
     adjustDevice(env, ...toArgs(String(minor))),
   );
   return attempts.find(({ kind }) => kind === 'failed') ?? DONE;

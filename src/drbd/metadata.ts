@@ -4,12 +4,12 @@
 import type * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import type { COPIES } from '../ganeti/guests-hook.ts';
-import { onOrder } from '../permissions/orders.ts';
-import { DEVICES_AT_ONCE, readDevices } from './devices.ts';
+import type { DRBD_COPIES_SCHEMA } from '../ganeti/guests-hook.ts';
+import { orderedByMaster } from '../permissions/orders.ts';
+import { MAX_PARALLEL_DEVICES, readDevices } from './devices.ts';
 import { type Device, isConnected } from './rules/device.ts';
 
-type MetaDisk = v.InferOutput<typeof COPIES>[number];
+type MetaDisk = v.InferOutput<typeof DRBD_COPIES_SCHEMA>[number];
 
 const TIMEOUT_MS = 3_000;
 
@@ -40,7 +40,7 @@ export async function inspectCopies(
   env: Env,
   copies: readonly MetaDisk[],
 ): Promise<{ incomplete: number[]; outdated: number[] }> {
-  const states = await mapLimited(copies, DEVICES_AT_ONCE, (copy) => readDiskState(env, copy));
+  const states = await mapLimited(copies, MAX_PARALLEL_DEVICES, (copy) => readDiskState(env, copy));
   const listMinorsIn = (state: string): number[] =>
     copies.filter((_, index) => states[index]?.disk === state).map(({ minor }) => minor);
 
@@ -53,26 +53,26 @@ export async function inspectCopies(
  *
  * A secondary that disconnects cleanly marks itself as outdated, and Ganeti has no option to promote it.
  */
-export async function acceptOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
-  await mapLimited(copies, DEVICES_AT_ONCE, async (copy) => {
+export async function acceptOutdatedCopies(env: Env, copies: readonly MetaDisk[]): Promise<void> {
+  await mapLimited(copies, MAX_PARALLEL_DEVICES, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
     if (disk !== 'Outdated' || (device !== undefined && isConnected(device))) return;
 
-    if (device !== undefined) await onOrder.runDrbdsetup(env, ['down', `resource${copy.minor}`]);
-    await onOrder.runDrbdmeta(env, toDrbdmetaArgs(copy, 'set-gi', '::::1:1'));
+    if (device !== undefined) await orderedByMaster.runDrbdsetup(env, ['down', `resource${copy.minor}`]);
+    await orderedByMaster.runDrbdmeta(env, toDrbdmetaArgs(copy, 'set-gi', '::::1:1'));
   });
 }
 
 /** Marks copies as outdated, so that DRBD refuses to promote them. Skips those in use or connected. */
-export async function markOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
-  await mapLimited(copies, DEVICES_AT_ONCE, async (copy) => {
+export async function markCopiesOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
+  await mapLimited(copies, MAX_PARALLEL_DEVICES, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
     const isIdleSecondary = device?.role === 'Secondary' && !isConnected(device);
 
     if (disk === undefined) {
-      await onOrder.runDrbdmeta(env, toDrbdmetaArgs(copy, 'outdate'));
+      await orderedByMaster.runDrbdmeta(env, toDrbdmetaArgs(copy, 'outdate'));
     } else if (disk === 'UpToDate' && isIdleSecondary) {
-      await onOrder.runDrbdsetup(env, ['outdate', String(copy.minor)]);
+      await orderedByMaster.runDrbdsetup(env, ['outdate', String(copy.minor)]);
     }
   });
 }

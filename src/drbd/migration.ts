@@ -2,11 +2,11 @@
 
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
-import { askQemu, readQemuPid } from '../ganeti/qmp.ts';
+import { queryQemuState, readQemuPid } from '../ganeti/qmp.ts';
 import { readSsconfLines } from '../ganeti/ssconf.ts';
 import { closeMigrationSocket } from '../permissions/drbd.ts';
-import { type Call, findInstance } from './calls.ts';
-import type { OwnDevice } from './rules/node.ts';
+import { findInstanceOfDevice, type HandlerCall } from './calls.ts';
+import type { LocalDevice } from './rules/node.ts';
 
 /** The head start of the end that runs the guest. The two ends notice a lost link less than this apart. */
 const TURN_MS = 15_000;
@@ -15,7 +15,7 @@ const DEFAULT_MIGRATION_PORT = '8102';
 
 const TIMEOUT_MS = 5_000;
 
-function isMigrating({ allowsTwoPrimaries, role }: OwnDevice): boolean {
+function isMigrating({ allowsTwoPrimaries, role }: LocalDevice): boolean {
   return allowsTwoPrimaries && role === 'Primary';
 }
 
@@ -23,18 +23,22 @@ function isMigrating({ allowsTwoPrimaries, role }: OwnDevice): boolean {
  * Whether a device must wait, so that the other end of a migration can store its record first.
  * A record from the end without the guest would keep the guest suspended. Drill: `drbd-suspension`.
  */
-export async function mustYield(env: Env, device: OwnDevice, call: Call | undefined): Promise<boolean> {
+export async function mustYieldToMigrationPeer(
+  env: Env,
+  device: LocalDevice,
+  call: HandlerCall | undefined,
+): Promise<boolean> {
   if (call === undefined || call.ageMs >= 2 * TURN_MS) return false;
 
   // Ganeti demotes the target when it aborts a migration. The target's call is then not about a promotion.
   if (device.role === 'Secondary') return device.isSuspended;
   if (!isMigrating(device)) return false;
 
-  const instance = findInstance(env, device.minor);
+  const instance = findInstanceOfDevice(env, device.minor);
   if (instance === undefined) return true;
 
   // A QEMU that does not answer waits only one turn: it is probably stuck in the migration's final flush.
-  const status = (await askQemu(env, instance))?.status;
+  const status = (await queryQemuState(env, instance))?.status;
   if (status === undefined) return call.ageMs < TURN_MS || readQemuPid(env, instance) === undefined;
 
   return status === 'inmigrate' || status === 'postmigrate';
@@ -45,10 +49,10 @@ export async function mustYield(env: Env, device: OwnDevice, call: Call | undefi
  * The sockets are closed, because a QEMU that waits for a suspended disk does not answer `migrate_cancel`.
  * Drill: `drbd-suspension`.
  */
-export async function endTransfer(env: Env, device: OwnDevice): Promise<void> {
+export async function abortMigrationOfDevice(env: Env, device: LocalDevice): Promise<void> {
   if (!isMigrating(device)) return;
 
-  const instance = findInstance(env, device.minor);
+  const instance = findInstanceOfDevice(env, device.minor);
   const pid = instance === undefined ? undefined : readQemuPid(env, instance);
   if (pid === undefined) return;
 

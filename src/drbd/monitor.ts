@@ -1,10 +1,10 @@
 // The DRBD part of the node agent's monitor, which starts no process while nothing changes.
 
 import type { Env } from '../env/env.ts';
-import { stackOf } from '../env/format.ts';
-import { DRBD_SYNCED } from '../env/paths.ts';
-import { cibIdentity, ringIdentity } from '../pacemaker/membership.ts';
-import { noteConnections, readDevices } from './devices.ts';
+import { errorStackOf } from '../env/format.ts';
+import { DRBD_RECORDS_SYNCED_FILE } from '../env/paths.ts';
+import { readCibFingerprint, readRingFingerprint } from '../pacemaker/membership.ts';
+import { readDevices, saveConnectionHistories } from './devices.ts';
 
 /**
  * The time after which the records are synchronized even if nothing seems to have changed.
@@ -20,25 +20,25 @@ export async function watchDrbd(env: Env): Promise<void> {
   try {
     await syncIfChanged(env);
   } catch (error) {
-    env.log('error', `GNH011 internal error while checking the DRBD devices: ${stackOf(error)}`);
+    env.log('error', `GNH011 internal error while checking the DRBD devices: ${errorStackOf(error)}`);
   }
 }
 
 async function syncIfChanged(env: Env): Promise<void> {
   const devices = readDevices(env);
   if (devices === undefined) return;
-  noteConnections(env, devices);
+  saveConnectionHistories(env, devices);
 
   const states = devices.map(({ percent, ...state }) => state);
-  const fingerprint = JSON.stringify([states, cibIdentity(env), ringIdentity(env)]);
-  const last = env.files.read(DRBD_SYNCED);
+  const fingerprint = JSON.stringify([states, readCibFingerprint(env), readRingFingerprint(env)]);
+  const last = env.files.read(DRBD_RECORDS_SYNCED_FILE);
   const isUnchanged = last.kind === 'ok' && last.value === fingerprint;
   if (isUnchanged && Math.abs(env.clock.now() - last.mtimeMs) < REPEAT_MS) return;
 
   const { syncDrbd } = await import('./sync.ts');
   const synced = await syncDrbd(env, 'all');
   if (synced.kind === 'done') {
-    env.files.write(DRBD_SYNCED, fingerprint);
+    env.files.write(DRBD_RECORDS_SYNCED_FILE, fingerprint);
   } else {
     env.log('info', `the DRBD devices are checked again by the next monitor: ${synced.message}`);
   }

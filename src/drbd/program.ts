@@ -2,11 +2,11 @@
 
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { PACEMAKER_STOPPING } from '../env/paths.ts';
+import { PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
 import { isSameNode } from '../ganeti/names.ts';
-import { listCalls } from './calls.ts';
-import { hasMajority } from './rules/authority.ts';
-import { checkAuthority, releaseGuards } from './store.ts';
+import { listHandlerCalls } from './calls.ts';
+import { hasMajority } from './rules/write-quorum.ts';
+import { checkWriteQuorum, releaseGuards } from './store.ts';
 import { switchHandlerOff, syncDrbd } from './sync.ts';
 
 /** Runs the subcommand of `ganeti-drbd` that `task` names. */
@@ -36,10 +36,10 @@ export const ANSWER_RETRY_MS = 1_000;
  */
 async function answerCalls(env: Env): Promise<Attempt> {
   for (;;) {
-    const before = listCalls(env);
+    const before = listHandlerCalls(env);
     const attempt = await syncDrbd(env, 'handler');
 
-    const pendingPaths = listCalls(env).map(({ path }) => path);
+    const pendingPaths = listHandlerCalls(env).map(({ path }) => path);
     const isAnyAnswered = before.some(({ path }) => !pendingPaths.includes(path));
     if (before.length === 0 || isAnyAnswered) return attempt;
 
@@ -53,12 +53,12 @@ async function answerCalls(env: Env): Promise<Attempt> {
  * Scenario: `guests-write-on-while-pacemaker-is-stopped`.
  */
 async function prepareStop(env: Env): Promise<Attempt> {
-  env.files.write(PACEMAKER_STOPPING, '');
+  env.files.write(PACEMAKER_STOPPING_FILE, '');
   const synced = await syncDrbd(env, 'all');
 
   // The other nodes come last: until Pacemaker has announced this stop, their monitors would renew the
   // guards.
-  const writeQuorum = await checkAuthority(env);
+  const writeQuorum = await checkWriteQuorum(env);
   if (writeQuorum.kind !== 'ok') return synced;
 
   const isMajorityLeft = hasMajority(

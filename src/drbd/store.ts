@@ -5,12 +5,12 @@ import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { readProperties } from '../pacemaker/cib.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { corosyncMembers, queryQuorum, ringSequence } from '../pacemaker/membership.ts';
+import { queryCorosyncMembers, queryQuorum, readRingSequence } from '../pacemaker/membership.ts';
 import { deleteProperties, raiseAdminEpoch, setProperties } from '../permissions/records.ts';
-import { readWitnesses } from './devices.ts';
-import { findWhyNoAuthority, hasMajority } from './rules/authority.ts';
-import { type DrbdRecords, guardProperty, parseRecords } from './rules/records.ts';
-import { hasMetPeer } from './rules/witness.ts';
+import { readConnectionHistories } from './devices.ts';
+import { hasConnectedSinceBoot } from './rules/connection-history.ts';
+import { type DrbdRecords, parseRecords, toGuardPropertyName } from './rules/records.ts';
+import { findWhyNoWriteQuorum, hasMajority } from './rules/write-quorum.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
 
@@ -21,13 +21,13 @@ export async function queryRecords(env: Env): Promise<DrbdRecords | undefined> {
 }
 
 /** Pacemaker's cluster state if this partition has write quorum, or else the reason why it has none. */
-export type Authority = Result<ClusterState>;
+export type WriteQuorum = Result<ClusterState>;
 
 /** Checks that this partition has write quorum, so that all later masters will find a record stored now. */
-export async function checkAuthority(env: Env): Promise<Authority> {
+export async function checkWriteQuorum(env: Env): Promise<WriteQuorum> {
   const [quorum, members, answer] = await Promise.all([
     queryQuorum(env, CIB_TIMEOUT_MS),
-    corosyncMembers(env, CIB_TIMEOUT_MS),
+    queryCorosyncMembers(env, CIB_TIMEOUT_MS),
     queryClusterState(env, CIB_TIMEOUT_MS),
   ]);
   if (quorum.kind !== 'ok' || members.kind !== 'ok' || answer.kind !== 'ok') {
@@ -35,7 +35,7 @@ export async function checkAuthority(env: Env): Promise<Authority> {
   }
 
   const state = answer.value;
-  const why = findWhyNoAuthority({ state, hasQuorum: quorum.value, members: members.value });
+  const why = findWhyNoWriteQuorum({ state, hasQuorum: quorum.value, members: members.value });
   return why === undefined ? { kind: 'ok', value: state } : failure(why);
 }
 
@@ -44,7 +44,7 @@ export async function checkAuthority(env: Env): Promise<Authority> {
  * The caller must have checked the write quorum, because a minority should not change its CIB at all.
  * Scenario: `a-record-survives-the-return-of-a-minority-with-more-changes`.
  */
-export async function commit(
+export async function commitProperties(
   env: Env,
   properties: readonly (readonly [name: string, value: string])[],
 ): Promise<Result<DrbdRecords>> {
@@ -53,8 +53,8 @@ export async function commit(
 
   // A write succeeds in a minority too. But Corosync delivers it only in a settled membership, so checking
   // the write quorum afterwards tells which partition has received it.
-  const ring = ringSequence(env);
-  const [writeQuorum, read] = await Promise.all([checkAuthority(env), readProperties(env, CIB_TIMEOUT_MS)]);
+  const ring = readRingSequence(env);
+  const [writeQuorum, read] = await Promise.all([checkWriteQuorum(env), readProperties(env, CIB_TIMEOUT_MS)]);
   if (writeQuorum.kind === 'failed') return writeQuorum;
   if (read.kind !== 'ok') return failure(read.message);
 
@@ -77,12 +77,13 @@ export async function commit(
  * again before it renews its guard. Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
  */
 async function distrustAbsentNodes(env: Env, state: ClusterState, { guards }: DrbdRecords): Promise<Attempt> {
-  const hasAllRecords = hasMajority(state) || hasMetPeer(Object.values(readWitnesses(env)));
+  const hasAllRecords =
+    hasMajority(state) || hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
   if (hasAllRecords) return DONE;
 
   const guarded = [...guards.keys()];
   const absent = guarded.filter((node) => !isOnline(state, node, guarded));
-  return await deleteProperties(env, absent.map(guardProperty), CIB_TIMEOUT_MS);
+  return await deleteProperties(env, absent.map(toGuardPropertyName), CIB_TIMEOUT_MS);
 }
 
 /** Whether Pacemaker shows `node`, which is one of `ganetiNames`, as online and clean. */
@@ -103,16 +104,16 @@ export async function releaseGuards(env: Env, only?: string): Promise<Attempt> {
   const guarded = [...(records?.guards.keys() ?? [])];
   if (guarded.length === 0) return DONE;
 
-  const writeQuorum = await checkAuthority(env);
+  const writeQuorum = await checkWriteQuorum(env);
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
   const names = guarded
     .filter((node) => (only === undefined ? isOnline(writeQuorum.value, node, guarded) : node === only))
-    .map(guardProperty);
+    .map(toGuardPropertyName);
   if (names.length === 0) return DONE;
 
   // Deleting a guard frees its node, so the other nodes must first have stopped relying on it.
-  const announced = await commit(
+  const announced = await commitProperties(
     env,
     names.map((name) => [name, 'releasing']),
   );

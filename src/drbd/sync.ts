@@ -5,69 +5,69 @@ import { findOwnName } from '../cluster/self.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { DRBD_LOCK, PACEMAKER_STOPPING } from '../env/paths.ts';
+import { DRBD_LOCK_FILE, PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { readProperties } from '../pacemaker/cib.ts';
 import { adjustDevice } from '../permissions/drbd.ts';
 import { deleteProperties } from '../permissions/records.ts';
-import { activePauses, parsePause } from '../permissions/rules/overrides.ts';
+import { listActivePauses, parsePause } from '../permissions/rules/overrides.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
-import { answerCall, type Call, listCalls, publishSuspended } from './calls.ts';
+import { answerHandlerCall, type HandlerCall, listHandlerCalls, publishSuspendedDevices } from './calls.ts';
 import {
   type ConfiguredDrbdDevice,
-  DEVICES_AT_ONCE,
-  noteConnections,
+  MAX_PARALLEL_DEVICES,
   queryDevices,
   readDevices,
+  saveConnectionHistories,
 } from './devices.ts';
 import { disableHandler, enableHandler, readSiteHelper } from './helper.ts';
-import { readMemory, recallUnrecorded, remember } from './memory.ts';
-import { endTransfer, mustYield } from './migration.ts';
-import { hasMajority } from './rules/authority.ts';
+import { readLocalDrbdState, recallUnrecordedWrites, updateLocalDrbdState } from './local-state.ts';
+import { abortMigrationOfDevice, mustYieldToMigrationPeer } from './migration.ts';
 import {
+  type AheadSinceByVolume,
   type DrbdNodeFacts,
-  type Duty,
-  decideVerdict,
-  isWaiting,
+  decideFencePeerVerdict,
+  type FencePeerVerdict,
+  findGuardScope,
+  type GuardScope,
+  isAwaitingVerdict,
+  type LocalDevice,
+  listBlockingPeerRecords,
   listDueRecords,
-  listLastingRivals,
   listObsoleteRecords,
   listOwnRecords,
-  listUnrecorded,
-  type OwnDevice,
-  readDuty,
-  type Unrecorded,
-  type Verdict,
+  listUnrecordedWrites,
 } from './rules/node.ts';
 import {
-  aheadProperty,
   type DrbdRecords,
+  findPeerRecord,
   findRecord,
-  findRival,
-  formatAhead,
-  guardProperty,
+  formatAheadRecord,
   NO_RECORDS,
   parseRecords,
+  toAheadPropertyName,
+  toGuardPropertyName,
 } from './rules/records.ts';
+import { hasMajority } from './rules/write-quorum.ts';
 import {
-  type Authority,
   CIB_TIMEOUT_MS,
-  checkAuthority,
-  commit,
+  checkWriteQuorum,
+  commitProperties,
   queryRecords,
   releaseGuards,
+  type WriteQuorum,
 } from './store.ts';
 
 /** What one round has read from DRBD, the CIB and the local state file. */
 interface DrbdSnapshot extends DrbdNodeFacts {
-  readonly calls: readonly Call[];
+  readonly calls: readonly HandlerCall[];
   /** All of Ganeti's devices on this node, including the diskless ones that `devices` leaves out. */
   readonly configured: readonly ConfiguredDrbdDevice[];
-  readonly writeQuorum: Authority;
-  readonly guardScope: Duty;
+  readonly writeQuorum: WriteQuorum;
+  readonly guardScope: GuardScope;
   /** This node's own valid records, as last read from the CIB. */
-  readonly recorded: Unrecorded;
+  readonly recorded: AheadSinceByVolume;
   /** Whether an administrator has chosen availability: by a pause, observe mode, or stopping Pacemaker. */
   readonly isReleased: boolean;
 }
@@ -87,7 +87,7 @@ const LOCK_WAIT_MS = 15_000;
  * @returns A failure if any work is left for the next round.
  */
 export async function syncDrbd(env: Env, scope: SyncScope): Promise<Attempt> {
-  const attempt = await withLock(env, DRBD_LOCK, LOCK_WAIT_MS, () => runRound(env, scope));
+  const attempt = await withLock(env, DRBD_LOCK_FILE, LOCK_WAIT_MS, () => runRound(env, scope));
   return attempt ?? failure('another process still works on the DRBD devices');
 }
 
@@ -97,22 +97,24 @@ async function runRound(env: Env, scope: SyncScope): Promise<Attempt> {
   const snapshot = result.value;
   const { me, devices, records, writeQuorum } = snapshot;
 
-  noteConnections(env, snapshot.configured);
-  remember(env, {
+  saveConnectionHistories(env, snapshot.configured);
+  updateLocalDrbdState(env, {
     duty: snapshot.guardScope,
     unrecorded: snapshot.unrecorded,
     recorded: snapshot.recorded,
-    rivals: listLastingRivals(me, devices, records.ahead),
+    rivals: listBlockingPeerRecords(me, devices, records.ahead),
   });
 
   // Only the agent resumes devices without a call, because one that was just answered may still be suspended.
   // If our handler is not enabled, the site's own handler may be holding the I/O on purpose.
   const mayResume = scope === 'all' && (records.siteHelper ?? readSiteHelper(env)) !== undefined;
-  const waiting = devices.filter((device) => isWaiting(device) && (device.isAsking || mayResume));
+  const waiting = devices.filter(
+    (device) => isAwaitingVerdict(device) && (device.hasPendingCall || mayResume),
+  );
   const answered = await answerDevices(env, snapshot, waiting);
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
-  const obsolete = listObsoleteRecords(snapshot).map(aheadProperty);
+  const obsolete = listObsoleteRecords(snapshot).map(toAheadPropertyName);
   const cleaned = await deleteProperties(env, obsolete, CIB_TIMEOUT_MS);
   const guarded = scope === 'all' ? await syncGuard(env, snapshot) : DONE;
 
@@ -124,12 +126,12 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
   if (ganeti.kind !== 'ok') return failure(`${ganeti.file} is ${ganeti.kind}`);
 
   // List the calls first, so that the device states are at least as recent as the events behind the calls.
-  const calls = listCalls(env);
+  const calls = listHandlerCalls(env);
   const [ownName, queried, cib, writeQuorum] = await Promise.all([
     findOwnName(env, { onNode: undefined }, ganeti.value.nodeList),
     queryDevices(env),
     readProperties(env, CIB_TIMEOUT_MS),
-    checkAuthority(env),
+    checkWriteQuorum(env),
   ]);
   if (ownName.kind !== 'ok') return failure(ownName.text);
   if (queried.kind === 'failed') return queried;
@@ -139,19 +141,25 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
   const devices = listDevicesWithDisk(queried.value, calls);
 
   // While Pacemaker does not answer, the local state file stands in for the CIB.
-  const local = readMemory(env);
+  const local = readLocalDrbdState(env);
   const hasCib = cib.kind === 'ok';
   const records = hasCib
     ? parseRecords(cib.value)
-    : { ...NO_RECORDS, ahead: listLastingRivals(me, devices, local.rivals) };
-  const guardScope = hasCib ? readDuty(records, me) : local.duty;
-  const facts = { me, nowMs, devices, records, unrecorded: recallUnrecorded(local, records, guardScope, me) };
+    : { ...NO_RECORDS, ahead: listBlockingPeerRecords(me, devices, local.rivals) };
+  const guardScope = hasCib ? findGuardScope(records, me) : local.duty;
+  const facts = {
+    me,
+    nowMs,
+    devices,
+    records,
+    unrecorded: recallUnrecordedWrites(local, records, guardScope, me),
+  };
 
   return {
     kind: 'ok',
     value: {
       ...facts,
-      unrecorded: listUnrecorded(facts),
+      unrecorded: listUnrecordedWrites(facts),
       recorded: hasCib ? listOwnRecords(facts) : local.recorded,
       calls,
       configured: queried.value,
@@ -160,21 +168,21 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
       isReleased:
         (hasCib && hasActivePause(cib.value, nowMs)) ||
         isForbiddenByMode(ganeti.value.clusterTags, 'control-drbd') ||
-        env.files.stat(PACEMAKER_STOPPING).kind === 'file',
+        env.files.stat(PACEMAKER_STOPPING_FILE).kind === 'file',
     },
   };
 }
 
 function listDevicesWithDisk(
   configured: readonly ConfiguredDrbdDevice[],
-  calls: readonly Call[],
-): OwnDevice[] {
-  const devices: OwnDevice[] = [];
+  calls: readonly HandlerCall[],
+): LocalDevice[] {
+  const devices: LocalDevice[] = [];
   for (const { volume, ...device } of configured) {
     if (volume === undefined) continue;
 
-    const isAsking = calls.some(({ minor }) => minor === device.minor);
-    devices.push({ ...device, volume, isAsking });
+    const hasPendingCall = calls.some(({ minor }) => minor === device.minor);
+    devices.push({ ...device, volume, hasPendingCall });
   }
   return devices;
 }
@@ -183,7 +191,7 @@ function hasActivePause(properties: Readonly<Record<string, string>>, nowMs: num
   const pauses = Object.entries(properties)
     .map(([name, value]) => parsePause(name, value))
     .filter((pause) => pause !== undefined);
-  return activePauses(pauses, nowMs).length > 0;
+  return listActivePauses(pauses, nowMs).length > 0;
 }
 
 /**
@@ -191,18 +199,22 @@ function hasActivePause(properties: Readonly<Record<string, string>>, nowMs: num
  * Promotions are refused, because they cannot wait, and suspended I/O is reported as a problem.
  */
 function holdDevices(env: Env, because: string): Attempt {
-  const calls = listCalls(env);
+  const calls = listHandlerCalls(env);
   const suspended = readDevices(env)?.filter(({ isSuspended }) => isSuspended) ?? [];
 
   refuseCallsExcept(env, calls, suspended);
-  publishSuspended(env, new Map(suspended.map((device) => [device, { kind: 'wait', because }])));
+  publishSuspendedDevices(env, new Map(suspended.map((device) => [device, { kind: 'wait', because }])));
   return failure(because);
 }
 
-function refuseCallsExcept(env: Env, calls: readonly Call[], devices: readonly { minor: number }[]): void {
+function refuseCallsExcept(
+  env: Env,
+  calls: readonly HandlerCall[],
+  devices: readonly { minor: number }[],
+): void {
   for (const call of calls) {
     const isExcepted = devices.some(({ minor }) => minor === call.minor);
-    if (!isExcepted) answerCall(env, call, 'refuse');
+    if (!isExcepted) answerHandlerCall(env, call, 'refuse');
   }
 }
 
@@ -214,29 +226,29 @@ function refuseCallsExcept(env: Env, calls: readonly Call[], devices: readonly {
 async function answerDevices(
   env: Env,
   snapshot: DrbdSnapshot,
-  waiting: readonly OwnDevice[],
+  waiting: readonly LocalDevice[],
 ): Promise<Attempt> {
   const { me, calls } = snapshot;
 
   // An outdated copy gets no record. A device that yields to its migration peer gets no verdict either.
-  const current = waiting.filter(({ volume }) => findRival(snapshot.records, volume, me) === undefined);
+  const current = waiting.filter(({ volume }) => findPeerRecord(snapshot.records, volume, me) === undefined);
   const yielding = await listYieldingDevices(env, current, calls);
   const toRecord = current.filter((device) => !yielding.includes(device));
   const toAnswer = waiting.filter((device) => !yielding.includes(device));
 
   // Write the records before deciding, so that the decision sees a record that the peer wrote meanwhile.
   const stored = await storeRecords(env, snapshot, toRecord);
-  const facts = { me, records: stored.records, duty: snapshot.guardScope, failure: stored.failure };
-  const verdicts = new Map(toAnswer.map((device) => [device, decideVerdict(device, facts)]));
+  const facts = { me, records: stored.records, guardScope: snapshot.guardScope, failure: stored.failure };
+  const verdicts = new Map(toAnswer.map((device) => [device, decideFencePeerVerdict(device, facts)]));
   const allowed = toRecord.filter((device) => verdicts.get(device)?.kind === 'allow');
   saveOutcomeLocally(env, snapshot, stored, allowed);
 
   // A call for a device that is not waiting is stale: the device has reconnected or is gone.
   refuseCallsExcept(env, calls, waiting);
-  await mapLimited([...verdicts], DEVICES_AT_ONCE, ([device, verdict]) =>
+  await mapLimited([...verdicts], MAX_PARALLEL_DEVICES, ([device, verdict]) =>
     applyVerdict(env, device, verdict, calls),
   );
-  publishSuspended(env, verdicts);
+  publishSuspendedDevices(env, verdicts);
 
   const denied = toRecord.filter((device) => !allowed.includes(device));
   await rollBackRecords(env, snapshot, denied);
@@ -247,12 +259,15 @@ async function answerDevices(
 
 async function listYieldingDevices(
   env: Env,
-  devices: readonly OwnDevice[],
-  calls: readonly Call[],
-): Promise<readonly OwnDevice[]> {
-  const findCall = ({ minor }: OwnDevice): Call | undefined => calls.find((call) => call.minor === minor);
+  devices: readonly LocalDevice[],
+  calls: readonly HandlerCall[],
+): Promise<readonly LocalDevice[]> {
+  const findCall = ({ minor }: LocalDevice): HandlerCall | undefined =>
+    calls.find((call) => call.minor === minor);
 
-  const yields = await Promise.all(devices.map((device) => mustYield(env, device, findCall(device))));
+  const yields = await Promise.all(
+    devices.map((device) => mustYieldToMigrationPeer(env, device, findCall(device))),
+  );
   return devices.filter((_, index) => yields[index]);
 }
 
@@ -267,14 +282,14 @@ interface StoredDrbdRecords {
 async function storeRecords(
   env: Env,
   snapshot: DrbdSnapshot,
-  devices: readonly OwnDevice[],
+  devices: readonly LocalDevice[],
 ): Promise<StoredDrbdRecords> {
   const { records, writeQuorum } = snapshot;
   const due = listDueRecords(snapshot, devices);
   if (due.length === 0) return { records };
   if (writeQuorum.kind === 'failed') return { records, failure: writeQuorum.message };
 
-  const committed = await commit(env, due.map(formatAhead));
+  const committed = await commitProperties(env, due.map(formatAheadRecord));
   return committed.kind === 'failed' ? { records, failure: committed.message } : { records: committed.value };
 }
 
@@ -286,16 +301,19 @@ function saveOutcomeLocally(
   env: Env,
   snapshot: DrbdSnapshot,
   stored: StoredDrbdRecords,
-  allowed: readonly OwnDevice[],
+  allowed: readonly LocalDevice[],
 ): void {
   const isStored = stored.failure === undefined;
   const stillDue = isStored ? [] : listDueRecords(snapshot, allowed);
   const unrecorded = Object.fromEntries(stillDue.map(({ volume, sinceMs }) => [volume, sinceMs]));
 
   if (isStored && snapshot.writeQuorum.kind === 'ok') {
-    remember(env, { unrecorded, recorded: listOwnRecords({ ...snapshot, records: stored.records }) });
+    updateLocalDrbdState(env, {
+      unrecorded,
+      recorded: listOwnRecords({ ...snapshot, records: stored.records }),
+    });
   } else {
-    remember(env, { unrecorded });
+    updateLocalDrbdState(env, { unrecorded });
   }
 }
 
@@ -306,7 +324,7 @@ function saveOutcomeLocally(
 async function rollBackRecords(
   env: Env,
   snapshot: DrbdSnapshot,
-  denied: readonly OwnDevice[],
+  denied: readonly LocalDevice[],
 ): Promise<void> {
   const { me, records, unrecorded, writeQuorum } = snapshot;
   if (writeQuorum.kind !== 'ok') return;
@@ -315,20 +333,20 @@ async function rollBackRecords(
     volume in unrecorded || findRecord(records, volume, me) !== undefined;
   const names = denied
     .filter(({ volume }) => !hasEarlierWrites(volume))
-    .map(({ volume }) => aheadProperty({ volume, node: me }));
+    .map(({ volume }) => toAheadPropertyName({ volume, node: me }));
 
   await deleteProperties(env, names, CIB_TIMEOUT_MS);
 }
 
 async function applyVerdict(
   env: Env,
-  device: OwnDevice,
-  verdict: Verdict,
-  calls: readonly Call[],
+  device: LocalDevice,
+  verdict: FencePeerVerdict,
+  calls: readonly HandlerCall[],
 ): Promise<void> {
   // The source of a migration aborts it before writing alone. The outdated target aborts it too, in case the
   // transfer had not begun when the source tried.
-  if (verdict.kind === 'allow' || verdict.isOutdated) await endTransfer(env, device);
+  if (verdict.kind === 'allow' || verdict.isOutdated) await abortMigrationOfDevice(env, device);
   if (verdict.kind === 'wait') return;
 
   const label = `drbd${device.minor} (${device.volume})`;
@@ -339,11 +357,11 @@ async function applyVerdict(
   }
 
   for (const call of calls) {
-    if (call.minor === device.minor) answerCall(env, call, verdict.kind);
+    if (call.minor === device.minor) answerHandlerCall(env, call, verdict.kind);
   }
 
   // A suspended device has no call if its handler was killed, or if the kernel called another helper.
-  if (!device.isAsking) await adjustDevice(env, 'resume-io', String(device.minor));
+  if (!device.hasPendingCall) await adjustDevice(env, 'resume-io', String(device.minor));
 }
 
 /** Installs or removes the handler as the CIB requires, and then sets or releases this node's guard. */
@@ -373,7 +391,7 @@ async function releaseOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise
 
   const released = await releaseGuards(env, me);
   const recordsAfter = await queryRecords(env);
-  if (recordsAfter !== undefined) remember(env, { duty: readDuty(recordsAfter, me) });
+  if (recordsAfter !== undefined) updateLocalDrbdState(env, { duty: findGuardScope(recordsAfter, me) });
 
   return released;
 }
@@ -390,15 +408,15 @@ async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Att
   if (!canReleaseLater(latest.value.writeQuorum)) return failure('the majority has just ended');
 
   // Save the guard locally first, so that this node obeys it before any other node relies on it.
-  const saved = remember(env, { duty: { kind: 'all', except: records.exempt } });
+  const saved = updateLocalDrbdState(env, { duty: { kind: 'all', except: records.exempt } });
   if (saved.kind === 'failed') return saved;
 
-  const committed = await commit(env, [[guardProperty(me), 'guarded']]);
+  const committed = await commitProperties(env, [[toGuardPropertyName(me), 'guarded']]);
   return committed.kind === 'failed' ? committed : DONE;
 }
 
 /** Whether a majority stays up, which this node needs to release its guard when its own Pacemaker stops. */
-function canReleaseLater(writeQuorum: Authority): boolean {
+function canReleaseLater(writeQuorum: WriteQuorum): boolean {
   return writeQuorum.kind === 'ok' && hasMajority(writeQuorum.value, ({ shutdown }) => !shutdown);
 }
 
@@ -407,8 +425,8 @@ function canReleaseLater(writeQuorum: Authority): boolean {
  * `gnt-ha setup` requests this once the other nodes no longer rely on any guard.
  */
 export async function switchHandlerOff(env: Env): Promise<Attempt> {
-  const attempt = await withLock(env, DRBD_LOCK, LOCK_WAIT_MS, async () => {
-    remember(env, { duty: { kind: 'none' } });
+  const attempt = await withLock(env, DRBD_LOCK_FILE, LOCK_WAIT_MS, async () => {
+    updateLocalDrbdState(env, { duty: { kind: 'none' } });
 
     const queried = await queryDevices(env);
     return queried.kind === 'failed' ? queried : await disableHandler(env, queried.value);

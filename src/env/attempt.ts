@@ -51,7 +51,7 @@ export function toAttempt(result: Result<unknown>, notDone?: string): Attempt {
 /**
  * Returns the result of `call`, or undefined if it throws. Use it where the kind of error does not matter.
  */
-export function unlessThrown<T>(call: () => T): T | undefined {
+export function tryOrUndefined<T>(call: () => T): T | undefined {
   try {
     return call();
   } catch {

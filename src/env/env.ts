@@ -26,9 +26,9 @@ export interface Env {
   /** The socket of luxid, if it is not the usual one. */
   readonly luxiSocket?: string;
   /**
-   * Runs a command until it ends or times out. Every failure is returned as an `Outcome`, nothing is thrown.
+   * Runs a command until it ends or times out. Every failure is returned as an `CommandOutcome`, nothing is thrown.
    */
-  run(command: Command): Promise<Outcome>;
+  run(command: Command): Promise<CommandOutcome>;
 }
 
 export interface Clock {
@@ -74,7 +74,7 @@ export interface CommandOutput {
 }
 
 /** How a command ended. */
-export type Outcome =
+export type CommandOutcome =
   | (CommandOutput & { readonly kind: 'exited'; readonly code: number })
   | (CommandOutput & { readonly kind: 'killed'; readonly signal: string })
   /**
@@ -89,7 +89,7 @@ export type Outcome =
  * A `Result` with the content of a file, and its modification time. `missing` means that the file certainly
  * does not exist (ENOENT, ENOTDIR), and any other error is `unreadable`.
  */
-export type ReadResult =
+export type FileReadResult =
   | { readonly kind: 'ok'; readonly value: string; readonly mtimeMs: number }
   | { readonly kind: 'missing'; readonly value?: undefined }
   | { readonly kind: 'unreadable'; readonly message: string; readonly value?: undefined };
@@ -119,9 +119,9 @@ export interface Files {
    * Reads a text file without blocking. A FIFO, a device, or a file above `maxBytes` (by default 16 MiB) is
    * `unreadable`.
    */
-  read(path: string, maxBytes?: number): ReadResult;
+  read(path: string, maxBytes?: number): FileReadResult;
   /** Reads a binary file, such as a key or Corosync's ring ID, and returns its bytes as base64. */
-  readBase64(path: string): ReadResult;
+  readBase64(path: string): FileReadResult;
   stat(path: string): StatResult;
   /** Like `stat`, but does not follow a symbolic link. */
   lstat(path: string): StatResult;
@@ -157,7 +157,7 @@ export type NetResult<T> = Result<T, NetFailure>;
 
 /** Access to the network and to Unix sockets. Every operation has a timeout. */
 export interface Net {
-  connectUnix(path: string, timeoutMs: number): Promise<NetResult<Stream>>;
+  connectUnix(path: string, timeoutMs: number): Promise<NetResult<SocketStream>>;
   /** Returns `ok` if a program accepts TCP connections at this address and port. */
   probeTcp(host: string, port: number, timeoutMs: number): Promise<NetResult<true>>;
   /** Sends an HTTP or HTTPS GET request. The server's certificate is not verified. */
@@ -190,7 +190,7 @@ export interface HttpResponse {
 }
 
 /** An open socket connection that carries text. */
-export interface Stream {
+export interface SocketStream {
   write(text: string): void;
   /**
    * Returns the next chunk. Fails with ETIMEDOUT after `timeoutMs`, or with EPIPE if the peer closed the

@@ -1,33 +1,33 @@
 // Formats errors, times, lists and tables as text. All times are in UTC.
 
 /** Returns the message of a thrown value, which need not be an `Error`. */
-export function messageOf(error: unknown): string {
+export function errorMessageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
 /** Returns the message and stack trace of a thrown value, for the log. */
-export function stackOf(error: unknown): string {
+export function errorStackOf(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
 
 /** Formats a time as `2026-11-21T18:00:30.250Z`. Throws if the number is not a valid time. */
-export function isoTime(ms: number): string {
+export function formatIsoTime(ms: number): string {
   return new Date(ms).toISOString();
 }
 
 /** Formats a time as `2026-11-21T18:00:30Z`. Throws if the number is not a valid time. */
-export function isoSeconds(ms: number): string {
-  return `${isoTime(ms).slice(0, 19)}Z`;
+export function formatIsoSeconds(ms: number): string {
+  return `${formatIsoTime(ms).slice(0, 19)}Z`;
 }
 
 /** Formats a time as `2026-11-21 18:00 UTC`. Throws if the number is not a valid time. */
 export function formatMinute(ms: number): string {
-  return `${isoTime(ms).slice(0, 16).replace('T', ' ')} UTC`;
+  return `${formatIsoTime(ms).slice(0, 16).replace('T', ' ')} UTC`;
 }
 
 /** Formats a time as `2026-11-21 18:00:30 UTC`, and an invalid one as "an unknown time". */
 export function formatTime(ms: number): string {
-  return fitsInDate(ms) ? `${isoTime(ms).slice(0, 19).replace('T', ' ')} UTC` : 'an unknown time';
+  return fitsInDate(ms) ? `${formatIsoTime(ms).slice(0, 19).replace('T', ' ')} UTC` : 'an unknown time';
 }
 
 /** Formats a duration in a single unit, such as `90 s`, `5 min` or `3 days`. */
@@ -46,14 +46,14 @@ export function formatCount(count: number, noun: string): string {
 }
 
 /** Joins the first `limit` texts, and summarizes the rest as "and 3 more" to keep the line readable. */
-export function listSome(texts: readonly string[], separator = ', ', limit = 10): string {
+export function formatTruncatedList(texts: readonly string[], separator = ', ', limit = 10): string {
   const more = texts.length > limit ? ` and ${texts.length - limit} more` : '';
   return texts.slice(0, limit).join(separator) + more;
 }
 
 /** Formats a time as `18:00:30 UTC`, and an invalid one as "no known time". */
-export function timeOfDay(ms: number): string {
-  return fitsInDate(ms) ? `${isoTime(ms).slice(11, 19)} UTC` : 'no known time';
+export function formatTimeOfDay(ms: number): string {
+  return fitsInDate(ms) ? `${formatIsoTime(ms).slice(11, 19)} UTC` : 'no known time';
 }
 
 function fitsInDate(ms: number): boolean {
@@ -61,7 +61,7 @@ function fitsInDate(ms: number): boolean {
 }
 
 /** Puts a text in parentheses, and removes any that it contains, because nested ones are hard to read. */
-export function inBrackets(text: string): string {
+export function parenthesize(text: string): string {
   const flattened = text.replaceAll(' (', ', ').replaceAll('(', ' ').replaceAll(')', '');
   return `(${flattened})`;
 }

@@ -11,6 +11,6 @@ export function hashText(text: string): string {
  * Hashes a text without its surrounding whitespace. Setup then does not rewrite a file from a configuration
  * management tool only because of a final line break.
  */
-export function hashContent(text: string): string {
+export function hashTrimmedText(text: string): string {
   return hashText(text.trim());
 }

@@ -2,7 +2,7 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import type { Log } from './env.ts';
-import type { HttpAnswer, HttpPlace } from './http-server.ts';
+import type { HttpAnswer, ListenAddress } from './http-server.ts';
 
 /** The delay before a failed server is restarted. Its address may come up later than the daemon. */
 const RETRY_MS = 5_000;
@@ -23,16 +23,16 @@ interface HttpChildOptions {
   readonly command: readonly string[];
   readonly log: Log;
   /** Called whenever the server fails for the same reason as on its previous start. */
-  readonly onLastingFailure?: (why: string, place: HttpPlace) => void;
+  readonly onLastingFailure?: (why: string, place: ListenAddress) => void;
   /** The functions that build the answers, in the order of the paths that `serveHttp` was given. */
   readonly answers: readonly (() => Promise<HttpAnswer>)[];
 }
 
 /** Supervises the HTTP server process: starts it, restarts it, and answers its requests for content. */
-export class HttpChild {
+export class HttpServerProcess {
   readonly #options: HttpChildOptions;
   readonly #busy = new Set<number>();
-  #place: HttpPlace | undefined;
+  #place: ListenAddress | undefined;
   #child: ChildProcessWithoutNullStreams | undefined;
   #reported: string | undefined;
 
@@ -41,7 +41,7 @@ export class HttpChild {
   }
 
   /** Moves the server to this address and port. It no longer listens at the old ones. */
-  listenAt(place: HttpPlace): void {
+  listenAt(place: ListenAddress): void {
     if (place.host === this.#place?.host && place.port === this.#place.port) return;
 
     this.stop();
@@ -54,7 +54,7 @@ export class HttpChild {
     this.#child?.kill('SIGKILL');
   }
 
-  #start(place: HttpPlace): void {
+  #start(place: ListenAddress): void {
     if (place !== this.#place) return;
 
     const [program = '', ...args] = this.#options.command;
@@ -82,7 +82,7 @@ export class HttpChild {
     });
   }
 
-  #startAgain(place: HttpPlace, why: string): void {
+  #startAgain(place: ListenAddress, why: string): void {
     if (place !== this.#place) return;
 
     if (why !== this.#reported) {

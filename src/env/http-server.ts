@@ -14,7 +14,7 @@ export interface HttpAnswer {
   readonly body: string;
 }
 
-export interface HttpPlace {
+export interface ListenAddress {
   readonly host: string;
   readonly port: number;
 }
@@ -38,7 +38,7 @@ const FRESH_MS = 1_000;
  * The content comes from the daemon. The server writes the index of a path to standard output as one byte,
  * and the daemon replies with one line on standard input.
  */
-export function serveHttp(place: HttpPlace, paths: readonly string[]): void {
+export function serveHttp(place: ListenAddress, paths: readonly string[]): void {
   setPriority(19);
   const answerFor = connectToDaemon(paths);
   const admit = createRateLimiter();

@@ -2,21 +2,21 @@
 
 import type { ChildProcess } from 'node:child_process';
 import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
-import { type Attempt, DONE, failure, unlessThrown } from './attempt.ts';
-import type { Command, Env, Outcome, UdpQuestion } from './env.ts';
+import { type Attempt, DONE, failure, tryOrUndefined } from './attempt.ts';
+import type { Command, CommandOutcome, Env, UdpQuestion } from './env.ts';
 
 /**
  * Returns `PID START` for a process, by default this one. In a file, it lets others check whether it still
  * runs.
  */
-export function ownerLine({ host }: Env, pid = host.pid): string {
+export function formatProcessIdentity({ host }: Env, pid = host.pid): string {
   return `${pid} ${host.processStart(pid)}\n`;
 }
 
 /**
- * Whether the process that an `ownerLine` identifies still runs. The check does not rely on the wall clock.
+ * Whether the process that an `formatProcessIdentity` identifies still runs. The check does not rely on the wall clock.
  */
-export function isOwnerRunning({ host }: Env, line: string): boolean {
+export function isSameProcessRunning({ host }: Env, line: string): boolean {
   const [pid, start] = line.trim().split(' ');
   return start !== undefined && host.processStart(Number(pid)) === start;
 }
@@ -46,7 +46,7 @@ export function readProcessStat(
  * Returns the milliseconds since boot. Unlike the wall clock, this time cannot be set, and all processes
  * share it.
  */
-export function uptimeMs(env: Pick<Env, 'files'>): number | undefined {
+export function readUptimeMs(env: Pick<Env, 'files'>): number | undefined {
   const seconds = Number.parseFloat(readText(env, '/proc/uptime'));
   return Number.isFinite(seconds) ? 1000 * seconds : undefined;
 }
@@ -123,7 +123,7 @@ const FENCED_HOST_TIMEOUT_MS = 200;
  *
  * The hosts are still asked, and their answers count. Waiting longer would delay marking a dead node offline.
  */
-export function limitWaitFor(env: Env, addresses: readonly string[]): Env {
+export function withShortUdpTimeoutFor(env: Env, addresses: readonly string[]): Env {
   if (addresses.length === 0) return env;
 
   const askUdp = async (question: UdpQuestion): Promise<void> => {
@@ -182,7 +182,7 @@ function killTree(pid: number): readonly number[] {
  */
 export function trySignal(pid: number, signal: NodeJS.Signals): boolean {
   if (!Number.isInteger(pid) || pid <= 1) return false;
-  return unlessThrown(() => process.kill(pid, signal)) ?? false;
+  return tryOrUndefined(() => process.kill(pid, signal)) ?? false;
 }
 
 /**
@@ -190,10 +190,10 @@ export function trySignal(pid: number, signal: NodeJS.Signals): boolean {
  * Python tools have several threads.
  */
 function childrenOf(pid: number): readonly number[] {
-  const threads = unlessThrown(() => readdirSync(`/proc/${pid}/task`)) ?? [];
+  const threads = tryOrUndefined(() => readdirSync(`/proc/${pid}/task`)) ?? [];
 
   return threads.flatMap((thread) => {
-    const text = unlessThrown(() => readFileSync(`/proc/${pid}/task/${thread}/children`, 'utf8'));
+    const text = tryOrUndefined(() => readFileSync(`/proc/${pid}/task/${thread}/children`, 'utf8'));
     return text?.match(/\d+/g)?.map(Number) ?? [];
   });
 }
@@ -212,9 +212,9 @@ const KILL_GRACE_MS = 1_000;
 /**
  * Runs a command below the test root (empty in production), without a shell and with a minimal environment.
  * Standard input is closed, unless `input` is given. After `timeoutMs` the command and its children are
- * killed. Every failure is returned as an `Outcome`, nothing is thrown.
+ * killed. Every failure is returned as an `CommandOutcome`, nothing is thrown.
  */
-export async function runCommand(root: string, command: Command): Promise<Outcome> {
+export async function runCommand(root: string, command: Command): Promise<CommandOutcome> {
   const { directory } = command;
   const file = findProgram(root, command.program, directory === undefined ? PROGRAM_DIRS : [directory]);
   if (file === undefined) return { kind: 'not-found', program: command.program };
@@ -313,7 +313,7 @@ function childEnvironment(root: string, extra: Command['env']): Record<string, s
  * Returns `user@host` for messages, with the user who called `sudo`. The name can be forged and proves
  * nothing.
  */
-export function operatorName({ vars, host }: Env): string {
+export function formatOperatorName({ vars, host }: Env): string {
   const user = vars.SUDO_USER || vars.LOGNAME || vars.USER || (host.uid === 0 ? 'root' : `uid${host.uid}`);
   return `${user}@${host.nodename}`.replaceAll(/[^\w.@-]/g, '_');
 }

@@ -3,10 +3,10 @@
 import * as fs from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { dirname } from 'node:path';
-import { type Attempt, DONE, failure, unlessThrown } from './attempt.ts';
-import type { Clock, Env, Files, Host, Log, ReadResult, StatResult } from './env.ts';
-import { messageOf } from './format.ts';
-import { realNet } from './net.ts';
+import { type Attempt, DONE, failure, tryOrUndefined } from './attempt.ts';
+import type { Clock, Env, FileReadResult, Files, Host, Log, StatResult } from './env.ts';
+import { errorMessageOf } from './format.ts';
+import { createRealNet } from './net.ts';
 import { readProcessStat, runCommand, trySignal } from './process.ts';
 
 /** Thrown if `GANETI_HA_ROOT` is not a safe directory, before anything below it is read. */
@@ -26,7 +26,7 @@ export class UntrustedTestRootError extends Error {
  * Only the directory must be safe: other users must not be able to write to it. Throws
  * UntrustedTestRootError.
  */
-export function testRoot(value: string | undefined, uid: number): string {
+export function resolveTestRoot(value: string | undefined, uid: number): string {
   if (value === undefined || value === '') return '';
 
   const stat = fs.lstatSync(value, { throwIfNoEntry: false });
@@ -44,7 +44,7 @@ export function testRoot(value: string | undefined, uid: number): string {
 const MAX_BYTES = 16 * 1024 * 1024;
 
 /** Returns the `Files` that accesses the real file system below `root`, which is empty in production. */
-export function realFiles(root: string): Files {
+export function createRealFiles(root: string): Files {
   const belowRoot = (path: string): string => root + path;
   return {
     read: (path, maxBytes) => readAs(belowRoot(path), 'utf8', maxBytes),
@@ -52,10 +52,10 @@ export function realFiles(root: string): Files {
     stat: (path) => statWith(fs.statSync, belowRoot(path)),
     lstat: (path) => statWith(fs.lstatSync, belowRoot(path)),
     readLink: (path) => {
-      const target = unlessThrown(() => fs.readlinkSync(belowRoot(path)));
+      const target = tryOrUndefined(() => fs.readlinkSync(belowRoot(path)));
       return target?.startsWith(`${root}/`) ? target.slice(root.length) : target;
     },
-    list: (path) => unlessThrown(() => fs.readdirSync(belowRoot(path)).sort()) ?? [],
+    list: (path) => tryOrUndefined(() => fs.readdirSync(belowRoot(path)).sort()) ?? [],
     checkWritable: (folder) => checkWritable(belowRoot(folder)),
     write: (path, text, mode) => attempt(() => replaceFile(belowRoot(path), text, mode)),
     create: (path, text) => createFile(belowRoot(path), text),
@@ -70,7 +70,7 @@ export function realFiles(root: string): Files {
  * for example to the one with Ganeti's pid files. A FIFO there would block the agent forever, and Pacemaker
  * fences a node if `stop` does not end.
  */
-function readAs(path: string, encoding: 'utf8' | 'base64', maxBytes = MAX_BYTES): ReadResult {
+function readAs(path: string, encoding: 'utf8' | 'base64', maxBytes = MAX_BYTES): FileReadResult {
   let descriptor: number | undefined;
   try {
     descriptor = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK | fs.constants.O_NOCTTY);
@@ -85,7 +85,7 @@ function readAs(path: string, encoding: 'utf8' | 'base64', maxBytes = MAX_BYTES)
     }
     return { kind: 'ok', value: content.toString(encoding), mtimeMs: found.mtimeMs };
   } catch (error) {
-    return isMissing(error) ? { kind: 'missing' } : { kind: 'unreadable', message: messageOf(error) };
+    return isMissing(error) ? { kind: 'missing' } : { kind: 'unreadable', message: errorMessageOf(error) };
   } finally {
     if (descriptor !== undefined) fs.closeSync(descriptor);
   }
@@ -116,7 +116,7 @@ function statWith(stat: (path: string) => fs.Stats, path: string): StatResult {
     const { size, mtimeMs, uid, gid, mode } = found;
     return { kind: classifyFile(found), size, mtimeMs, uid, gid, mode: mode & 0o7777 };
   } catch (error) {
-    return isMissing(error) ? { kind: 'missing' } : { kind: 'unreadable', message: messageOf(error) };
+    return isMissing(error) ? { kind: 'missing' } : { kind: 'unreadable', message: errorMessageOf(error) };
   }
 }
 
@@ -194,7 +194,7 @@ function createFile(path: string, text: string): Attempt | { readonly kind: 'exi
     return written;
   } catch (error) {
     const exists = error instanceof Error && 'code' in error && error.code === 'EEXIST';
-    return exists ? { kind: 'exists' } : failure(messageOf(error));
+    return exists ? { kind: 'exists' } : failure(errorMessageOf(error));
   } finally {
     attempt(() => removeFile(temporary));
   }
@@ -237,7 +237,7 @@ function attempt(action: () => void): Attempt {
     action();
     return { kind: 'done' };
   } catch (error) {
-    return failure(messageOf(error));
+    return failure(errorMessageOf(error));
   }
 }
 
@@ -251,19 +251,19 @@ function isMissing(error: unknown): boolean {
  *
  * @throws UntrustedTestRootError if `GANETI_HA_ROOT` is not a safe directory.
  */
-export function realEnv(
+export function createRealEnv(
   vars: Readonly<Record<string, string | undefined>>,
   log: Log,
   sendLog: Env['sendLog'] = async () => {},
 ): Env {
   const uid = process.geteuid?.() ?? -1;
-  const root = testRoot(vars.GANETI_HA_ROOT, uid);
+  const root = resolveTestRoot(vars.GANETI_HA_ROOT, uid);
 
   return {
     vars,
     clock,
-    files: realFiles(root),
-    net: realNet(root),
+    files: createRealFiles(root),
+    net: createRealNet(root),
     log,
     sendLog,
     host: realHost(uid),
@@ -272,7 +272,7 @@ export function realEnv(
 }
 
 /** File access that ignores the test root, for reading /proc. */
-const hostFiles = realFiles('');
+const hostFiles = createRealFiles('');
 
 const clock: Clock = {
   now: () => Date.now(),

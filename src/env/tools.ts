@@ -1,7 +1,7 @@
 // Runs tools that are expected to exit with code 0, and describes their failures.
 
 import { failure, type Result } from './attempt.ts';
-import type { Command, Env, Outcome } from './env.ts';
+import type { Command, CommandOutcome, Env } from './env.ts';
 
 export type CommandLine = readonly [program: string, ...args: string[]];
 
@@ -32,7 +32,7 @@ const PACKAGES = [
 ] as const;
 
 /** Returns the reason why a command has failed, for messages. */
-export function describeOutcome(outcome: Outcome): string {
+export function describeOutcome(outcome: CommandOutcome): string {
   switch (outcome.kind) {
     case 'exited': {
       // With --output-as=xml Pacemaker's tools print their error messages as XML on standard output.

@@ -2,14 +2,14 @@
 
 import {
   type ConfiguredResource,
-  configuredAgents,
-  configuredResources,
   isTrue,
-  pairsOf,
+  listConfiguredAgents,
+  listConfiguredResources,
   parseSeconds,
+  readNvpairs,
 } from '../pacemaker/cib.ts';
 import { readClusterProperties, readWatchdogSeconds } from '../pacemaker/cluster-properties.ts';
-import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
+import { childOf, childrenOf, type XmlElement } from '../pacemaker/xml.ts';
 import type { FenceDevice } from './rules.ts';
 
 /** A fence device as it is configured. It may switch several nodes. */
@@ -43,40 +43,40 @@ const DEFAULT_TIMEOUT_SECONDS = 60;
  * The name of our fence agent that runs before the real device of a level, and can delay the fencing. It
  * never switches power.
  */
-export const WAIT_AGENT = 'fence_ganeti_wait';
+export const FENCE_WAIT_AGENT = 'fence_ganeti_wait';
 
 /**
  * Returns the ID of the wait device for a fencing level. Each level needs its own, because a member runs a
  * device only once in each fencing operation.
  */
-export function waitDeviceId(index: number): string {
+export function formatWaitDeviceId(index: number): string {
   return `ganeti-wait-${index}`;
 }
 
-/** Whether a resource ID belongs to one of the devices that run `WAIT_AGENT`. */
+/** Whether a resource ID belongs to one of the devices that run `FENCE_WAIT_AGENT`. */
 export function isWaitDevice(id: string): boolean {
   return /^ganeti-wait-\d+$/.test(id);
 }
 
-/** Returns the configured fence devices, except those that run `WAIT_AGENT`. */
+/** Returns the configured fence devices, except those that run `FENCE_WAIT_AGENT`. */
 export function listFenceResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
-  return configuredResources(configuration).filter(
-    ({ type, settings }) => settings.attributes.class === 'stonith' && type !== WAIT_AGENT,
+  return listConfiguredResources(configuration).filter(
+    ({ type, settings }) => settings.attributes.class === 'stonith' && type !== FENCE_WAIT_AGENT,
   );
 }
 
 /** Returns the ids of the fence devices and of our agents whose failures Pacemaker never forgets. */
-export function listNeverRetried(configuration: XmlElement | undefined): readonly string[] {
+export function listResourcesWithoutFailureTimeout(configuration: XmlElement | undefined): readonly string[] {
   const defaults = childOf(configuration, 'rsc_defaults');
   const isRetried = ({ settings, containers }: ConfiguredResource): boolean => {
     // The innermost setting wins: the resource, then its containers, then the defaults.
     const timeout = [settings, ...containers.toReversed(), defaults]
-      .map((element) => pairsOf(element, 'meta_attributes')['failure-timeout'])
+      .map((element) => readNvpairs(element, 'meta_attributes')['failure-timeout'])
       .find((value) => value !== undefined);
     return parseSeconds(timeout ?? '0') !== 0;
   };
 
-  const resources = [...configuredAgents(configuration), ...listFenceResources(configuration)];
+  const resources = [...listConfiguredAgents(configuration), ...listFenceResources(configuration)];
   return resources.filter((resource) => !isRetried(resource)).map(({ id }) => id);
 }
 
@@ -88,7 +88,7 @@ export function readFencingSetup(configuration: XmlElement | undefined): Fencing
   const action = properties['stonith-action'] ?? 'reboot';
 
   const toDevice = ({ id, type: agent, settings }: ConfiguredResource): ConfiguredDevice => {
-    const options = pairsOf(settings, 'instance_attributes');
+    const options = readNvpairs(settings, 'instance_attributes');
     const timeout = options[`pcmk_${action}_timeout`] ?? properties['stonith-timeout'];
     const timeoutSeconds = parseSeconds(timeout) ?? DEFAULT_TIMEOUT_SECONDS;
     return { id, agent, options, timeoutSeconds };

@@ -1,14 +1,14 @@
 // Bans fence devices that are known to be wrong, lifts those bans, and logs both.
 
 import type { Env } from '../env/env.ts';
-import { type Distrust, describeDistrust, readDistrust } from '../pacemaker/distrust.ts';
+import { type DistrustedDevice, describeDistrust, readDistrustedDevices } from '../pacemaker/distrust.ts';
 import { deleteDistrust, storeDistrust } from '../permissions/records.ts';
 import { readLocalFencingSetup, STATUS_TIMEOUT_MS, tryConfiguredDevice } from './trial.ts';
 
 /**
  * Bans a faulty fence device, and returns whether that worked. After a failure, the next check tries again.
  */
-export async function distrustDevice(env: Env, record: Distrust): Promise<boolean> {
+export async function distrustDevice(env: Env, record: DistrustedDevice): Promise<boolean> {
   const stored = await storeDistrust(env, record);
   const outcome =
     stored.kind === 'done' ? 'so it no longer counts' : `but Pacemaker may still use it: ${stored.message}`;
@@ -17,7 +17,7 @@ export async function distrustDevice(env: Env, record: Distrust): Promise<boolea
 }
 
 /** Lifts the ban of a fence device whose fault has ended, and returns whether that worked. */
-export async function trustDevice(env: Env, record: Distrust): Promise<boolean> {
+export async function trustDevice(env: Env, record: DistrustedDevice): Promise<boolean> {
   const deleted = await deleteDistrust(env, record);
   const outcome = deleted.kind === 'done' ? '' : `, but its ban was not lifted: ${deleted.message}`;
   env.log('info', `the fault of the fence device ${record.device} for ${record.node} has ended${outcome}`);
@@ -31,11 +31,11 @@ export async function trustDevice(env: Env, record: Distrust): Promise<boolean> 
  * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
  */
 export async function retryDistrustedDevices(env: Env): Promise<boolean> {
-  const records = readDistrust(env).filter(({ fault }) => fault === 'says-off');
+  const records = readDistrustedDevices(env).filter(({ fault }) => fault === 'says-off');
   if (records.length === 0) return false;
 
   const { devices } = await readLocalFencingSetup(env);
-  const retry = async (record: Distrust): Promise<boolean> => {
+  const retry = async (record: DistrustedDevice): Promise<boolean> => {
     const device = devices.find(({ id }) => id === record.device);
     if (device === undefined) return false;
 

@@ -18,13 +18,13 @@ export function isCalledForFencing({ files }: Pick<Env, 'files'>): boolean {
 }
 
 /** The message that rejects shunning as a way to fence. The caller puts the program's name in front. */
-export const SHUNNING_IS_NO_FENCING =
+export const SHUNNING_IS_NOT_FENCING_TEXT =
   'is no fencing: a shunned node runs on, and its instances can still write to shared storage.';
 
 /**
  * The nftables table that keeps the out-of-band program from contacting the nodes. Only fence_ganeti uses it.
  */
-export const OOB_TABLE = 'inet ganeti_ha_oob';
+export const OOB_NFT_TABLE = 'inet ganeti_ha_oob';
 
 const NFT_TIMEOUT_MS = 5_000;
 
@@ -41,7 +41,7 @@ const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
  * on this host is affected. All calls share the rules and leave them in place, so no cleanup is needed even
  * if Pacemaker kills this process.
  */
-export async function rejectNodes(env: Env, addresses: readonly string[]): Promise<Attempt> {
+export async function blockOobAccessToNodes(env: Env, addresses: readonly string[]): Promise<Attempt> {
   const rules: string[] = [];
   for (const family of ['ip', 'ip6']) {
     const targets = addresses.filter((address) => address.includes(':') === (family === 'ip6'));
@@ -53,9 +53,9 @@ export async function rejectNodes(env: Env, addresses: readonly string[]): Promi
     rules.push(`    meta skgid ${GROUP} ${destination} meta l4proto { ${protocols} } reject\n`);
   }
 
-  const input = `add table ${OOB_TABLE}
-delete table ${OOB_TABLE}
-table ${OOB_TABLE} {
+  const input = `add table ${OOB_NFT_TABLE}
+delete table ${OOB_NFT_TABLE}
+table ${OOB_NFT_TABLE} {
   chain output {
     type filter hook output priority filter; policy accept;
 ${rules.join('')}  }
@@ -78,7 +78,7 @@ interface OobCall {
 }
 
 /** Runs the out-of-band program as Ganeti does (Ganeti's doc/design-oob.rst), and returns its output. */
-export async function callOob(
+export async function runOobProgram(
   env: Env,
   command: 'power-on' | 'power-off' | 'power-status',
   { program, node, timeoutMs, unrestricted = false }: OobCall,
@@ -116,13 +116,13 @@ const POWER_STATUS = v.object({ powered: v.boolean(), shunning: v.optional(v.boo
  * Asks the out-of-band program whether a node has power. An answer from the shunning program counts as
  * unknown.
  */
-export async function askPower(env: Env, call: OobCall): Promise<Power> {
-  const answer = await callOob(env, 'power-status', call);
+export async function queryOobPowerStatus(env: Env, call: OobCall): Promise<Power> {
+  const answer = await runOobProgram(env, 'power-status', call);
   if (answer.kind === 'failed') return { power: 'unknown', message: answer.message };
 
   const read = v.safeParse(POWER_STATUS, parseJson(answer.value));
   if (read.success && read.output.shunning === true) {
-    return { power: 'unknown', message: `${call.program} ${SHUNNING_IS_NO_FENCING}` };
+    return { power: 'unknown', message: `${call.program} ${SHUNNING_IS_NOT_FENCING_TEXT}` };
   }
   if (read.success) return { power: read.output.powered ? 'on' : 'off' };
 

@@ -2,11 +2,11 @@
 
 import type { Env } from '../env/env.ts';
 import { type ResourcePlacement, readStoredConfiguration } from '../pacemaker/cib.ts';
-import { childOf, childrenOf } from '../pacemaker/tools.ts';
+import { childOf, childrenOf } from '../pacemaker/xml.ts';
 import { clearFailedStarts, enableWaitDevice, unbanWaitDevice } from '../permissions/pacemaker.ts';
 import { type ConfiguredDevice, isWaitDevice } from './devices.ts';
-import { listNamedNodes } from './rules.ts';
-import { canBeTried, readLocalFencingSetup, tryConfiguredDevice } from './trial.ts';
+import { listDeviceHosts } from './rules.ts';
+import { canReportPowerStatus, readLocalFencingSetup, tryConfiguredDevice } from './trial.ts';
 
 /** The timeout for a status query. A working BMC answers within seconds. */
 const TIMEOUT_MS = 10_000;
@@ -49,8 +49,8 @@ async function restartIfAnswering(
   const failedNodes = bans
     .filter(({ resource, kind }) => resource === device.id && kind === 'failed')
     .map(({ node }) => node);
-  const target = listNamedNodes(device)[0] ?? failedNodes[0];
-  if (target === undefined || failedNodes.length === 0 || !canBeTried(device)) return false;
+  const target = listDeviceHosts(device)[0] ?? failedNodes[0];
+  if (target === undefined || failedNodes.length === 0 || !canReportPowerStatus(device)) return false;
 
   const trial = await tryConfiguredDevice(env, device, target, TIMEOUT_MS);
   if (trial.kind === 'no-answer') return false;

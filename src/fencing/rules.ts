@@ -1,7 +1,11 @@
 // The rules for fence devices that setup and check share: unsafe options, status queries and secrets.
 
-import type { Outcome } from '../env/env.ts';
-import { BMC_PASSWORD_SCRIPT, IPMITOOL_WRAPPER, SECOND_PASSWORD_SCRIPT } from '../env/paths.ts';
+import type { CommandOutcome } from '../env/env.ts';
+import {
+  BMC_PASSWORD_SCRIPT_PATH,
+  IPMITOOL_WRAPPER_PATH,
+  SECOND_FENCE_PASSWORD_SCRIPT_PATH,
+} from '../env/paths.ts';
 import { isSameNode } from '../ganeti/names.ts';
 
 /** A fence device that switches one node off. */
@@ -31,7 +35,7 @@ function readHostMap({ pcmk_host_map: map = '' }: FenceDevice['options']): Reado
 }
 
 /** Returns the nodes in a device's `pcmk_host_list` and `pcmk_host_map`. */
-export function listNamedNodes({ options }: Pick<FenceDevice, 'options'>): readonly string[] {
+export function listDeviceHosts({ options }: Pick<FenceDevice, 'options'>): readonly string[] {
   return [...(options.pcmk_host_list?.match(/[^\s;,]+/g) ?? []), ...readHostMap(options).keys()];
 }
 
@@ -39,8 +43,8 @@ export function listNamedNodes({ options }: Pick<FenceDevice, 'options'>): reado
  * Whether Pacemaker may use a device for this node. A device that lists no nodes may serve any, because
  * Pacemaker asks it at run time.
  */
-export function maySwitchNode(device: Pick<FenceDevice, 'options'>, node: string): boolean {
-  const hosts = listNamedNodes(device);
+export function mayDeviceFenceNode(device: Pick<FenceDevice, 'options'>, node: string): boolean {
+  const hosts = listDeviceHosts(device);
   return hosts.length === 0 || hosts.some((host) => isSameNode(host, node));
 }
 
@@ -48,7 +52,7 @@ export function maySwitchNode(device: Pick<FenceDevice, 'options'>, node: string
  * Returns a device with the plug that Pacemaker would pass for one node. A plug in the device's own options
  * overrides the host map (fencing/st_actions.c, make_args).
  */
-export function aimAt({ agent, options }: Omit<FenceDevice, 'node'>, node: string): FenceDevice {
+export function resolvePlugForNode({ agent, options }: Omit<FenceDevice, 'node'>, node: string): FenceDevice {
   const mapped = [...readHostMap(options)].find(([host]) => isSameNode(host, node))?.[1];
   const plug = options.plug ?? options.port ?? mapped;
   return { node, agent, options: plug === undefined ? options : { ...options, plug } };
@@ -106,7 +110,7 @@ export function talksToBmc(agent: string): boolean {
  * Whether the device loses its power together with the node. The program of `fence_ganeti` asks a BMC, as a
  * rule.
  */
-export function isInsideNode({ agent }: Pick<FenceDevice, 'agent'>): boolean {
+export function sharesPowerWithNode({ agent }: Pick<FenceDevice, 'agent'>): boolean {
   return FOR_ONE_MACHINE.test(agent) || agent === 'fence_ganeti';
 }
 
@@ -243,19 +247,25 @@ function findOptionFault(name: string, value: string): string | undefined {
 
 /** Whether an option names one of our own programs that supply a password. */
 function isPasswordProgram(name: string, value: string): boolean {
-  if (name === 'ipmitool_path') return value === IPMITOOL_WRAPPER;
+  if (name === 'ipmitool_path') return value === IPMITOOL_WRAPPER_PATH;
 
   // The agent passes `password_script` to a shell. The only argument allowed is the address of a BMC that has
   // its own password.
   const script = value.replace(/ [\w.:%[\]-]+$/, '');
-  return name === 'password_script' && [BMC_PASSWORD_SCRIPT, SECOND_PASSWORD_SCRIPT].includes(script);
+  return (
+    name === 'password_script' &&
+    [BMC_PASSWORD_SCRIPT_PATH, SECOND_FENCE_PASSWORD_SCRIPT_PATH].includes(script)
+  );
 }
 
 /**
  * Returns the options that make an agent take its password from a file on the node instead of from Pacemaker.
  */
-export function listPasswordOptions(agent: string, script = BMC_PASSWORD_SCRIPT): FenceDevice['options'] {
-  return WITH_IPMITOOL.test(agent) ? { ipmitool_path: IPMITOOL_WRAPPER } : { password_script: script };
+export function listPasswordOptions(
+  agent: string,
+  script = BMC_PASSWORD_SCRIPT_PATH,
+): FenceDevice['options'] {
+  return WITH_IPMITOOL.test(agent) ? { ipmitool_path: IPMITOOL_WRAPPER_PATH } : { password_script: script };
 }
 
 export function needsPasswordFile({ options }: Pick<FenceDevice, 'options'>): boolean {
@@ -284,7 +294,7 @@ export function findExposedSecret({
 }
 
 /** The value of an option that cibsecret(8) keeps in a file on each node. */
-export const IN_CIBSECRET = 'lrm://';
+export const CIBSECRET_PLACEHOLDER = 'lrm://';
 
 const NAMES_SECRET = /(?:passw(?:or)?d|token|secret(?:_key)?|api_?key|community)$/i;
 
@@ -293,7 +303,9 @@ const NAMES_SECRET = /(?:passw(?:or)?d|token|secret(?:_key)?|api_?key|community)
  * that.
  */
 export function findLoggedSecret({ options }: Pick<FenceDevice, 'options'>): string | undefined {
-  return Object.keys(options).find((name) => NAMES_SECRET.test(name) && options[name] !== IN_CIBSECRET);
+  return Object.keys(options).find(
+    (name) => NAMES_SECRET.test(name) && options[name] !== CIBSECRET_PLACEHOLDER,
+  );
 }
 
 /** Returns the address of the BMC that a device talks to, or undefined for a device with several plugs. */
@@ -307,7 +319,7 @@ export function findBmcAddress({ agent, options }: FenceDevice): string | undefi
  * @param resolved The IP addresses of the BMC in the device's options, or none if they are unknown.
  * @param reported The IP addresses that the node reports for its BMC, or none if they are unknown.
  */
-export function findForeignBmc(
+export function findBmcMismatch(
   node: string,
   resolved: readonly string[],
   reported: readonly string[],
@@ -321,7 +333,7 @@ export function findForeignBmc(
 
 /** Returns a key that is equal for two devices that switch the same machine. */
 function describeTarget(device: FenceDevice): string {
-  const { node, agent, options } = aimAt(device, device.node);
+  const { node, agent, options } = resolvePlugForNode(device, device.node);
   const { ip = options.ipaddr, ipport, target, systems_uri: system, plug } = options;
 
   const isForOneMachine = FOR_ONE_MACHINE.test(agent) && ip !== undefined;
@@ -335,8 +347,8 @@ const IPMI_PORT = '623';
  * Returns a fence agent's standard input for a status query. The action comes last, so that no option
  * overrides it.
  */
-export function formatTrial(device: FenceDevice): string {
-  const { node, options } = aimAt(device, device.node);
+export function formatStatusRequest(device: FenceDevice): string {
+  const { node, options } = resolvePlugForNode(device, device.node);
   const { plug = node } = options;
   const given = Object.entries({ nodename: node, ...options, plug }).filter(
     ([name, value]) => !CHOOSES_ACTION.test(name) && !/[\r\n]/.test(name + value),
@@ -350,7 +362,7 @@ export function formatTrial(device: FenceDevice): string {
 const EXIT_OFF = 2;
 
 /** Returns the power status that a fence agent has reported. */
-export function readTrial(outcome: Outcome): 'on' | 'off' | 'no-answer' {
+export function parsePowerStatus(outcome: CommandOutcome): 'on' | 'off' | 'no-answer' {
   if (outcome.kind !== 'exited') return 'no-answer';
   if (outcome.code === 0) return 'on';
   return outcome.code === EXIT_OFF ? 'off' : 'no-answer';
@@ -364,7 +376,7 @@ const HARMLESS =
   /^(?:ip|ipaddr|ipport|plug|port|username|login|lanplus|cipher|privlvl|method|auth|target|delay|inet[46]_only|secure|ssh|ssl(?:_secure|_insecure)?|notls|(?:redfish|systems)_uri|snmp_(?:version|sec_level|\w+_prot)|ipmitool_path|password_script|pcmk_\w+|\w+_(?:timeout|wait))$/;
 
 /** Whether the value of this option of a fence device may be shown. */
-export function isHarmless(name: string): boolean {
+export function isNonSecretOption(name: string): boolean {
   return HARMLESS.test(name);
 }
 
@@ -372,9 +384,9 @@ export function isHarmless(name: string): boolean {
  * Hides secrets in an error of a fence agent, which may repeat its options. Very short values stay, because
  * they would match parts of many words.
  */
-export function hideValues(text: string, { options }: FenceDevice, password = ''): string {
+export function redactDeviceSecrets(text: string, { options }: FenceDevice, password = ''): string {
   const secrets = Object.entries(options)
-    .filter(([name]) => !isHarmless(name))
+    .filter(([name]) => !isNonSecretOption(name))
     .map(([, value]) => value);
 
   let redacted = text;
@@ -385,7 +397,7 @@ export function hideValues(text: string, { options }: FenceDevice, password = ''
 }
 
 /** Replaces the value of each option of a fence device in this XML, unless it is known to be harmless. */
-export function hideSecrets(xml: string): string {
+export function redactCibSecrets(xml: string): string {
   return xml.replaceAll(/<primitive [^>]*class="stonith".*?<\/primitive>/gs, (device) =>
     device.replaceAll(/name="([^"]*)" value="[^"]*"/g, (pair, name: string) =>
       HARMLESS.test(name) ? pair : `name="${name}" value="***"`,

@@ -1,23 +1,23 @@
 // Asks a fence device for its power status, and a node for the address of its own BMC.
 
-import type { Env, Outcome } from '../env/env.ts';
+import type { CommandOutcome, Env } from '../env/env.ts';
 import { describeOutcome, runTool } from '../env/tools.ts';
 import { readStoredConfiguration } from '../pacemaker/cib.ts';
 import { listUsableDevices } from '../pacemaker/fencing.ts';
 import { type ConfiguredDevice, type FencingSetup, readFencingSetup } from './devices.ts';
 import {
-  aimAt,
+  CIBSECRET_PLACEHOLDER,
   cutsPower,
   type FenceDevice,
   findBmcAddress,
-  formatTrial,
-  hideValues,
-  IN_CIBSECRET,
-  readTrial,
+  formatStatusRequest,
+  parsePowerStatus,
+  redactDeviceSecrets,
+  resolvePlugForNode,
 } from './rules.ts';
 
 /** The result of a trial, which is a status query to a fence device. */
-export type Trial =
+export type DeviceTrialResult =
   /** The node has power. `ignored` lists the options that the agent does not know. */
   | { readonly kind: 'on'; readonly durationMs: number; readonly ignored?: readonly string[] }
   | { readonly kind: 'off' }
@@ -34,18 +34,18 @@ export async function tryFenceDevice(
   device: FenceDevice,
   timeoutMs: number,
   password?: string,
-): Promise<Trial> {
+): Promise<DeviceTrialResult> {
   const { agent } = device;
   const vars = password === undefined ? {} : { GANETI_HA_BMC_PASSWORD: password };
   const outcome = await env.run({
     program: agent,
     args: [],
-    input: formatTrial(device),
+    input: formatStatusRequest(device),
     env: vars,
     timeoutMs,
   });
 
-  const kind = readTrial(outcome);
+  const kind = parsePowerStatus(outcome);
   if (kind === 'off') return { kind };
   if (kind === 'on' && outcome.kind === 'exited') {
     // fencing.py prints this warning (fence-agents 4.12 and 4.16).
@@ -57,13 +57,13 @@ export async function tryFenceDevice(
     outcome.kind === 'not-found'
       ? 'it is not installed (package fence-agents)'
       : describeOutcome(keepErrors(outcome));
-  return { kind: 'no-answer', message: `${agent}: ${hideValues(why, device, password)}` };
+  return { kind: 'no-answer', message: `${agent}: ${redactDeviceSecrets(why, device, password)}` };
 }
 
 /**
  * Reduces an agent's standard error to its error messages, without the warnings and tracebacks before them.
  */
-function keepErrors(outcome: Outcome): Outcome {
+function keepErrors(outcome: CommandOutcome): CommandOutcome {
   if (outcome.kind !== 'exited') return outcome;
   const errors = outcome.stderr.match(/(?<=\bERROR: ).+|^[\w.]*(?:Error|Exception)\w*: .+/gm);
   return errors !== null ? { ...outcome, stderr: [...new Set(errors)].join('; ') } : outcome;
@@ -75,7 +75,7 @@ function keepErrors(outcome: Outcome): Outcome {
  * The plugins of cluster-glue, such as `external/ipmi`, are not standalone programs. The status of the kdump,
  * watchdog and heuristics agents says nothing about power.
  */
-export function canBeTried({ agent }: ConfiguredDevice): boolean {
+export function canReportPowerStatus({ agent }: ConfiguredDevice): boolean {
   return /^fence_\w+$/.test(agent) && !/^fence_(?:kdump|watchdog|heuristics_\w+)$/.test(agent);
 }
 
@@ -84,7 +84,7 @@ type StoredDevice = Pick<ConfiguredDevice, 'id' | 'agent' | 'options'>;
 /** Fills in the option values that cibsecret(8) keeps in files on each node. */
 function addSecrets({ files }: Env, device: StoredDevice): StoredDevice {
   const options = Object.entries(device.options).map(([name, value]) => {
-    if (value !== IN_CIBSECRET) return [name, value];
+    if (value !== CIBSECRET_PLACEHOLDER) return [name, value];
 
     const secret = files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`);
     return [name, secret.kind === 'ok' ? secret.value.trimEnd() : value];
@@ -101,8 +101,8 @@ export function tryConfiguredDevice(
   node: string,
   timeoutMs: number,
   password?: string,
-): Promise<Trial> {
-  return tryFenceDevice(env, aimAt(addSecrets(env, device), node), timeoutMs, password);
+): Promise<DeviceTrialResult> {
+  return tryFenceDevice(env, resolvePlugForNode(addSecrets(env, device), node), timeoutMs, password);
 }
 
 /**
@@ -115,7 +115,7 @@ export async function readLocalFencingSetup(env: Env): Promise<FencingSetup> {
 /** What a node's fence devices together report about its power. */
 export interface PowerStatus {
   /** The combined answer. It is `off` only if one device says so and none says `on`. */
-  readonly kind: Trial['kind'];
+  readonly kind: DeviceTrialResult['kind'];
   /**
    * Whether the cluster uses a watchdog, so that Pacemaker may take the node for dead even if all devices
    * fail.
@@ -136,7 +136,7 @@ export async function askPowerStatus(env: Env, node: string): Promise<PowerStatu
 
   const trials = await Promise.all(
     devices
-      .filter((device) => usable.includes(device.id) && canBeTried(device) && cutsPower(device))
+      .filter((device) => usable.includes(device.id) && canReportPowerStatus(device) && cutsPower(device))
       .map((device) => tryConfiguredDevice(env, device, node, STATUS_TIMEOUT_MS)),
   );
 

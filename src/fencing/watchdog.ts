@@ -4,10 +4,10 @@ import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
 
 /** The fencer's name for sbd's watchdog, which a fencing level can list like a device. */
-export const WATCHDOG = 'watchdog';
+export const WATCHDOG_DEVICE_ID = 'watchdog';
 
 /** The configuration file of Debian's sbd package. Pacemaker reads it, too. */
-export const SBD_SETTINGS = '/etc/default/sbd';
+export const SBD_SETTINGS_FILE = '/etc/default/sbd';
 
 /** The schema of a node's report about sbd and its watchdog. */
 export const SBD_REPORT = v.object({
@@ -42,7 +42,7 @@ const TIMEOUT_MS = 8_000;
 export async function reportSbd(env: Env): Promise<SbdReport> {
   const { files } = env;
   const textOf = (path: string): string => files.read(path).value?.trim() ?? '';
-  const settings = textOf(SBD_SETTINGS);
+  const settings = textOf(SBD_SETTINGS_FILE);
   const settingOf = (name: string): string | undefined =>
     [...settings.matchAll(new RegExp(`^\\s*${name}=["']?([^"'\\s]*)`, 'gm'))].at(-1)?.[1] || undefined;
 

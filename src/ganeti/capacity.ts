@@ -30,7 +30,7 @@ const NODE_SIZE = v.object({ mtotal: POSITIVE, mnode: v.number(), ctotal: POSITI
  * Returns the resources of the given nodes by name, without those that do not answer. Pass only online nodes,
  * because luxid asks each of them and waits for one that is down. Throws LuxiError.
  */
-export async function queryNodeReports(
+export async function queryNodeResources(
   call: LuxiCall,
   nodes: readonly string[],
 ): Promise<ReadonlyMap<string, NodeResources>> {

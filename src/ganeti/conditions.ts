@@ -2,12 +2,12 @@
 
 import type { Files } from '../env/env.ts';
 import { HOOKS_DIR } from '../env/paths.ts';
-import { isFromRapi, reasonTexts } from './job.ts';
+import { isFromRapi, listReasonTexts } from './job.ts';
 import { isOwnOpcode } from './jobs.ts';
 import {
-  type Destination,
   failover,
   type JobReason,
+  type MoveDestination,
   type Opcode,
   setPrimaryNode,
   startup,
@@ -37,7 +37,7 @@ export const FORCE_REASON = 'ha-force';
  * The text that marks each job of the maintenance daemon in its reason trail (Ganeti's
  * doc/design-repaird.rst).
  */
-export const JOB_MARK = 'gnt:daemon:maintd';
+export const MAINTD_JOB_MARK = 'gnt:daemon:maintd';
 
 /**
  * The reason text that marks our migration of a guest that was already paused. All our other migrations move
@@ -51,7 +51,7 @@ export const PAUSED_REASON = 'was-paused';
  * Scenario: `a-caller-of-rapi-cannot-force-a-failover`.
  */
 export function isForced(op: Opcode): boolean {
-  return !isFromRapi(op) && reasonTexts(op).includes(FORCE_REASON);
+  return !isFromRapi(op) && listReasonTexts(op).includes(FORCE_REASON);
 }
 
 /**
@@ -87,7 +87,7 @@ function formatPrimary(node: string): string {
 export function failOverIfUnmoved(
   instance: string,
   primary: string,
-  to: Destination,
+  to: MoveDestination,
   why: JobReason,
 ): readonly Opcode[] {
   const op = failover(instance, to, { ...why, condition: JOB_CONDITIONS.isUnmoved });
@@ -145,7 +145,7 @@ export interface LockedInstance {
  */
 export function findBrokenCondition(op: Opcode, instance: LockedInstance): string | undefined {
   const { isUp, primary, isPrimaryOffline, secondary } = instance;
-  const texts = isOwnOpcode(op) ? reasonTexts(op) : [];
+  const texts = isOwnOpcode(op) ? listReasonTexts(op) : [];
 
   if (texts.includes(JOB_CONDITIONS.isUp) && !isUp) {
     return 'somebody has stopped it meanwhile, so it is not started';

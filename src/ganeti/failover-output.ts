@@ -9,7 +9,7 @@ const ERROR_HEAD = /^Failure: |^error type: .*error details:$/;
  * Extracts the reason from the `output` of a failed `masterFailover`. The root cause comes first, because
  * Pacemaker truncates an exit reason.
  */
-export function findCause(output: string): string {
+export function extractFailureCause(output: string): string {
   const text = parseJson(output);
   const lines = (typeof text === 'string' ? text : output).split(' | ');
 

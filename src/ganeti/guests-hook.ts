@@ -4,14 +4,14 @@
 import * as v from 'valibot';
 import type { Result } from '../env/attempt.ts';
 import { askHook } from './hooks.ts';
-import { type Noded, SLOW_CALL_MS } from './noded.ts';
+import { type Noded, SLOW_CALL_TIMEOUT_MS } from './noded.ts';
 import { QEMU_STATE } from './qmp.ts';
 
 /**
  * The schema of the DRBD copies in a request. A copy whose `metaVolume` is not of the form `GROUP/NAME` is
  * dropped.
  */
-export const COPIES = v.pipe(
+export const DRBD_COPIES_SCHEMA = v.pipe(
   v.array(v.object({ minor: v.pipe(v.number(), v.integer(), v.minValue(0)), metaVolume: v.string() })),
   v.filterItems(({ metaVolume }) => /^\w[\w.+-]*\/\w[\w.+-]*$/.test(metaVolume)),
 );
@@ -26,9 +26,9 @@ export const GUESTS_REQUEST = v.variant('kind', [
   // Tries to reach another node.
   v.object({ kind: v.literal('probe-node'), node: v.string() }),
   // Reads the metadata of DRBD copies. The next two change the metadata first: see src/drbd/metadata.ts.
-  v.object({ kind: v.literal('inspect-copies'), copies: COPIES }),
-  v.object({ kind: v.literal('accept-outdated'), copies: COPIES }),
-  v.object({ kind: v.literal('mark-outdated'), copies: COPIES }),
+  v.object({ kind: v.literal('inspect-copies'), copies: DRBD_COPIES_SCHEMA }),
+  v.object({ kind: v.literal('accept-outdated'), copies: DRBD_COPIES_SCHEMA }),
+  v.object({ kind: v.literal('mark-outdated'), copies: DRBD_COPIES_SCHEMA }),
   // Closes the connections of migrations to dead nodes. `migrate_cancel` would end any transfer, and at its
   // very end the guest could then go on running on both nodes.
   v.object({
@@ -51,14 +51,14 @@ type GuestsQuestion = Extract<
   { kind: 'report-guests' | 'probe-node' | 'inspect-copies' | 'report-master' }
 >;
 
-/** The requests that change something on the node. They need a permission: see `orderGuestsHook`. */
-export type GuestsOrder = Exclude<GuestsRequest, GuestsQuestion>;
+/** The requests that change something on the node. They need a permission: see `sendGuestsHookOrder`. */
+export type GuestsChangeRequest = Exclude<GuestsRequest, GuestsQuestion>;
 
 /**
  * The requests that the hook's shell script answers by itself, as lines of text, because they are sent in
  * every pass.
  */
-export type ScriptRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
+export type HookScriptRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
 
 /** The DRBD minors of the copies that DRBD would not promote. */
 const COPY_STATES = v.object({ incomplete: v.array(v.number()), outdated: v.array(v.number()) });
@@ -91,20 +91,25 @@ const GUESTS_ANSWERS = {
 
 export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;
 
-export type HookResult<K extends GuestsRequest['kind']> = Result<GuestsAnswer<K>>;
+export type GuestsHookResult<K extends GuestsRequest['kind']> = Result<GuestsAnswer<K>>;
 
 /** Sends a request to the guests hook of a node, and returns the answer of that kind. */
 export function runGuestsHook<R extends GuestsRequest>(
   noded: Noded,
   request: R,
-): Promise<HookResult<R['kind']>> {
-  return askHook({ timeoutMs: SLOW_CALL_MS, ...noded }, GUESTS_HOOK, request, GUESTS_ANSWERS[request.kind]);
+): Promise<GuestsHookResult<R['kind']>> {
+  return askHook(
+    { timeoutMs: SLOW_CALL_TIMEOUT_MS, ...noded },
+    GUESTS_HOOK,
+    request,
+    GUESTS_ANSWERS[request.kind],
+  );
 }
 
 /** Sends the guests hook of a node a request that changes nothing, and so needs no permission. */
 export function askGuestsHook<Question extends GuestsQuestion>(
   noded: Noded,
   question: Question,
-): Promise<HookResult<Question['kind']>> {
+): Promise<GuestsHookResult<Question['kind']>> {
   return runGuestsHook(noded, question);
 }

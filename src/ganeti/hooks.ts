@@ -5,14 +5,14 @@ import { failure, type Result } from '../env/attempt.ts';
 import type { Env, Files } from '../env/env.ts';
 import { HOOKS_DIR, SHIPPED_HOOKS_DIR } from '../env/paths.ts';
 import { advise, formatRemedy, THE_MASTER } from '../problems/remedy.ts';
-import { asciiJson, parseAs, parseJson } from './json.ts';
-import { callFunction, type Noded, type RpcFailure } from './noded.ts';
+import { parseAs, parseJson, toAsciiJson } from './json.ts';
+import { callNodedFunction, type Noded, type RpcFailure } from './noded.ts';
 
 /**
  * The remedy for a hook that is missing or does not answer. Running setup also reveals a node that lacks the
  * right package.
  */
-export const RESTORE_HOOKS = advise(
+export const RESTORE_HOOKS_REMEDY = advise(
   `A configuration tool may have purged ${HOOKS_DIR}. To restore the hooks, run`,
   'gnt-ha setup',
   THE_MASTER,
@@ -58,7 +58,7 @@ export async function runHookOn(
   name: string,
   vars: Env['vars'] = {},
 ): Promise<Result<string | undefined, RpcFailure>> {
-  const result = await callFunction(noded, 'hooks_runner', [name, 'post', vars], HOOK_RESULTS);
+  const result = await callNodedFunction(noded, 'hooks_runner', [name, 'post', vars], HOOK_RESULTS);
   if (result.kind === 'failed') return result;
 
   const [path, status, output] = result.value.find(([script]) => script.endsWith('/ganeti-ha')) ?? [];
@@ -83,13 +83,13 @@ export async function askHook<S extends v.GenericSchema>(
   if (value !== undefined) return { kind: 'ok', value };
 
   const problem =
-    ran.value === undefined ? `is missing. ${formatRemedy(RESTORE_HOOKS)}` : 'gave an unknown answer';
+    ran.value === undefined ? `is missing. ${formatRemedy(RESTORE_HOOKS_REMEDY)}` : 'gave an unknown answer';
   return { ...failure(`the hook ${name} ${problem}`), isHookBroken: true };
 }
 
 /** Returns the environment variables that carry a request to one of our hooks. */
 export function toHookVars(request: object): Readonly<Record<string, string>> {
-  return { GANETI_MAINTD_REQUEST: asciiJson(request) };
+  return { GANETI_MAINTD_REQUEST: toAsciiJson(request) };
 }
 
 /**

@@ -3,9 +3,9 @@
 import type { Clock } from '../env/env.ts';
 import type { JobOutcome } from './jobs.ts';
 
-export type EndedOutcome = Exclude<JobOutcome, { kind: 'unfinished' }>;
+export type FinishedJobOutcome = Exclude<JobOutcome, { kind: 'unfinished' }>;
 
-export interface JobWait {
+export interface JobWaitOptions {
   /** Whether to wait until `all` jobs have ended, or only until `any` has. */
   readonly until: 'all' | 'any';
   readonly pollMs: number;
@@ -14,7 +14,7 @@ export interface JobWait {
   /** A promise that ends the wait early when it resolves. */
   readonly stopped?: Promise<void>;
   /** Called once for each job, as soon as its end is seen. */
-  readonly onEnded?: (job: number, outcome: EndedOutcome) => void;
+  readonly onEnded?: (job: number, outcome: FinishedJobOutcome) => void;
 }
 
 /**
@@ -26,7 +26,7 @@ export async function waitForJobs(
   clock: Clock,
   queryOutcomes: (jobs: readonly number[]) => Promise<ReadonlyMap<number, JobOutcome>>,
   jobs: readonly number[],
-  { until, pollMs, timeoutMs = Number.POSITIVE_INFINITY, stopped, onEnded }: JobWait,
+  { until, pollMs, timeoutMs = Number.POSITIVE_INFINITY, stopped, onEnded }: JobWaitOptions,
 ): Promise<ReadonlyMap<number, JobOutcome>> {
   const outcomes = new Map<number, JobOutcome>();
   const endMs = clock.monotonic() + timeoutMs;
@@ -56,7 +56,7 @@ export async function waitForJobs(
 function recordOutcomes(
   outcomes: Map<number, JobOutcome>,
   latest: ReadonlyMap<number, JobOutcome>,
-  onEnded: JobWait['onEnded'],
+  onEnded: JobWaitOptions['onEnded'],
 ): void {
   for (const [job, outcome] of latest) {
     outcomes.set(job, outcome);

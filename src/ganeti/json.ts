@@ -1,12 +1,12 @@
 // Reads JSON without exceptions, and writes it in the ASCII that noded needs.
 
 import type { GenericSchema, InferOutput } from 'valibot';
-import { unlessThrown } from '../env/attempt.ts';
+import { tryOrUndefined } from '../env/attempt.ts';
 
 /** Parses JSON, or returns undefined if the text is not valid. */
 export function parseJson(text = ''): unknown {
   // Missing files are common and arrive here as an empty text, so avoid the cost of an exception.
-  return text === '' ? undefined : unlessThrown(() => JSON.parse(text));
+  return text === '' ? undefined : tryOrUndefined(() => JSON.parse(text));
 }
 
 /**
@@ -33,7 +33,7 @@ export function asRecord(value: unknown): Readonly<Record<string, unknown>> {
  * non-ASCII character it would wait for more data and never answer (observed with Ganeti 3.0.2). In the
  * output of a hook noded would escape such a character, which damages the JSON.
  */
-export function asciiJson(value: unknown): string {
+export function toAsciiJson(value: unknown): string {
   const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
   return JSON.stringify(value).replaceAll(/[\u007f-\uffff]/g, escaped);
 }

@@ -2,14 +2,14 @@
 
 import * as v from 'valibot';
 import { asList, asRecord } from './json.ts';
-import { type LuxiCall, parseAnswer, protocolError } from './luxi.ts';
+import { createProtocolError, type LuxiCall, parseAnswer } from './luxi.ts';
 
 /** The status of one cell in a query result, by its number (Constants.hs:3836). `ok` is RS_NORMAL. */
 export const CELL_STATUSES = ['ok', 'unknown-field', 'no-data', 'unavailable', 'offline'] as const;
 
-export const NAME = v.pipe(v.string(), v.nonEmpty());
+export const NAME_SCHEMA = v.pipe(v.string(), v.nonEmpty());
 
-export const TEXTS = v.pipe(v.array(v.string()), v.readonly());
+export const STRING_LIST_SCHEMA = v.pipe(v.array(v.string()), v.readonly());
 
 type LuxiTable = 'node' | 'instance' | 'group' | 'job' | 'lock' | 'filter';
 
@@ -25,12 +25,12 @@ export async function queryTable(
 ): Promise<readonly Readonly<Record<string, unknown>>[]> {
   const answer = await call('Query', [table, fields, filter]);
   const { data } = asRecord(answer);
-  if (!Array.isArray(data)) throw protocolError('Query', 'its data is not a list', answer);
+  if (!Array.isArray(data)) throw createProtocolError('Query', 'its data is not a list', answer);
 
   // The cells are checked by hand, because a schema would need 350 ms for 10,000 instances.
   return data.map(asList).map((cells) => {
     if (cells.length !== fields.length) {
-      throw protocolError('Query', `a row does not have ${fields.length} cells`, cells);
+      throw createProtocolError('Query', `a row does not have ${fields.length} cells`, cells);
     }
 
     const row: Record<string, unknown> = {};
@@ -39,7 +39,7 @@ export async function queryTable(
       if (status === 0) {
         row[field] = value;
       } else if (!(Number(status) in CELL_STATUSES)) {
-        throw protocolError('Query', `${field} has no status`, cells);
+        throw createProtocolError('Query', `${field} has no status`, cells);
       }
     }
     return row;

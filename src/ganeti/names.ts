@@ -51,7 +51,7 @@ export type NameMatch =
   | { readonly kind: 'none' | 'ambiguous'; readonly text: string; readonly remedy: Remedy };
 
 /** The correspondence between the nodes of Ganeti and those of Pacemaker. */
-export interface NameMap {
+export interface NodeNameMap {
   readonly byGaneti: ReadonlyMap<string, NameMatch>;
   /**
    * Pacemaker nodes that are not in Ganeti. This is allowed, for example for a host that only adds a vote to
@@ -67,7 +67,10 @@ export interface NameMap {
  * A name that fits several nodes is not mapped. DNS is never used, because the same failure may have taken it
  * down.
  */
-export function mapNames(nodes: readonly NamedNode[], ganetiNames: readonly string[]): NameMap {
+export function mapGanetiToPacemakerNames(
+  nodes: readonly NamedNode[],
+  ganetiNames: readonly string[],
+): NodeNameMap {
   const wanted = [...new Set(ganetiNames)].filter((name) => name !== '');
   const usable = nodes.filter(({ name }) => name !== '');
 
@@ -197,7 +200,10 @@ function isShortNameOf(name: string, otherName: string): boolean {
 }
 
 /** Returns Pacemaker's name of a Ganeti node; undefined if no node or several nodes fit. */
-export function pacemakerNameOf({ byGaneti }: Pick<NameMap, 'byGaneti'>, node: string): string | undefined {
+export function pacemakerNameOf(
+  { byGaneti }: Pick<NodeNameMap, 'byGaneti'>,
+  node: string,
+): string | undefined {
   const match = byGaneti.get(node);
   return match?.kind === 'mapped' ? match.pacemaker : undefined;
 }

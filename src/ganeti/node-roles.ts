@@ -47,12 +47,12 @@ export function readOwnershipTags(tags: readonly string[]): OwnershipTags {
  * Returns the tag for a node that a job marks offline. `serial` is the node's serial before the job. The
  * tag contains the serial after the job, which includes the change of the tags.
  */
-export function offlinedTag(serial: number): string {
+export function formatOfflinedTag(serial: number): string {
   return `${TAG_PREFIX}offlined:${serial + SERIAL_STEPS_OF_ROLE_CHANGE + SERIAL_STEPS_OF_TAG_CHANGE}`;
 }
 
 /** Returns the tag that records when a node was set online again. */
-export function readmittedTag(nowMs: number): string {
+export function formatReadmittedTag(nowMs: number): string {
   return `${TAG_PREFIX}readmitted:${Math.floor(nowMs / 1000)}`;
 }
 
@@ -63,7 +63,7 @@ function readTagNumber(tag: string, kind: TagKind): number | undefined {
 }
 
 /** The fields of a node that `needsAutoPromote` reads. A `GanetiNode` has them. */
-export interface PoolNode {
+export interface CandidatePoolNode {
   readonly name: string;
   readonly offline: boolean;
   readonly drained: boolean;
@@ -76,7 +76,11 @@ export interface PoolNode {
  * is set. The rule is Ganeti's own (lib/cmdlib/node.py:641, lib/config GetMasterCandidateStats). Enough
  * candidates must remain: as many as the pool size, or all eligible nodes if there are fewer.
  */
-export function needsAutoPromote(node: string, nodes: readonly PoolNode[], poolSize: number): boolean {
+export function needsAutoPromote(
+  node: string,
+  nodes: readonly CandidatePoolNode[],
+  poolSize: number,
+): boolean {
   const isCandidate = nodes.some(({ name, masterCandidate }) => name === node && masterCandidate);
   if (!isCandidate) return false;
 

@@ -128,8 +128,8 @@ export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReas
  * Builds the opcode that runs a node's out-of-band program with `power-off`.
  *
  * Ganeti refuses it for the master, and for a node that is not offline (`ignore_status` is false,
- * lib/cmdlib/misc.py:117), so use `onlyAfter` with the job that marks the node offline. The job succeeds even
- * if the power-off failed, so check `oobResults`.
+ * lib/cmdlib/misc.py:117), so use `withSuccessDependency` with the job that marks the node offline. The job succeeds even
+ * if the power-off failed, so check `parseOobResults`.
  */
 export function powerOffNode(node: string, why: JobReason): Opcode {
   const command = { command: 'power-off', timeout: 60, ignore_status: false, power_delay: 2.0 };
@@ -153,7 +153,7 @@ export function activateMasterIpAddress(why: JobReason): Opcode {
  * Returns the opcode with a dependency: it runs only after the job has succeeded. If the job fails, the
  * opcode fails too.
  */
-export function onlyAfter(op: Opcode, jobId: number): Opcode {
+export function withSuccessDependency(op: Opcode, jobId: number): Opcode {
   return { ...op, depends: [[jobId, ['success']]] };
 }
 
@@ -247,7 +247,7 @@ const SHUTDOWN_SECONDS = 120;
  */
 export function replaceSecondary(
   instance: string,
-  to: Exclude<Destination, { kind: 'secondary' }>,
+  to: Exclude<MoveDestination, { kind: 'secondary' }>,
   why: JobReason,
 ): Opcode {
   return instanceOpcode('OP_INSTANCE_REPLACE_DISKS', instance, why, {
@@ -263,7 +263,7 @@ export function replaceSecondary(
  * Where an instance moves to. A DRBD instance can only move to its secondary node, so Ganeti refuses an
  * explicit target (instance_migration.py:335).
  */
-export type Destination =
+export type MoveDestination =
   | { readonly kind: 'secondary' }
   /**
    * A named node. That is faster than an allocator, because Ganeti locks two nodes instead of all (observed
@@ -279,7 +279,7 @@ export type Destination =
  */
 export function migrate(
   instance: string,
-  to: Destination,
+  to: MoveDestination,
   { allowFailover }: { readonly allowFailover: boolean },
   why: JobReason,
 ): Opcode {
@@ -301,7 +301,7 @@ export function migrate(
  * (instance_migration.py, _ExecCleanup). The priority is high, because ganeti-watcher would start the
  * instance on its old primary node.
  */
-export function cleanUpMigration(instance: string, to: Destination, why: JobReason): Opcode {
+export function cleanUpMigration(instance: string, to: MoveDestination, why: JobReason): Opcode {
   return { ...migrate(instance, to, { allowFailover: false }, why), cleanup: true, priority: PRIORITY.high };
 }
 
@@ -309,7 +309,7 @@ export function cleanUpMigration(instance: string, to: Destination, why: JobReas
  * Builds the opcode that fails an instance over, even if it is down. Ganeti then starts it only if its admin
  * state is `up`.
  */
-export function failover(instance: string, to: Destination, why: JobReason): Opcode {
+export function failover(instance: string, to: MoveDestination, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_FAILOVER', instance, why, {
     shutdown_timeout: SHUTDOWN_SECONDS,
     ignore_consistency: false,
@@ -465,7 +465,7 @@ function instanceOpcode(
   return opcode(opId, { instance_name: instance, ...parameters }, why, PRIORITY.normal);
 }
 
-function destination(to: Destination): OpcodeParameters {
+function destination(to: MoveDestination): OpcodeParameters {
   if (to.kind === 'secondary') return {};
   return to.kind === 'node' ? { target_node: to.name } : { iallocator: to.by };
 }

@@ -55,7 +55,7 @@ export function readQemuPid(env: Env, name: string): number | undefined {
  * Returns the state of an instance's QEMU, or undefined if there is none or it does not answer within three
  * seconds.
  */
-export async function askQemu(env: Env, name: string): Promise<QemuState | undefined> {
+export async function queryQemuState(env: Env, name: string): Promise<QemuState | undefined> {
   const pid = readQemuPid(env, name);
   // A stopped process cannot answer. Each pass, and so each recovery on any node, would wait for its timeout.
   const isSuspended = /\) [Tt] [^)]*$/.test(readText(env, `/proc/${pid ?? 0}/stat`));

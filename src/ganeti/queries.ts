@@ -4,12 +4,12 @@ import * as v from 'valibot';
 import type { Hypervisors } from './guest-config.ts';
 import { asList } from './json.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
-import { NAME, queryRows, TEXTS } from './luxi-table.ts';
-import { type OwnershipTags, type PoolNode, readOwnershipTags } from './node-roles.ts';
+import { NAME_SCHEMA, queryRows, STRING_LIST_SCHEMA } from './luxi-table.ts';
+import { type CandidatePoolNode, type OwnershipTags, readOwnershipTags } from './node-roles.ts';
 import type { MasterNetwork } from './noded.ts';
 
 const CLUSTER_INFO = v.object({
-  tags: TEXTS,
+  tags: STRING_LIST_SCHEMA,
   default_iallocator: v.string(),
   enabled_hypervisors: v.array(v.string()),
   hvparams: v.record(v.string(), v.record(v.string(), v.unknown())),
@@ -189,8 +189,8 @@ const ROLES = { M: 'master', C: 'candidate', R: 'regular', D: 'drained', O: 'off
  * for nodes that are down.
  */
 const NODE_ROW = v.object({
-  name: NAME,
-  uuid: NAME,
+  name: NAME_SCHEMA,
+  uuid: NAME_SCHEMA,
   role: v.picklist(['M', 'C', 'R', 'D', 'O']),
   offline: v.boolean(),
   drained: v.boolean(),
@@ -199,11 +199,11 @@ const NODE_ROW = v.object({
   powered: v.optional(v.boolean()),
   serial_no: v.pipe(v.number(), v.integer()),
   mtime: v.optional(v.nullable(v.number())),
-  tags: TEXTS,
+  tags: STRING_LIST_SCHEMA,
 });
 
 /** A node as the master's configuration describes it, without live data. */
-export interface GanetiNode extends PoolNode {
+export interface GanetiNode extends CandidatePoolNode {
   /** The node's UUID, which also appears in the names of its locks. */
   readonly uuid: string;
   readonly role: (typeof ROLES)[keyof typeof ROLES];
@@ -245,7 +245,7 @@ export async function queryNodes(call: LuxiCall): Promise<GanetiNode[]> {
   }));
 }
 
-const CONFIG_VALUES = v.tuple([NAME, v.boolean()]);
+const CONFIG_VALUES = v.tuple([NAME_SCHEMA, v.boolean()]);
 
 /**
  * Returns the master's name and the drain flag. It is the cheapest query that proves that luxid works.
@@ -290,7 +290,7 @@ function jobsOf(clients: v.InferOutput<typeof CLIENTS>): readonly number[] {
   return (clients ?? []).map(Number).filter((id) => Number.isInteger(id) && id > 0);
 }
 
-const INSTANCE_ROW = v.object({ name: NAME, pnode: NAME });
+const INSTANCE_ROW = v.object({ name: NAME_SCHEMA, pnode: NAME_SCHEMA });
 
 /** Returns the primary node of each instance, by the instance's name. Throws LuxiError. */
 export async function queryPrimaries(call: LuxiCall): Promise<ReadonlyMap<string, string>> {

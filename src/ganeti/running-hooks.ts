@@ -3,7 +3,7 @@
 import type { Env } from '../env/env.ts';
 import { HOOKS_DIR } from '../env/paths.ts';
 import { readText } from '../env/process.ts';
-import { processAgeMs, readDaemonState } from './daemons.ts';
+import { readDaemonState, readProcessAgeMs } from './daemons.ts';
 import type { Opcode } from './opcodes.ts';
 
 /** A hook script that noded is running for a job. */
@@ -31,7 +31,7 @@ export function listRunningHooks(env: Env): readonly RunningHook[] {
   const hooks: RunningHook[] = [];
   for (const requestPid of listChildren(env, noded.pid)) {
     for (const pid of listChildren(env, requestPid)) {
-      const hook = readHook(env, pid, processAgeMs(env, requestPid) ?? 0);
+      const hook = readHook(env, pid, readProcessAgeMs(env, requestPid) ?? 0);
       if (hook !== undefined) hooks.push(hook);
     }
   }
@@ -62,7 +62,10 @@ function readHook(env: Env, pid: number, ageMs: number): RunningHook | undefined
  * Returns the hook for which this running opcode waits. Only one opcode can have the lock of a node or an
  * instance. The hook of a killed job may still run, so the newest one counts.
  */
-export function findHookOf(hooks: readonly RunningHook[], op: Opcode | undefined): RunningHook | undefined {
+export function findHookOfOpcode(
+  hooks: readonly RunningHook[],
+  op: Opcode | undefined,
+): RunningHook | undefined {
   return hooks
     .filter(({ opId, target }) => opId === op?.OP_ID && target === (op.instance_name ?? op.node_name))
     .sort((left, right) => left.ageMs - right.ageMs)[0];

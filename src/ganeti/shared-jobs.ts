@@ -3,7 +3,7 @@
 // Each job is a new Python process on the master, so a large recovery lets instances share a job. The rest of
 // the code still sees one job for each instance, and those parts have the same ID.
 
-import { type Job, opcodeSource, timestampMs } from './job.ts';
+import { findOpcodeSource, type Job, parseTimestampMs } from './job.ts';
 import { isOwnOpcode } from './jobs.ts';
 
 /** The opcodes of a shared job that belong to one instance, presented as a job of their own. */
@@ -37,14 +37,14 @@ function cutPart(job: Job, start: number, end: number): JobPart {
     opstatus: cut(job.opstatus),
     opresult: cut(job.opresult),
     opexec: cut(job.opexec),
-    source: opcodeSource(ops[0] ?? {}),
+    source: findOpcodeSource(ops[0] ?? {}),
   };
 
   // luxid marks all opcodes of a job that has lost its process as failed. Only their times tell how far it
   // came.
   const isDone = (last: number): boolean =>
-    job.opstatus[last] === 'success' || timestampMs(job.opexec[last + 1]) !== undefined;
-  const endedMs = timestampMs(job.opexec[end]) ?? job.endedMs;
+    job.opstatus[last] === 'success' || parseTimestampMs(job.opexec[last + 1]) !== undefined;
+  const endedMs = parseTimestampMs(job.opexec[end]) ?? job.endedMs;
   if (isDone(end - 1) && endedMs !== undefined) {
     return { ...part, status: 'success', opstatus: ops.map(() => 'success'), endedMs };
   }
@@ -53,7 +53,7 @@ function cutPart(job: Job, start: number, end: number): JobPart {
   if (isReached) return part;
 
   if (job.status === 'error') return { ...part, status: 'canceled', opstatus: ops.map(() => 'canceled') };
-  return { ...part, heldSinceMs: timestampMs(job.opexec[job.opstatus.indexOf('running')]) };
+  return { ...part, heldSinceMs: parseTimestampMs(job.opexec[job.opstatus.indexOf('running')]) };
 }
 
 /**
@@ -68,6 +68,6 @@ const MAX_HELD_MS = 60_000;
  * `failOverInSteps`.
  * Scenario: `a-start-that-hangs-in-a-shared-job-keeps-no-other-guest-down`.
  */
-export function isStalled({ heldSinceMs }: Pick<JobPart, 'heldSinceMs'>, nowMs: number): boolean {
+export function isJobPartStalled({ heldSinceMs }: Pick<JobPart, 'heldSinceMs'>, nowMs: number): boolean {
   return heldSinceMs !== undefined && nowMs - heldSinceMs > MAX_HELD_MS;
 }

@@ -4,18 +4,18 @@ import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
 import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { inBrackets } from '../env/format.ts';
-import { RESTORE_HOOKS, runHookOn } from '../ganeti/hooks.ts';
+import { parenthesize } from '../env/format.ts';
+import { RESTORE_HOOKS_REMEDY, runHookOn } from '../ganeti/hooks.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { readSsconf, readSsconfLines } from '../ganeti/ssconf.ts';
-import { ringIdentity } from '../pacemaker/membership.ts';
+import { readRingFingerprint } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { isReasonCode } from '../problems/reasons.ts';
 import { advise, formatRemedy } from '../problems/remedy.ts';
-import { NODE_MONITOR, publishProblems, withdrawProblems } from '../state/problems.ts';
+import { NODE_MONITOR_SOURCE, publishProblems, withdrawProblems } from '../state/problems.ts';
 import type { LastRun, Task } from '../state/task.ts';
-import { addOrigin } from './rules/published.ts';
+import { addReportingNode } from './rules/published.ts';
 
 /** The name of the Ganeti hook, below `/etc/ganeti/hooks`, that returns a node's published problems. */
 export const PROBLEMS_HOOK = 'maintd-problems';
@@ -90,7 +90,7 @@ const ANSWER = v.tupleWithRest(
 );
 
 /** The daemon's task that polls every online node for its problems, and publishes them on the master. */
-export class ProblemTask implements Task {
+export class NodeProblemsTask implements Task {
   readonly name = 'node-problems';
   readonly #env: Env;
   /** When the next poll is due, on the monotonic clock. */
@@ -130,7 +130,7 @@ export class ProblemTask implements Task {
   #watchRing(): boolean {
     const env = this.#env;
     const nowMs = env.clock.monotonic();
-    const ring = ringIdentity(env);
+    const ring = readRingFingerprint(env);
     const isNew = ring !== this.#ring;
 
     this.#ring = ring;
@@ -197,7 +197,7 @@ async function askNode(env: Env, node: string, address: string): Promise<NodePro
   const output = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, PROBLEMS_HOOK);
   if (output.kind !== 'failed') return parseNodeProblems(node, output.value);
 
-  const text = `ganeti-noded on ${node} does not answer the master ${inBrackets(output.message)}, so that node cannot take instances.`;
+  const text = `ganeti-noded on ${node} does not answer the master ${parenthesize(output.message)}, so that node cannot take instances.`;
   const remedy = output.isBlockedHere
     ? advise(`Check the network to ${node}, and whether its ganeti-noded hangs.`)
     : advise('Run there', '/usr/lib/ganeti/daemon-util start ganeti-noded');
@@ -212,7 +212,7 @@ export function parseNodeProblems(node: string, output: string | undefined): Nod
   const parsed = v.safeParse(ANSWER, parseJson(output));
   if (!parsed.success) {
     const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known.`;
-    return { found: [], silence: { ...silence, text, remedy: RESTORE_HOOKS, cause: 'hook' } };
+    return { found: [], silence: { ...silence, text, remedy: RESTORE_HOOKS_REMEDY, cause: 'hook' } };
   }
 
   const [uptimeSeconds, ...publications] = parsed.output;
@@ -220,11 +220,11 @@ export function parseNodeProblems(node: string, output: string | undefined): Nod
   const found: Problem[] = [];
   for (const problem of valid.flatMap(({ problems }) => problems)) {
     // A node with a newer version may report codes that this version does not know.
-    if (isReasonCode(problem.code)) found.push(addOrigin({ ...problem, code: problem.code }, node));
+    if (isReasonCode(problem.code)) found.push(addReportingNode({ ...problem, code: problem.code }, node));
     if (found.length === MAX.problems) break;
   }
 
-  const hasMonitorReported = valid.some(({ source }) => source === NODE_MONITOR);
+  const hasMonitorReported = valid.some(({ source }) => source === NODE_MONITOR_SOURCE);
   if (hasMonitorReported) return { found };
 
   const text = `The monitor of ganeti-node has not run lately on ${node}, so the problems of that node are not known.`;

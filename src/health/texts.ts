@@ -1,10 +1,10 @@
 // The wording of the cluster's health, shared by the commands, the status page and the notifications.
 
-import { listSome } from '../env/format.ts';
+import { formatTruncatedList } from '../env/format.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
-import { formatProblem, type Problem, remedyOf } from '../problems/problem.ts';
-import { is, REASONS } from '../problems/reasons.ts';
+import { formatProblem, getRemedy, type Problem } from '../problems/problem.ts';
+import { matchReason, REASONS } from '../problems/reasons.ts';
 import { advise, formatRemedyLines, toSentence } from '../problems/remedy.ts';
 import type { ClusterHealth } from './rules/health.ts';
 import {
@@ -17,7 +17,7 @@ import {
 
 /** Formats a problem for the terminal: its code and description, with the remedy indented below. */
 export function formatProblemLines(problem: Problem): readonly string[] {
-  const remedy = formatRemedyLines(remedyOf(problem)).map((line) => `       ${line}`);
+  const remedy = formatRemedyLines(getRemedy(problem)).map((line) => `       ${line}`);
   return [`${problem.code} ${toSentence(problem.text)}`, ...remedy];
 }
 
@@ -30,9 +30,9 @@ export function listShownProblems(health: ClusterHealth): readonly Problem[] {
   const explained = new Set(problems.flatMap((problem) => problem.instances ?? []));
   const down = (health.instances ?? []).filter(isInstanceDown).map(({ instance }) => instance);
   const instances = down.filter((instance) => !explained.has(instance));
-  if (instances.length === 0 || problems.some(is('critical'))) return problems;
+  if (instances.length === 0 || problems.some(matchReason('critical'))) return problems;
 
-  const text = `${listSome(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
+  const text = `${formatTruncatedList(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
   const remedy = problems.some(({ code }) => code === Reason.repairsOff)
     ? advise('To repair manually, run', 'gnt-ha repair')
     : advise('Wait for the recovery. For its progress, run', `gnt-ha why ${instances[0]}`);
@@ -54,7 +54,7 @@ export function mergeNodeProblems(problems: readonly Problem[]): readonly Proble
     if (first === undefined) continue;
 
     const nodes = others.map(({ node }) => node).filter((node) => node !== undefined);
-    const text = `${toSentence(first.text)} Also affected: ${listSome(nodes)}.`;
+    const text = `${toSentence(first.text)} Also affected: ${formatTruncatedList(nodes)}.`;
     merged.push(nodes.length === 0 ? first : { ...first, text });
   }
 

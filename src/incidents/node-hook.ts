@@ -2,12 +2,17 @@
 
 import * as v from 'valibot';
 import { type Failure, failure } from '../env/attempt.ts';
-import type { Command, Env, Log, Outcome } from '../env/env.ts';
-import { NODE_DIAGNOSE_LOCK, NODE_REPAIR_LOCK, NODE_REPAIRS_DIR, UNKILLABLE_DIR } from '../env/paths.ts';
-import { checkSafeToRun, isOwnerRunning, ownerLine } from '../env/process.ts';
+import type { Command, CommandOutcome, Env, Log } from '../env/env.ts';
+import {
+  NODE_DIAGNOSE_LOCK_FILE,
+  NODE_REPAIR_LOCK_FILE,
+  NODE_REPAIRS_DIR,
+  UNKILLABLE_SCRIPTS_DIR,
+} from '../env/paths.ts';
+import { checkSafeToRun, formatProcessIdentity, isSameProcessRunning } from '../env/process.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { readHookRequest } from '../ganeti/hooks.ts';
-import { asciiJson, parseJson } from '../ganeti/json.ts';
+import { parseJson, toAsciiJson } from '../ganeti/json.ts';
 import { FAULT_STATUSES } from '../state/incident-tags.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isOptional, isText, readStateFile } from '../state/state-file.ts';
@@ -55,7 +60,7 @@ const COMMAND_REQUEST = v.variant('kind', [
 ]);
 
 /** The master's request to start a repair command on a node, or to report its state. */
-export type CommandRequest = v.InferOutput<typeof COMMAND_REQUEST>;
+export type RepairCommandRequest = v.InferOutput<typeof COMMAND_REQUEST>;
 
 type ScriptReport = Readonly<Record<string, unknown>>;
 
@@ -63,7 +68,7 @@ type ScriptReport = Readonly<Record<string, unknown>>;
  * The schema of a node's answer about its own faults. If `problems` is not empty, a script has failed to
  * report. A fault that is missing from `reports` may then still exist, and its incident must not end.
  */
-export const DIAGNOSIS = v.object({
+export const DIAGNOSIS_SCHEMA = v.object({
   /** The JSON objects that the scripts printed, except those with the status `Ok`. */
   reports: v.array(v.object({ script: v.string(), original: v.record(v.string(), v.unknown()) })),
   /** One message for each script without a valid report, which says what happened and what to do. */
@@ -72,7 +77,7 @@ export const DIAGNOSIS = v.object({
   healthy: v.optional(v.array(v.string()), []),
 });
 
-type ScriptReports = v.InferInput<typeof DIAGNOSIS>;
+type ScriptReports = v.InferInput<typeof DIAGNOSIS_SCHEMA>;
 
 /**
  * Runs the diagnose scripts of this node, all at the same time. Ends after 20 s at most: noded waits for it
@@ -81,13 +86,13 @@ type ScriptReports = v.InferInput<typeof DIAGNOSIS>;
 export async function diagnoseNode(env: Env): Promise<ScriptReports> {
   const warnings: string[] = [];
   const log: Log = (_, text) => void warnings.push(text);
-  const diagnosis = await withLock({ ...env, log }, NODE_DIAGNOSE_LOCK, 0, () => runScripts(env), true);
+  const diagnosis = await withLock({ ...env, log }, NODE_DIAGNOSE_LOCK_FILE, 0, () => runScripts(env), true);
   if (diagnosis === undefined) {
     const busy = 'No script was run, because an earlier diagnosis still runs on this node.';
     return { reports: [], problems: warnings.length > 0 ? warnings : [busy] };
   }
 
-  if (asciiJson(diagnosis).length <= MAX_ANSWER_LENGTH) return diagnosis;
+  if (toAsciiJson(diagnosis).length <= MAX_ANSWER_LENGTH) return diagnosis;
 
   const problem = `The answers of all scripts are longer than ${MAX_ANSWER_LENGTH} characters and were not used. Shorten them.`;
   return { reports: [], problems: [problem] };
@@ -130,7 +135,7 @@ async function runScript(env: Env, script: string): Promise<ScriptResult> {
   const checked = checkSafeToRun(env, path, 'file');
   if (checked.kind === 'failed') return failure(`${script} was not run: ${checked.message}`);
 
-  const unkillable = `${UNKILLABLE_DIR}/${script}`;
+  const unkillable = `${UNKILLABLE_SCRIPTS_DIR}/${script}`;
   if (isAnyRunning(env, unkillable)) {
     return failure(
       `${script} was not run: an earlier run cannot be killed, probably because a disk does not answer. Check the disks of that node, then reboot it.`,
@@ -153,18 +158,19 @@ async function runScript(env: Env, script: string): Promise<ScriptResult> {
  */
 function recordSurvivors(env: Env, file: string, killed: readonly number[]): void {
   const running = killed.filter((pid) => env.host.processStart(pid) !== undefined);
-  if (running.length > 0) env.files.write(file, running.map((pid) => ownerLine(env, pid)).join(''));
+  if (running.length > 0)
+    env.files.write(file, running.map((pid) => formatProcessIdentity(env, pid)).join(''));
 }
 
 function isAnyRunning(env: Env, file: string): boolean {
   const read = env.files.read(file);
-  return read.kind === 'ok' && read.value.split('\n').some((line) => isOwnerRunning(env, line));
+  return read.kind === 'ok' && read.value.split('\n').some((line) => isSameProcessRunning(env, line));
 }
 
 /**
  * Parses a script's output. Anything but a complete and valid report is a failure, which moves no instance.
  */
-function readReport(outcome: Outcome): ScriptResult {
+function readReport(outcome: CommandOutcome): ScriptResult {
   if (outcome.kind !== 'exited') return failure(`failed: ${describeOutcome(outcome)}`);
   if (outcome.code !== 0) return failure(`ended with code ${outcome.code}`);
 
@@ -177,14 +183,14 @@ function readReport(outcome: Outcome): ScriptResult {
   if (!FAULT_STATUSES.some((action) => action === report.status)) {
     return failure(`reported the unknown status "${report.status.slice(0, 40)}"`);
   }
-  if (asciiJson(report).length > MAX_REPORT_LENGTH) {
+  if (toAsciiJson(report).length > MAX_REPORT_LENGTH) {
     return failure(`reported more than ${MAX_REPORT_LENGTH} characters`);
   }
   return { kind: 'fault', report };
 }
 
 /** The schema of a node's answer about the repair command of one event. */
-export const REPAIR_ANSWER = v.variant('state', [
+export const REPAIR_ANSWER_SCHEMA = v.variant('state', [
   // The command has ended. Without a `code` it was killed or could not be started, and `problem` says why.
   v.object({ state: v.literal('ended'), code: v.optional(v.number()), problem: v.optional(v.string()) }),
   // The command is running, or that of another event is. In the second case a later call has to start it.
@@ -197,7 +203,7 @@ export const REPAIR_ANSWER = v.variant('state', [
   v.object({ state: v.literal('unknown') }),
 ]);
 
-type SentAnswer = v.InferOutput<typeof REPAIR_ANSWER>;
+type SentAnswer = v.InferOutput<typeof REPAIR_ANSWER_SCHEMA>;
 
 /** The result of a repair command, with the tail of its `output`, which the master does not read. */
 type EndedCommand = Extract<SentAnswer, { state: 'ended' }> & { readonly output: string };
@@ -219,7 +225,7 @@ export async function repairNode(env: Env): Promise<RepairAnswer> {
   if (recorded?.state === 'ended') return recorded;
   if (recorded === undefined && request.kind === 'query-command') return { state: 'unknown' };
 
-  const answer = await withLock(env, NODE_REPAIR_LOCK, 0, async (): Promise<RepairAnswer> => {
+  const answer = await withLock(env, NODE_REPAIR_LOCK_FILE, 0, async (): Promise<RepairAnswer> => {
     // Read the record again under the lock, because the command may have ended in the meantime.
     const current = readRepair(env, file);
     if (current !== undefined) return current;
@@ -247,7 +253,7 @@ function readRepair(env: Env, file: string): RepairAnswer | undefined {
 async function startRepair(
   env: Env,
   file: string,
-  { command, report }: Extract<CommandRequest, { kind: 'run-command' }>,
+  { command, report }: Extract<RepairCommandRequest, { kind: 'run-command' }>,
 ): Promise<RepairAnswer> {
   const refuse = (problem: string): RepairAnswer => ({
     state: 'refused',
@@ -263,7 +269,7 @@ async function startRepair(
   removeOldRepairs(env);
 
   // Another process can have created the record only if the lock is unavailable because /run is full.
-  const created = env.files.create(file, asciiJson({ state: 'interrupted' }));
+  const created = env.files.create(file, toAsciiJson({ state: 'interrupted' }));
   if (created.kind === 'exists') return { state: 'running' };
 
   // Unlike `create`, `append` syncs the record to disk. Without the sync, a command that reboots the node
@@ -277,11 +283,11 @@ async function startRepair(
   const input = JSON.stringify(report);
   const outcome = await env.run({ ...commandIn(REPAIR_COMMANDS_DIR, command, REPAIR_TIMEOUT_MS), input });
   const ended = describeEnd(command, outcome);
-  env.files.write(file, asciiJson(ended));
+  env.files.write(file, toAsciiJson(ended));
   return ended;
 }
 
-function describeEnd(command: string, outcome: Outcome): EndedCommand {
+function describeEnd(command: string, outcome: CommandOutcome): EndedCommand {
   const output = 'stdout' in outcome ? (outcome.stdout + outcome.stderr).slice(-MAX_OUTPUT_LENGTH) : '';
   if (outcome.kind === 'exited') return { state: 'ended', code: outcome.code, output };
 

@@ -1,10 +1,10 @@
 // The types for the nodes' answers, and for the instance and mirror states that are derived from them.
 
+import type { ConnectionHistory } from '../drbd/rules/connection-history.ts';
 import type { Device } from '../drbd/rules/device.ts';
-import type { Witness } from '../drbd/rules/witness.ts';
 
 /** What the process of an instance does on one node. */
-export type Activity =
+export type GuestActivity =
   | 'running'
   /** QEMU has stopped the guest after a disk error or on request, or has never started it. */
   | 'paused'
@@ -24,7 +24,7 @@ export type Activity =
 /** The process of an instance on one node. */
 export interface Guest {
   readonly node: string;
-  readonly activity: Activity;
+  readonly activity: GuestActivity;
   /** The hypervisor's own name for the state, or the reason why the state is unknown. */
   readonly detail: string;
   /** How long the guest's migration has been transferring memory. */
@@ -43,7 +43,7 @@ export interface Guest {
 export interface DrbdEnd {
   /** The DRBD device, or undefined if it does not exist on the node, as after a reboot. */
   readonly device: Device | undefined;
-  readonly witness: Witness | undefined;
+  readonly history: ConnectionHistory | undefined;
   /** When the node began to write alone, if it has not been able to store a record of that. */
   readonly unrecordedSinceMs?: number | undefined;
   /** The on-disk state of a copy without a device, if it forbids a promotion. See `inspectIdleCopies`. */
@@ -108,7 +108,7 @@ export type InstanceState =
     }
   /** QEMU has paused the guest. `frozenOn` names its node if one of our migrations has left it paused. */
   | { readonly kind: 'paused'; readonly because: string; readonly frozenOn?: string }
-  /** A job for the instance is running or queued. With `isAbsent`, the guest should run but does not. */
+  /** A job for the instance is running or queued. With `isGuestAbsent`, the guest should run but does not. */
   | { readonly kind: 'busy'; readonly because: string; readonly job?: number; readonly isAbsent?: boolean }
   /** A migration has lost its job, or a failed start has left a process. */
   | {

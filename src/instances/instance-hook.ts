@@ -6,11 +6,11 @@ import {
   GATE_FILE,
   GOING_DOWN_FILE,
   MAINTD_PID_FILE,
-  MASTER_STARTED,
-  MASTER_STARTING,
+  MASTER_STARTED_FILE,
+  MASTER_STARTING_FILE,
   MIGRATIONS_DIR,
 } from '../env/paths.ts';
-import { readText, uptimeMs } from '../env/process.ts';
+import { readText, readUptimeMs } from '../env/process.ts';
 import type { LockedInstance } from '../ganeti/conditions.ts';
 import { findHookOpcode, type JobProcessEnv } from '../ganeti/jobs.ts';
 import { listSsconfLines } from '../ganeti/ssconf.ts';
@@ -30,7 +30,7 @@ export function readInstanceHookFacts(
   const migrated = env.files.read(`${MIGRATIONS_DIR}/${name}`).value;
 
   // An unknown uptime makes every assessment count as expired.
-  const nowMs = uptimeMs(env) ?? Number.POSITIVE_INFINITY;
+  const nowMs = readUptimeMs(env) ?? Number.POSITIVE_INFINITY;
 
   return {
     op: findHookOpcode(env, 'instance_name', name),
@@ -63,13 +63,15 @@ export function findTargetGoingDown({ vars, files }: Pick<Env, 'files' | 'vars'>
 }
 
 function readMasterRole(files: Files): InstanceHookFacts['masterRole'] {
-  const isHeld = [MASTER_STARTED, MASTER_STARTING].some((file) => files.stat(file).kind !== 'missing');
+  const isHeld = [MASTER_STARTED_FILE, MASTER_STARTING_FILE].some(
+    (file) => files.stat(file).kind !== 'missing',
+  );
   if (isHeld) return 'held';
 
   return readText({ files }, CIB_FILE).includes('type="ganeti-master') ? 'not-held' : 'unmanaged';
 }
 
-/** Reads what `publishDoubts` has written about an instance, unless an earlier daemon wrote the file. */
+/** Reads what `writeGateFile` has written about an instance, unless an earlier daemon wrote the file. */
 function readAssessment(files: Files, name: string, primary: string): DaemonAssessment | undefined {
   const [header = '', ...lines] = readText({ files }, GATE_FILE).split('\n');
   const [pid, processStart, beganSeconds] = header.split(' ');

@@ -2,17 +2,17 @@
 // and the commands read it.
 
 import type { Env } from '../env/env.ts';
-import { LAST_SEEN_FILE } from '../env/paths.ts';
+import { GUESTS_LAST_SEEN_FILE } from '../env/paths.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
-import type { AskedCluster } from './ask-nodes.ts';
+import type { InstanceQueryResults } from './ask-nodes.ts';
 import type { Guest } from './facts.ts';
-import { isRunningAtHome, type LastSeen } from './rules/jobs.ts';
+import { isRunningOnlyOnPrimary, type LastSeen } from './rules/jobs.ts';
 
 /**
  * Reads the stored entries, by instance name. A new master has none before its first pass, so all jobs count.
  */
 function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
-  const stored = readStateFile<{ guests: Record<string, LastSeen> }>(env, LAST_SEEN_FILE, {
+  const stored = readStateFile<{ guests: Record<string, LastSeen> }>(env, GUESTS_LAST_SEEN_FILE, {
     guests: isObject,
   });
   return new Map(Object.entries(stored?.guests ?? {}));
@@ -25,7 +25,7 @@ function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
  */
 export function updateLastSeen(
   env: Env,
-  { cluster, answers, askedMs }: AskedCluster,
+  { cluster, answers, askedMs }: InstanceQueryResults,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
   lastJob: number | undefined,
 ): ReadonlyMap<string, LastSeen> {
@@ -36,7 +36,7 @@ export function updateLastSeen(
   const updated = new Map<string, LastSeen>();
   for (const { name, primary } of cluster.instances) {
     const guests = guestsOf.get(name) ?? [];
-    const lastSeen = isRunningAtHome(guests, primary, haveAllAnswered) ? now : before.get(name);
+    const lastSeen = isRunningOnlyOnPrimary(guests, primary, haveAllAnswered) ? now : before.get(name);
 
     // A transfer can begin just after its job has died. Dropping the entry makes that job count again.
     const isMoving = guests.some(({ activity }) => ['sending', 'sent', 'postcopy'].includes(activity));
@@ -47,5 +47,5 @@ export function updateLastSeen(
 
 /** Stores when each guest was last seen. A failed write is safe: the older file only lets more jobs count. */
 export function writeLastSeen({ files }: Env, lastSeen: ReadonlyMap<string, LastSeen>): void {
-  files.write(LAST_SEEN_FILE, JSON.stringify({ guests: Object.fromEntries(lastSeen) }));
+  files.write(GUESTS_LAST_SEEN_FILE, JSON.stringify({ guests: Object.fromEntries(lastSeen) }));
 }

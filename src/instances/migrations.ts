@@ -1,10 +1,10 @@
 // Cleans up after migrations without using a job: transfers to dead nodes, leftover processes, frozen guests.
 
 import { type Attempt, failure } from '../env/attempt.ts';
-import { completeMigration, endGuest, orderGuestsHook } from '../permissions/nodes.ts';
+import { completeMigration, endGuest, sendGuestsHookOrder } from '../permissions/nodes.ts';
 import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
-import { type NodeAccess, nodedOf } from './ask-nodes.ts';
+import { type NodeAccess, toNodedEndpoint } from './ask-nodes.ts';
 import type { CleanupPlan, Guest } from './facts.ts';
 import type { InstancesSnapshot } from './observe.ts';
 import { describeState } from './rules/health.ts';
@@ -38,7 +38,7 @@ export async function endTransfersToDeadNodes(
     if (node === undefined || port === undefined) return undefined;
 
     const request = { kind: 'close-transfers', addresses, port } as const;
-    const result = await orderGuestsHook(nodedOf(access, node), situation, request);
+    const result = await sendGuestsHookOrder(toNodedEndpoint(access, node), situation, request);
     const closed = result.kind === 'ok' ? result.value : result;
     if (closed.kind === 'failed') {
       const text = `its transfer from ${node.name} was not ended: ${closed.message}`;
@@ -68,7 +68,10 @@ export async function wakeFrozenGuests(
     const node = state.kind === 'paused' ? access.config.nodes.get(state.frozenOn ?? '') : undefined;
     if (node === undefined || node.offline) return undefined;
 
-    const result = await orderGuestsHook(nodedOf(access, node), situation, { kind: 'wake-guest', instance });
+    const result = await sendGuestsHookOrder(toNodedEndpoint(access, node), situation, {
+      kind: 'wake-guest',
+      instance,
+    });
     if (result.kind === 'ok' && result.value.isRunning) {
       const text = `it was woken, because ${describeState(state)}`;
       return { event: 'instance', instance, did: 'woken', text };
@@ -88,7 +91,7 @@ export async function wakeFrozenGuests(
  * must wait for `isDone`: with two processes it kills the running guest and resumes the stale one.
  * Scenario: `a-migration-that-loses-its-master-is-adopted-on-its-target`.
  */
-export async function killLeftovers(
+export async function killLeftoverProcesses(
   access: NodeAccess,
   situation: Situation,
   instance: string,
@@ -135,7 +138,12 @@ async function copyRuntime(
   const target = nodes.get(to);
   if (instance === undefined || source === undefined || target === undefined) return NOT_CONFIGURED;
 
-  return await completeMigration(nodedOf(access, source), nodedOf(access, target), situation, instance);
+  return await completeMigration(
+    toNodedEndpoint(access, source),
+    toNodedEndpoint(access, target),
+    situation,
+    instance,
+  );
 }
 
 /** Kills the process of an instance on one node, even if that node is offline. */
@@ -150,5 +158,5 @@ export async function killGuest(
   const node = access.config.nodes.get(nodeName);
   if (instance === undefined || node === undefined) return NOT_CONFIGURED;
 
-  return await endGuest(nodedOf(access, node), situation, action, instance);
+  return await endGuest(toNodedEndpoint(access, node), situation, action, instance);
 }

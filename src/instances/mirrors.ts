@@ -1,41 +1,41 @@
 // Collects the input of the mirror rules from the nodes' answers and Ganeti's configuration.
 
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
-import { hasMajority } from '../drbd/rules/authority.ts';
+import { hasMajority } from '../drbd/rules/write-quorum.ts';
 import type { GuestConfig } from '../ganeti/guest-config.ts';
 import type { ConfiguredInstance } from '../ganeti/instances.ts';
-import { type AskedCluster, listDisks } from './ask-nodes.ts';
+import { type InstanceQueryResults, listDrbdDisks } from './ask-nodes.ts';
 import type { Guest, ObservedMirror } from './facts.ts';
-import { type MirrorFacts, observeMirror } from './rules/mirror.ts';
-import { isLeftover } from './rules/state.ts';
+import { type MirrorFacts, summarizeMirror } from './rules/mirror.ts';
+import { isMigrationLeftover } from './rules/state.ts';
 
 /** Returns the state of an instance's DRBD mirror. `cluster` is undefined without Pacemaker. */
-export function concludeMirror(
+export function determineMirrorState(
   { name, template, primary, secondaries }: ConfiguredInstance,
   guests: readonly Guest[],
-  { access, answers, records }: AskedCluster,
+  { access, answers, records }: InstanceQueryResults,
   cluster: ClusterSnapshot | undefined,
 ): ObservedMirror {
   if (template !== 'drbd') return { mirror: 'none' };
 
   const facts = {
-    ...describeDisks(access?.config, name, primary),
+    ...readMirrorConfig(access?.config, name, primary),
     secondary: secondaries[0] ?? '',
     answers,
     records,
     hasMajority: cluster?.answer.kind === 'ok' && hasMajority(cluster.answer.value),
   };
-  const hasGuest = !guests.every(isLeftover);
-  return observeMirror(facts, hasGuest);
+  const hasGuest = !guests.every(isMigrationLeftover);
+  return summarizeMirror(facts, hasGuest);
 }
 
 /** Returns the DRBD volumes of an instance, and whether Ganeti's configuration marks them as active. */
-export function describeDisks(
+export function readMirrorConfig(
   config: GuestConfig | undefined,
   name: string,
   primary: string,
 ): Pick<MirrorFacts, 'primary' | 'volumes' | 'isActive'> {
   const node = config?.nodes.get(primary);
-  const volumes = node === undefined ? [] : listDisks(node, name).map(({ volume }) => volume);
+  const volumes = node === undefined ? [] : listDrbdDisks(node, name).map(({ volume }) => volume);
   return { primary, volumes, isActive: config?.instance(name)?.object.disks_active !== false };
 }

@@ -1,15 +1,15 @@
 // The node's side of the guests hook, which answers the queries about guests and DRBD copies that noded
 // lacks.
 
-import { acceptOutdated, inspectCopies, markOutdated } from '../drbd/metadata.ts';
+import { acceptOutdatedCopies, inspectCopies, markCopiesOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
 import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { GUESTS_REQUEST, type GuestsAnswer, type GuestsRequest } from '../ganeti/guests-hook.ts';
 import { readHookRequest } from '../ganeti/hooks.ts';
-import { askQemu, KVM_DIR } from '../ganeti/qmp.ts';
+import { KVM_DIR, queryQemuState } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { onOrder } from '../permissions/orders.ts';
+import { orderedByMaster } from '../permissions/orders.ts';
 
 /** Carries out the request in the hook's environment. An unknown request is ignored and returns undefined. */
 export async function answerGuestsRequest(
@@ -27,17 +27,17 @@ export async function answerGuestsRequest(
     case 'inspect-copies':
       return await inspectCopies(env, request.copies);
     case 'accept-outdated':
-      await acceptOutdated(env, request.copies);
+      await acceptOutdatedCopies(env, request.copies);
       return await inspectCopies(env, request.copies);
     case 'mark-outdated':
-      await markOutdated(env, request.copies);
+      await markCopiesOutdated(env, request.copies);
       return await inspectCopies(env, request.copies);
     case 'close-transfers':
-      return await onOrder.closeConnections(env, request.addresses, request.port);
+      return await orderedByMaster.closeConnections(env, request.addresses, request.port);
     case 'wake-guest':
-      return { isRunning: await onOrder.continueQemu(env, request.instance) };
+      return { isRunning: await orderedByMaster.continueQemu(env, request.instance) };
     case 'end-backup':
-      onOrder.endBackup(env, request.instance);
+      orderedByMaster.endBackup(env, request.instance);
       return {};
     case 'report-master':
       return {
@@ -53,7 +53,7 @@ export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guest
   const namesWith = (ending: string): string[] =>
     files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));
 
-  const guests = await Promise.all(namesWith('.qmp').map((name) => askQemu(env, name)));
+  const guests = await Promise.all(namesWith('.qmp').map((name) => queryQemuState(env, name)));
   const poweredOff = listPoweredOff(env);
 
   return {
@@ -71,14 +71,14 @@ export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guest
 /**
  * The timeout for probing a host. A host that is on answers in this time, even if the first packet is lost.
  */
-export const PROBE_MS = 2_000;
+export const HOST_PROBE_TIMEOUT_MS = 2_000;
 
 async function probeNode(env: Env, node: string): Promise<string | null> {
   const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return 'its addresses cannot be read';
 
   const { findSignOfLife } = await import('../cluster/peers.ts');
-  return (await findSignOfLife(env, node, ssconf, PROBE_MS)) ?? null;
+  return (await findSignOfLife(env, node, ssconf, HOST_PROBE_TIMEOUT_MS)) ?? null;
 }
 
 /**

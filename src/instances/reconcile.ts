@@ -11,17 +11,17 @@ import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
   activateDisks,
   cleanUpMigration,
-  type Destination,
+  type MoveDestination,
   type Opcode,
   recordUserShutdown,
 } from '../ganeti/opcodes.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import { submitJobs } from '../permissions/jobs.ts';
-import { causedBy, forAnyRecovery, isAllowed, type Situation } from '../permissions/rules/table.ts';
+import { isAllowed, type Situation, withAnyFencedNode, withFailedNodes } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { failDeadJobs } from './dead-jobs.ts';
 import type { CleanupPlan } from './facts.ts';
-import { endTransfersToDeadNodes, killLeftovers, wakeFrozenGuests } from './migrations.ts';
+import { endTransfersToDeadNodes, killLeftoverProcesses, wakeFrozenGuests } from './migrations.ts';
 import { type InstancesSnapshot, type ObserveRequest, observeInstances } from './observe.ts';
 import { findFailedMigration, groupByInstance } from './rules/jobs.ts';
 import {
@@ -70,11 +70,11 @@ export async function reconcileInstances(
 
   const woken = await wakeFrozenGuests(snapshot, situation);
   request.log(woken);
-  const hasDoubtfulJobs = await failDeadJobs(call, snapshot.jobs, env, forAnyRecovery(situation));
+  const hasDoubtfulJobs = await failDeadJobs(call, snapshot.jobs, env, withAnyFencedNode(situation));
   const needsFollowUp = hasDoubtfulJobs || woken.length > 0;
 
   const repairable = request.instances.filter(({ name }) => request.repairable.has(name));
-  const endedTransfers = await endTransfersToDeadNodes(snapshot, repairable, forAnyRecovery(situation));
+  const endedTransfers = await endTransfersToDeadNodes(snapshot, repairable, withAnyFencedNode(situation));
   request.log(endedTransfers);
 
   const mirrorJobs = await planMirrorJobs(call, snapshot, request);
@@ -103,7 +103,7 @@ function situationFor(
   { primary, secondaries }: ConfiguredInstance,
   { situation }: ReconcileRequest,
 ): Situation {
-  return causedBy(situation, primary, ...secondaries);
+  return withFailedNodes(situation, primary, ...secondaries);
 }
 
 /** The longest time for which jobs wait for a running fencing. Most fence devices need less. */
@@ -249,7 +249,7 @@ async function settleMigrations(
 
     const guests = second.instances.get(instance.name)?.guests ?? [];
     const situation = situationFor(instance, request);
-    const { events, isDone } = await killLeftovers(access, situation, instance.name, guests, plan);
+    const { events, isDone } = await killLeftoverProcesses(access, situation, instance.name, guests, plan);
     request.log(events);
     if (!isDone) return;
 
@@ -311,7 +311,7 @@ function buildOpcode(job: ReconcileJob, nowMs: number): Opcode {
   if (kind === 'reconnect') return activateDisks(instance.name, why);
   if (kind === 'user-down') return recordUserShutdown(instance.name, why);
 
-  const destination: Destination =
+  const destination: MoveDestination =
     instance.template === 'drbd' || !adopt ? { kind: 'secondary' } : { kind: 'node', name: adopt };
   return cleanUpMigration(instance.name, destination, why);
 }

@@ -3,12 +3,12 @@
 import type { Env } from '../env/env.ts';
 import type { GuestNode } from '../ganeti/guest-config.ts';
 import { listRunningOpcodes } from '../ganeti/jobs.ts';
-import { ringIdentity } from '../pacemaker/membership.ts';
+import { readRingFingerprint } from '../pacemaker/membership.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 import {
-  type AskedCluster,
   askFingerprint,
   askNode,
+  type InstanceQueryResults,
   isFingerprintCheaper,
   type NodeAccess,
 } from './ask-nodes.ts';
@@ -34,10 +34,10 @@ interface Fingerprint {
   readonly isConfirmed: boolean;
 }
 
-type PassAnswers = Pick<AskedCluster, 'access' | 'answers'>;
+type PassAnswers = Pick<InstanceQueryResults, 'access' | 'answers'>;
 
 /** Polls the nodes and counts changes. The task decides nothing: a change starts a pass, which asks again. */
-export class InstanceTask implements Task<{ readonly observation: PassAnswers }>, Reachability {
+export class InstancePollTask implements Task<{ readonly instancesSnapshot: PassAnswers }>, Reachability {
   readonly name = 'instances';
   /** A counter that increases with each round in which an answer differs from the previous one. */
   changes = 0;
@@ -54,7 +54,7 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   #wasMigrating = false;
   /** Whether a node that is not proven dead failed to answer the last pass. */
   #hasSilentNode = false;
-  #ring: ReturnType<typeof ringIdentity> | undefined;
+  #ring: ReturnType<typeof readRingFingerprint> | undefined;
 
   constructor(env: Env) {
     this.#env = env;
@@ -63,10 +63,10 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
   /**
    * Adopts the configuration and the answers of a pass, so that later polls are compared with what it saw.
    */
-  follow(pass: PassOutcome<{ readonly observation: PassAnswers }>): void {
+  follow(pass: PassOutcome<{ readonly instancesSnapshot: PassAnswers }>): void {
     if (pass.kind !== 'ok') return;
 
-    const { access, answers } = pass.value.observation;
+    const { access, answers } = pass.value.instancesSnapshot;
     this.#access = access;
     this.#hasSilentNode = [...answers.values()].some(({ kind }) => kind === 'no-reply');
     for (const [node, answer] of answers) this.#remember(node, answer);
@@ -78,7 +78,7 @@ export class InstanceTask implements Task<{ readonly observation: PassAnswers }>
     this.#watchMigrations();
 
     const nowMs = this.#env.clock.monotonic();
-    const ring = ringIdentity(this.#env);
+    const ring = readRingFingerprint(this.#env);
     this.#isNewRing = ring !== this.#ring;
     if (nowMs < this.#dueMs && !this.#isNewRing) return false;
 

@@ -5,9 +5,9 @@ import { isFullMember } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
-import { askClock } from '../ganeti/noded.ts';
+import { askClockOffset } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { runOnNode, SSH_FAILED, type SshTargets } from '../ganeti/ssh.ts';
+import { EXIT_SSH_FAILED, runOnNode, type SshTargets } from '../ganeti/ssh.ts';
 
 /** The longest wait for a booting node. Ganeti's init script alone may take five minutes on an old master. */
 const MAX_BOOT_MS = 10 * 60_000;
@@ -31,7 +31,7 @@ async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise
 
   const [cluster, clock, confd] = await Promise.all([
     observeForCommand(env, ssconf.nodeList),
-    askClock({ env, address }),
+    askClockOffset({ env, address }),
     pingConfd(env, address),
   ]);
 
@@ -52,7 +52,11 @@ interface BootWatcher {
  *
  * @returns Whether there was any wait.
  */
-export async function awaitNode(watcher: BootWatcher, ssconf: Ssconf, node: string): Promise<boolean> {
+export async function waitForBootingNode(
+  watcher: BootWatcher,
+  ssconf: Ssconf,
+  node: string,
+): Promise<boolean> {
   const observe = (): Promise<BootState> => observeBootState(watcher.env, ssconf, node);
   return await awaitBoot(watcher, { ssconf, node, first: await observe() }, observe);
 }
@@ -112,6 +116,6 @@ async function askSystemd(
 
   if (outcome.kind === 'timed-out') return 'silent';
   if (outcome.kind !== 'exited') return 'other';
-  if (outcome.code === SSH_FAILED) return 'silent';
+  if (outcome.code === EXIT_SSH_FAILED) return 'silent';
   return /^(initializing|starting)$/m.test(outcome.stdout) ? 'starting' : 'other';
 }

@@ -4,7 +4,7 @@
 import { observeForCommand } from '../cluster/observe.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
-import { listSome } from '../env/format.ts';
+import { formatTruncatedList } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { InstancesSnapshot } from '../instances/observe.ts';
@@ -24,15 +24,15 @@ import {
   type ReturnStep,
 } from './rules/return.ts';
 import {
-  GO_ON,
+  CONTINUE_IMMEDIATELY,
+  type MaintenanceProgress,
   type NodeSession,
-  observeSituationOf,
-  type Progress,
-  repeat,
-  stepOnMaster,
+  observeMaintenanceSituation,
+  repeatUntilDone,
+  runStepOnMaster,
   waitingFor,
 } from './session.ts';
-import { findNodeProblem, observeGuests, observePlaces, toMaintainedInstance } from './steps.ts';
+import { findNodeProblem, observeGuests, observeMigrationTargets, toMaintainedInstance } from './steps.ts';
 
 /**
  * The history of this command. No step is taken twice, and an instance gets no more steps after a failure.
@@ -72,12 +72,16 @@ const CONNECT_MS = 120_000;
  */
 export function bringBack(session: NodeSession): Promise<Attempt> {
   const history: StepHistory = { taken: new Map(), failures: new Map() };
-  return repeat(session, () =>
-    stepOnMaster(session, (call, ssconf) => takeNextStep(call, { ...session, ssconf }, history)),
+  return repeatUntilDone(session, () =>
+    runStepOnMaster(session, (call, ssconf) => takeNextStep(call, { ...session, ssconf }, history)),
   );
 }
 
-async function takeNextStep(call: LuxiCall, session: NodeSession, history: StepHistory): Promise<Progress> {
+async function takeNextStep(
+  call: LuxiCall,
+  session: NodeSession,
+  history: StepHistory,
+): Promise<MaintenanceProgress> {
   const { io, node, options } = session;
   const snapshot = await observeReturn(call, session);
   if (snapshot.refusal !== undefined) return failure(`No further instance was moved: ${snapshot.refusal}`);
@@ -105,7 +109,7 @@ async function takeNextStep(call: LuxiCall, session: NodeSession, history: StepH
   const running = instances
     .filter(({ primary, state }) => primary === node && state.kind === 'running')
     .map(({ name }) => name);
-  if (running.length > 0) io.print(`Running on ${node}: ${listSome(running)}\n`);
+  if (running.length > 0) io.print(`Running on ${node}: ${formatTruncatedList(running)}\n`);
   return reportEnd(session, plans, history.failures);
 }
 
@@ -116,7 +120,7 @@ async function takeStepOnce(
   snapshot: ReturnSnapshot,
   { instance, step }: InstanceStep,
   { taken, failures }: StepHistory,
-): Promise<Progress> {
+): Promise<MaintenanceProgress> {
   const { env, io, node } = session;
   const key = JSON.stringify([instance, step]);
 
@@ -126,14 +130,14 @@ async function takeStepOnce(
     if (isConnecting) return waitingFor(`${instance}: its mirror is connecting`);
 
     failures.set(instance, `the step "${step.kind}" has had no effect`);
-    return GO_ON;
+    return CONTINUE_IMMEDIATELY;
   }
 
   if (step.kind === 'remove-volumes') io.print(`${instance} ${describeReturnStep(step, node)}\n`);
   taken.set(key, env.clock.monotonic());
   const attempt = await takeReturnStep(call, session, snapshot, instance, step);
   if (attempt.kind === 'failed') failures.set(instance, attempt.message);
-  return GO_ON;
+  return CONTINUE_IMMEDIATELY;
 }
 
 function describeUndone(plans: readonly ReturnPlan[]): readonly string[] {
@@ -195,7 +199,13 @@ async function observeReturn(call: LuxiCall, session: NodeSession): Promise<Retu
   const departed = snapshot.cluster.instances
     .filter(({ tags }) => findDeparturesSince(tags, node).length > 0)
     .map(({ name }) => name);
-  const places = await observePlaces(call, env, { snapshot, cluster }, { name: node, group }, departed);
+  const places = await observeMigrationTargets(
+    call,
+    env,
+    { snapshot, cluster },
+    { name: node, group },
+    departed,
+  );
 
   const refusal = await findReturnRefusal(session, cluster, { hasUnrecordedFailovers, isKeptEmpty });
   return { node, instances, places, isOffline: entry?.offline === true, refusal };
@@ -235,7 +245,7 @@ async function findReturnRefusal(
   state: { readonly hasUnrecordedFailovers: boolean; readonly isKeptEmpty: boolean },
 ): Promise<string | undefined> {
   const { node } = session;
-  const refusal = findRefusal(await observeSituationOf(session), 'move-instance');
+  const refusal = findRefusal(await observeMaintenanceSituation(session), 'move-instance');
   if (refusal !== undefined) return refusal.text;
 
   if (state.hasUnrecordedFailovers) {
@@ -258,7 +268,7 @@ async function takeReturnStep(
   if (step.kind === 'remove-volumes') {
     const noded = { env, address: ssconf.primaryIps.get(node) ?? '' };
     for (const volume of step.volumes) {
-      const removed = await removeVolume(noded, await observeSituationOf(session), volume);
+      const removed = await removeVolume(noded, await observeMaintenanceSituation(session), volume);
       if (removed.kind === 'failed') return removed;
 
       const text = `${operator} has removed its old volume ${volume} on ${node}`;
@@ -273,7 +283,7 @@ async function takeReturnStep(
     kind: step.kind === 'untag' ? 'forget' : step.kind,
     text: describeReturnStep(step, node),
     target: isShared || step.kind === 'mirror' ? node : undefined,
-    ignoresPolicy: places.layout?.residents.get(instance)?.policyViolation !== undefined,
+    ignoresPolicy: places.layout?.instances.get(instance)?.policyViolation !== undefined,
     connects: step.kind === 'connect',
     set: [],
     remove: step.kind === 'untag' ? step.tags : [],

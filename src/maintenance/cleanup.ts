@@ -3,42 +3,42 @@
 import { observeForCommand } from '../cluster/observe.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
-import { readNodeUse } from '../ganeti/guest-config.ts';
-import { noClusterText, readSsconf } from '../ganeti/ssconf.ts';
+import { readNodeOccupancy } from '../ganeti/guest-config.ts';
+import { describeSsconfFailure, readSsconf } from '../ganeti/ssconf.ts';
 import { queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { readCorosyncNodes } from '../pacemaker/corosync-conf.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
-import { assessMode } from '../permissions/guard.ts';
+import { assessSituationFromTags } from '../permissions/guard.ts';
 import { clearFailCounts, clearResources, configurePacemaker } from '../permissions/pacemaker.ts';
-import { queryConfiguration } from '../setup/observe.ts';
+import { queryCibConfiguration } from '../setup/observe.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
-import { type Hindrance, listHindrances } from './rules/cleanup.ts';
+import { type BlockingSetting, listBlockingSettings } from './rules/cleanup.ts';
 
 const TIMEOUT_MS = 10_000;
 
-type Search = Result<readonly Hindrance[]>;
+type Search = Result<readonly BlockingSetting[]>;
 
 /**
  * Lists the Pacemaker settings that keep ganeti-ha from working. Needs no master. Fails if this host is in
  * no cluster, or if Pacemaker does not answer.
  */
-export async function findHindrances(env: Env): Promise<Search> {
+export async function queryBlockingSettings(env: Env): Promise<Search> {
   const read = readSsconf(env.files);
-  if (read.kind !== 'ok') return failure(noClusterText(read));
+  if (read.kind !== 'ok') return failure(describeSsconfFailure(read));
 
   const ssconf = read.value;
   const cluster = await observeForCommand(env, ssconf.nodeList);
-  const configuration = await queryConfiguration(env);
+  const configuration = await queryCibConfiguration(env);
   if (cluster.answer.kind !== 'ok' || configuration === undefined) {
     return failure('Pacemaker does not answer here. See: systemctl status pacemaker');
   }
 
-  const inService = [...readNodeUse(env)]
+  const inService = [...readNodeOccupancy(env)]
     .filter(([, { tags }]) => !isInMaintenance(tags))
     .map(([node]) => node);
   const ids = readCorosyncNodes(env).map(({ id }) => id);
-  const found = listHindrances({
+  const found = listBlockingSettings({
     configuration,
     cluster,
     master: ssconf.masterNode,
@@ -52,8 +52,8 @@ export async function findHindrances(env: Env): Promise<Search> {
  * Removes a blocking setting. Checks it again first, because the administrator may have taken minutes to
  * confirm.
  */
-export async function endHindrance(env: Env, { change }: Hindrance): Promise<Attempt> {
-  const search = await findHindrances(env);
+export async function removeBlockingSetting(env: Env, { change }: BlockingSetting): Promise<Attempt> {
+  const search = await queryBlockingSettings(env);
   if (search.kind === 'failed') return search;
 
   const current = search.value.find((hindrance) => hindrance.change.join() === change.join());
@@ -62,14 +62,14 @@ export async function endHindrance(env: Env, { change }: Hindrance): Promise<Att
   }
   if (current.obstacle !== undefined) return failure(current.obstacle);
 
-  return await configurePacemaker(env, assessMode(env, 'person'), change);
+  return await configurePacemaker(env, assessSituationFromTags(env, 'person'), change);
 }
 
 /**
  * Clears Pacemaker's failure records for our agents, for broken fence devices, and for disconnected remote
  * nodes. The cleanup also restarts the monitors that maintenance mode has stopped.
  */
-export async function forgetFailures(env: Env, io: CommandIo): Promise<Attempt> {
+export async function clearPacemakerFailures(env: Env, io: CommandIo): Promise<Attempt> {
   const fail = (why: string): Failure =>
     failure(`No failure was cleared: Pacemaker ${why}. See: gnt-ha status`);
 

@@ -4,10 +4,10 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { type Opcode, removeTags } from '../ganeti/opcodes.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { askFaults } from '../incidents/ask-nodes.ts';
-import { planDone, planRetry } from '../incidents/rules/ending.ts';
-import { undrainOps } from '../nodes/members.ts';
+import { planIncidentClosure, planIncidentRetry } from '../incidents/rules/ending.ts';
+import { buildUndrainOpcodes } from '../nodes/members.ts';
 import { logEvents } from '../repair/log.ts';
-import { checkReadmitAhead } from './online.ts';
+import { checkNodeCanBeReadmitted } from './online.ts';
 import { type NodeSession, runJobOnMaster } from './session.ts';
 
 /**
@@ -16,11 +16,13 @@ import { type NodeSession, runJobOnMaster } from './session.ts';
  */
 export async function endIncidents(session: NodeSession, entry: GanetiNode): Promise<Attempt> {
   const { env, io, node, operator, options } = session;
-  const ending = options.retry ? planRetry(entry) : planDone(entry, await askFaultsWithRetry(session));
+  const ending = options.retry
+    ? planIncidentRetry(entry)
+    : planIncidentClosure(entry, await askFaultsWithRetry(session));
   if (ending.kind === 'failed') return failure(`Nothing was done. ${ending.message}`);
 
   const { next, remove } = ending;
-  const allowed = next === 'readmit' ? await checkReadmitAhead(session, { tags: [] }) : DONE;
+  const allowed = next === 'readmit' ? await checkNodeCanBeReadmitted(session, { tags: [] }) : DONE;
   if (allowed.kind === 'failed') return failure(`Nothing was done. ${allowed.message}`);
 
   if (options.dryRun) {
@@ -33,7 +35,7 @@ export async function endIncidents(session: NodeSession, entry: GanetiNode): Pro
 
   // The tags are removed last, so that the same command continues after an interruption.
   const ops: Opcode[] = [];
-  if (next === 'undrain') ops.push(...undrainOps(entry, why));
+  if (next === 'undrain') ops.push(...buildUndrainOpcodes(entry, why));
   if (remove.length > 0) ops.push(removeTags({ kind: 'node', name: node }, remove, why));
 
   const ended = await runJobOnMaster(session, ops);

@@ -2,12 +2,12 @@
 // master.
 
 import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
-import { readSelf } from '../cluster/self.ts';
+import { readOwnNodeInfo } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { askCandidateCertificates } from '../ganeti/confd.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { followWorkingMaster } from '../master/follow.ts';
-import { assessMode } from '../permissions/guard.ts';
+import { assessSituationFromTags } from '../permissions/guard.ts';
 import { giveUpConfiguration } from '../permissions/master.ts';
 import type { NodeSession } from './session.ts';
 
@@ -16,8 +16,13 @@ import type { NodeSession } from './session.ts';
  *
  * @returns Undefined if the command names another node, or if this node accepts the master already.
  */
-export async function leaveFork({ env, io, node, options }: NodeSession): Promise<Attempt | undefined> {
-  const self = await readSelf({ env, call: { onNode: undefined } });
+export async function discardForkedConfiguration({
+  env,
+  io,
+  node,
+  options,
+}: NodeSession): Promise<Attempt | undefined> {
+  const self = await readOwnNodeInfo({ env, call: { onNode: undefined } });
   if (self?.me !== node) {
     return undefined;
   }
@@ -47,7 +52,7 @@ export async function leaveFork({ env, io, node, options }: NodeSession): Promis
     return DONE;
   }
 
-  const situation = assessMode(env, 'person');
+  const situation = assessSituationFromTags(env, 'person');
   const givenUp = await giveUpConfiguration(env, situation, { master, certificates: certificates.value });
   if (givenUp.kind === 'failed') {
     return failure(

@@ -6,34 +6,34 @@ import { askHail } from '../placement/observe.ts';
 import { formatProblem } from '../problems/problem.ts';
 import { logEvents } from '../repair/log.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
-import { isUnsynced, moveInstances } from './moves.ts';
-import type { MaintenanceFacts, Move } from './rules/facts.ts';
-import { listRequests } from './rules/moves.ts';
+import { isUnsyncedMirrorFailure, moveInstances } from './moves.ts';
+import type { InstanceMove, MaintenanceFacts } from './rules/facts.ts';
+import { listMigrationRequests } from './rules/moves.ts';
 import { predictEmptying, predictSteps } from './rules/predict.ts';
-import { decideOff, decideOn, type MaintenanceStep } from './rules/steps.ts';
+import { decideEnterMaintenance, decideLeaveMaintenance, type MaintenanceStep } from './rules/steps.ts';
 import {
-  GO_ON,
+  CONTINUE_IMMEDIATELY,
+  type MaintenanceProgress,
   type NodeSession,
-  type Progress,
-  repeat,
-  stepOnMaster,
+  repeatUntilDone,
+  runStepOnMaster,
   waitingFor,
-  withMaster,
+  withLocalLuxid,
 } from './session.ts';
-import { changeNode, observeNode } from './steps.ts';
+import { applyNodeStep, collectMaintenanceFacts } from './steps.ts';
 
 /** Whether the maintenance begins or ends. */
 type Direction = 'on' | 'off';
 
-const DECIDE = { on: decideOn, off: decideOff };
+const DECIDE = { on: decideEnterMaintenance, off: decideLeaveMaintenance };
 
 /**
  * Empties the node (`on`), or returns it to service (`off`). All persistent state is in Ganeti and Pacemaker,
  * so the same command continues after an interruption.
  */
-export function maintain(session: NodeSession, wanted: Direction): Promise<Attempt> {
+export function runMaintenance(session: NodeSession, wanted: Direction): Promise<Attempt> {
   const settled = new Map<string, Attempt>();
-  return repeat(session, () => maintainOnce({ ...session, wanted, settled }));
+  return repeatUntilDone(session, () => runMaintenanceStep({ ...session, wanted, settled }));
 }
 
 /** A session that begins or ends the maintenance of its node. */
@@ -44,10 +44,12 @@ interface MaintenanceRequest extends NodeSession {
 }
 
 /** Observes the node, and takes the next step of its maintenance. */
-export function maintainOnce(session: Omit<MaintenanceRequest, 'ssconf'>): Promise<Progress> {
+export function runMaintenanceStep(
+  session: Omit<MaintenanceRequest, 'ssconf'>,
+): Promise<MaintenanceProgress> {
   const { node, options, wanted, isShutdown } = session;
 
-  return stepOnMaster(session, async (call, ssconf) => {
+  return runStepOnMaster(session, async (call, ssconf) => {
     if (!ssconf.nodeList.includes(node)) return failure(`${node} was removed from Ganeti.`);
 
     const request = { ...session, ssconf };
@@ -68,12 +70,12 @@ export function maintainOnce(session: Omit<MaintenanceRequest, 'ssconf'>): Promi
 /** Observes the node, and asks hail for target nodes if instances are about to leave. Throws LuxiError. */
 async function collectFacts(call: LuxiCall, request: MaintenanceRequest): Promise<MaintenanceFacts> {
   const { env, io, options, wanted, settled } = request;
-  const observed = await observeNode(call, request);
+  const observed = await collectMaintenanceFacts(call, request);
   const facts = { ...observed, settled };
 
   const isReadyToMove = facts.node.drained && facts.busy === undefined;
   const needsTargets = wanted === 'on' && (options.dryRun || isReadyToMove);
-  const hail = await askHail(env, facts.places, needsTargets ? listRequests(facts) : []);
+  const hail = await askHail(env, facts.places, needsTargets ? listMigrationRequests(facts) : []);
   if (hail.problem !== undefined) io.warn(`${formatProblem(hail.problem)}\n`);
 
   return { ...facts, places: { ...facts.places, advice: hail.advice } };
@@ -86,8 +88,10 @@ function isFirstStep({ kind }: MaintenanceStep, { node }: MaintenanceFacts): boo
 /**
  * Checks whether the node could be emptied, without changing anything. Also fails if luxid does not answer.
  */
-export async function checkEmptyingAhead(session: NodeSession): Promise<ReturnType<typeof predictEmptying>> {
-  const observed = await withMaster(session, (call) => observeNode(call, session));
+export async function checkNodeCanBeEmptied(
+  session: NodeSession,
+): Promise<ReturnType<typeof predictEmptying>> {
+  const observed = await withLocalLuxid(session, (call) => collectMaintenanceFacts(call, session));
   return observed.kind === 'failed' ? observed : predictEmptying(observed.value);
 }
 
@@ -99,7 +103,7 @@ async function takeStep(
   request: MaintenanceRequest,
   facts: MaintenanceFacts,
   step: MaintenanceStep,
-): Promise<Progress> {
+): Promise<MaintenanceProgress> {
   const { io, node } = request;
 
   switch (step.kind) {
@@ -115,14 +119,14 @@ async function takeStep(
       return await runMoves(call, request, step.moves);
     default: {
       io.print(`${node}: ${step.text}\n`);
-      const changed = await changeNode(call, request, step);
+      const changed = await applyNodeStep(call, request, step);
       if (changed.kind === 'failed') {
         return failure(`${node}: ${changed.message}. To try again, run the same command.`);
       }
 
       if (isFirstStep(step, facts)) logRequest(request, request.isRehearsal ? 'rehearse' : 'maintenance');
       if (step.kind === 'unmark') logRequest(request, 'readmit');
-      return GO_ON;
+      return CONTINUE_IMMEDIATELY;
     }
   }
 }
@@ -133,19 +137,19 @@ async function takeStep(
 async function runMoves(
   call: LuxiCall,
   request: MaintenanceRequest,
-  moves: readonly Move[],
-): Promise<Progress> {
+  moves: readonly InstanceMove[],
+): Promise<MaintenanceProgress> {
   const attempts = await moveInstances(call, request, moves);
 
   const unsynced: string[] = [];
   for (const [instance, attempt] of attempts) {
-    if (isUnsynced(attempt)) {
+    if (isUnsyncedMirrorFailure(attempt)) {
       unsynced.push(instance);
     } else {
       request.settled.set(instance, attempt);
     }
   }
-  if (unsynced.length === 0) return GO_ON;
+  if (unsynced.length === 0) return CONTINUE_IMMEDIATELY;
 
   await request.env.clock.sleep(SYNC_MS);
   return waitingFor(`the mirrors of ${unsynced.join(', ')} are updated first`);

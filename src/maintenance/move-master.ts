@@ -1,14 +1,14 @@
 // `gnt-ha switchover`: moves the master role on request, with the mechanism that also handles a faulty
 // master.
 
-import { readSetup } from '../check/read-cib.ts';
+import { readPacemakerSetup } from '../check/read-cib.ts';
 import { pollPeers } from '../cluster/peers.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { nodesWithState } from '../cluster/rules/snapshot.ts';
-import { otherOnlineCandidates } from '../cluster/rules/votes.ts';
+import { findNodesWithState } from '../cluster/rules/snapshot.ts';
+import { listOtherOnlineCandidates } from '../cluster/rules/votes.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { SWITCHOVERS } from '../env/paths.ts';
+import { SWITCHOVER_ATTEMPTS_FILE } from '../env/paths.ts';
 import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
@@ -16,12 +16,12 @@ import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { observeSwitchover, requestSwitchover, withdrawOverduePreference } from '../incidents/pacemaker.ts';
 import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
-import { ROLE_STAYS } from '../permissions/rules/observe-only.ts';
-import { adviseOn } from '../permissions/rules/situation.ts';
+import { MASTER_MOVE_REFUSAL } from '../permissions/rules/observe-only.ts';
+import { adviseOnRefusal } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { formatWithRemedy } from '../problems/remedy.ts';
-import { decideMove, type MoveFacts } from './rules/switchover-obstacles.ts';
-import { type Progress, repeat, type Session, waitingFor } from './session.ts';
+import { decidePlannedSwitchover, type PlannedSwitchoverFacts } from './rules/switchover-obstacles.ts';
+import { type MaintenanceProgress, type MaintenanceSession, repeatUntilDone, waitingFor } from './session.ts';
 
 const TIMEOUT_MS = 10_000;
 
@@ -30,15 +30,21 @@ const TIMEOUT_MS = 10_000;
  *
  * @param wanted Ganeti's name of the next master, or undefined for any suitable node.
  */
-export async function moveMasterRole(session: Session, wanted: string | undefined): Promise<Attempt> {
-  return await repeat(session, () => tryMove(session, wanted));
+export async function moveMasterRole(
+  session: MaintenanceSession,
+  wanted: string | undefined,
+): Promise<Attempt> {
+  return await repeatUntilDone(session, () => tryMove(session, wanted));
 }
 
 function refuse(why: string): Attempt {
   return failure(`The role was not moved. ${why}`);
 }
 
-async function tryMove(session: Session, wanted: string | undefined): Promise<Progress> {
+async function tryMove(
+  session: MaintenanceSession,
+  wanted: string | undefined,
+): Promise<MaintenanceProgress> {
   const { env, io, operator, options } = session;
   const result = await observeStatus(env);
   const status = result.value;
@@ -46,9 +52,9 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
 
   const situation = { ...status.plan.situation, purpose: 'person' } as const;
   const refusal = findRefusal(situation, 'move-master-role');
-  if (refusal?.kind === 'observe-only') return refuse(ROLE_STAYS);
+  if (refusal?.kind === 'observe-only') return refuse(MASTER_MOVE_REFUSAL);
   if (refusal !== undefined) {
-    return refuse(formatWithRemedy(`It is not allowed now: ${refusal.text}`, adviseOn(refusal)));
+    return refuse(formatWithRemedy(`It is not allowed now: ${refusal.text}`, adviseOnRefusal(refusal)));
   }
 
   const switchover = await observeSwitchover(env, status.snapshot.ssconf);
@@ -59,8 +65,8 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
     );
   }
 
-  const facts = await observeMove(env, status, successors);
-  const decision = decideMove({ ...facts, wanted, preferable: switchover.able });
+  const facts = await collectPlannedSwitchoverFacts(env, status, successors);
+  const decision = decidePlannedSwitchover({ ...facts, wanted, preferable: switchover.able });
   if (decision.kind !== 'move') {
     const isWaiting = decision.kind === 'wait' && options.dryRun !== true;
     return isWaiting ? waitingFor(decision.text) : refuse(decision.text);
@@ -80,18 +86,18 @@ async function tryMove(session: Session, wanted: string | undefined): Promise<Pr
   return await awaitMove(session, status, to);
 }
 
-/** Queries Pacemaker, luxid and the master candidates for the facts that `decideMove` needs. */
-export async function observeMove(
+/** Queries Pacemaker, luxid and the master candidates for the facts that `decidePlannedSwitchover` needs. */
+export async function collectPlannedSwitchoverFacts(
   env: Env,
   { snapshot, mastersAgree }: ClusterStatus,
-  successors: MoveFacts['successors'],
-): Promise<Omit<MoveFacts, 'wanted' | 'preferable'>> {
+  successors: PlannedSwitchoverFacts['successors'],
+): Promise<Omit<PlannedSwitchoverFacts, 'wanted' | 'preferable'>> {
   const { ssconf, cluster } = snapshot;
-  const setup = await readSetup(env, TIMEOUT_MS);
+  const setup = await readPacemakerSetup(env, TIMEOUT_MS);
   const isPromotable = setup?.agents.some(({ type }) => type === 'ganeti-master-promotable') === true;
 
-  const members = nodesWithState(cluster, 'member');
-  const candidates = otherOnlineCandidates(ssconf).filter((node) => members.has(node));
+  const members = findNodesWithState(cluster, 'member');
+  const candidates = listOtherOnlineCandidates(ssconf).filter((node) => members.has(node));
   const poll = await pollPeers(env, ssconf, [
     { ask: 'confd', nodes: candidates, explainsSilence: true },
     { ask: 'noded', nodes: successors.able },
@@ -124,7 +130,11 @@ const POLL_MS = 1_000;
 /**
  * Waits until both Pacemaker and Ganeti have the master role on the new node, or the switchover has failed.
  */
-async function awaitMove({ env, io }: Session, { snapshot }: ClusterStatus, to: string): Promise<Attempt> {
+async function awaitMove(
+  { env, io }: MaintenanceSession,
+  { snapshot }: ClusterStatus,
+  to: string,
+): Promise<Attempt> {
   const source = findNode(snapshot.cluster, snapshot.ssconf.masterNode).pacemaker?.name;
   const target = findNode(snapshot.cluster, to).pacemaker?.name;
   const beganMs = env.clock.monotonic();
@@ -136,7 +146,7 @@ async function awaitMove({ env, io }: Session, { snapshot }: ClusterStatus, to: 
 
     const hasMoved = holders === target && readMasterNode(env.files).value === to;
     if (hasMoved) {
-      env.files.remove(SWITCHOVERS);
+      env.files.remove(SWITCHOVER_ATTEMPTS_FILE);
       io.print(`${to} is the master now. Run Ganeti commands there.\n`);
       return DONE;
     }

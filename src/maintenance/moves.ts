@@ -23,10 +23,15 @@ import type { InstancesSnapshot } from '../instances/observe.ts';
 import { describeState } from '../instances/rules/health.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import { logEvents } from '../repair/log.ts';
-import type { Move } from './rules/facts.ts';
-import { movedTag, stoppedTag } from './rules/tags.ts';
-import { awaitEndedJobs, type NodeSession, observeSituationOf, reasonOf } from './session.ts';
-import { findState, observeGuests } from './steps.ts';
+import type { InstanceMove } from './rules/facts.ts';
+import { formatMovedTag, formatStoppedTag } from './rules/tags.ts';
+import {
+  awaitEndedJobs,
+  buildMaintenanceJobReason,
+  type NodeSession,
+  observeMaintenanceSituation,
+} from './session.ts';
+import { findInstanceState, observeGuests } from './steps.ts';
 
 /**
  * Submits one job for each instance, and waits for all. Returns the result of each instance. Throws
@@ -35,12 +40,12 @@ import { findState, observeGuests } from './steps.ts';
 export async function moveInstances(
   call: LuxiCall,
   session: NodeSession,
-  moves: readonly Move[],
+  moves: readonly InstanceMove[],
 ): Promise<ReadonlyMap<string, Attempt>> {
   const { env, io, node } = session;
-  const why = reasonOf(session, node);
-  const situation = await observeSituationOf(session);
-  const running = new Map<number, Move>();
+  const why = buildMaintenanceJobReason(session, node);
+  const situation = await observeMaintenanceSituation(session);
+  const running = new Map<number, InstanceMove>();
   const attempts = new Map<string, Attempt>();
 
   for (const move of moves) {
@@ -63,7 +68,7 @@ export async function moveInstances(
       if (result === undefined) continue;
 
       running.delete(job);
-      const attempt = checkMove(move, result, findState(snapshot, move.instance));
+      const attempt = checkMoveResult(move, result, findInstanceState(snapshot, move.instance));
       attempts.set(move.instance, attempt);
       printResult(session, move, attempt);
     }
@@ -71,9 +76,9 @@ export async function moveInstances(
   return attempts;
 }
 
-function printResult({ io }: NodeSession, move: Move, attempt: Attempt): void {
+function printResult({ io }: NodeSession, move: InstanceMove, attempt: Attempt): void {
   if (attempt.kind === 'failed') {
-    const message = isUnsynced(attempt) ? 'its mirror is not in sync yet' : attempt.message;
+    const message = isUnsyncedMirrorFailure(attempt) ? 'its mirror is not in sync yet' : attempt.message;
     io.print(`${move.instance}: ${message}\n`);
   } else if (move.text !== '') {
     io.print(`${move.instance}: done\n`);
@@ -91,7 +96,7 @@ async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<I
 
   const hasPausedGuest = [...snapshot.instances.values()].some(({ state }) => state.kind === 'paused');
   if (hasPausedGuest) {
-    const woken = await wakeFrozenGuests(snapshot, await observeSituationOf(session));
+    const woken = await wakeFrozenGuests(snapshot, await observeMaintenanceSituation(session));
     logEvents(env, 'maintenance', woken);
     snapshot = await observeGuests(call, env, ssconf, cluster);
   }
@@ -105,7 +110,11 @@ async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<I
  * Returns the result of a move: that of its job, or a failure if the guest does not run after a migration or
  * a start. Ganeti's job also succeeds if it finds a leftover process, and starts no guest.
  */
-export function checkMove({ kind }: Pick<Move, 'kind'>, job: Attempt, after: InstanceState): Attempt {
+export function checkMoveResult(
+  { kind }: Pick<InstanceMove, 'kind'>,
+  job: Attempt,
+  after: InstanceState,
+): Attempt {
   const mustRun = kind === 'migrate' || kind === 'start';
   if (job.kind === 'failed' || !mustRun || after.kind === 'running') return job;
   return failure(`after its job ${describeState(after)}`);
@@ -115,12 +124,12 @@ export function checkMove({ kind }: Pick<Move, 'kind'>, job: Attempt, after: Ins
  * Whether Ganeti refused a migration because the mirror was not in sync (instance_migration.py,
  * _ExecMigration).
  */
-export function isUnsynced(attempt: Attempt): boolean {
+export function isUnsyncedMirrorFailure(attempt: Attempt): boolean {
   return attempt.kind === 'failed' && attempt.message.includes('not fully synchronized');
 }
 
 /** Returns all opcodes of one move, including the changes of tags on the instance and the node. */
-function buildJob(move: Move, { node, options }: NodeSession, why: JobReason): readonly Opcode[] {
+function buildJob(move: InstanceMove, { node, options }: NodeSession, why: JobReason): readonly Opcode[] {
   const { instance, kind, set, remove } = move;
   const subject = { kind: 'instance', name: instance } as const;
   const untag = remove.length === 0 ? [] : [removeTags(subject, remove, why)];
@@ -130,8 +139,8 @@ function buildJob(move: Move, { node, options }: NodeSession, why: JobReason): r
   // halfway therefore never leaves an instance away from its node without a record.
   const isDeparture = set.length > 0;
   if (isDeparture) {
-    const nodeTags = [movedTag(instance)];
-    if (kind === 'stop') nodeTags.push(stoppedTag(instance));
+    const nodeTags = [formatMovedTag(instance)];
+    if (kind === 'stop') nodeTags.push(formatStoppedTag(instance));
     ops.push(setTags({ kind: 'node', name: node }, nodeTags, why), setTags(subject, set, why), ...untag);
   }
 
@@ -144,7 +153,7 @@ function buildJob(move: Move, { node, options }: NodeSession, why: JobReason): r
 }
 
 /** Returns the opcode that moves, stops or starts the instance, or undefined if the move needs none. */
-function buildOperation(move: Move, allowFailover: boolean, why: JobReason): Opcode | undefined {
+function buildOperation(move: InstanceMove, allowFailover: boolean, why: JobReason): Opcode | undefined {
   const { instance, target } = move;
   const to =
     target === undefined ? ({ kind: 'secondary' } as const) : ({ kind: 'node', name: target } as const);

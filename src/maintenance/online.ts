@@ -1,23 +1,23 @@
 // Checks a node that has rejoined, and sets it online in Ganeti.
 
-import { forgetUnchanged } from '../cluster/changes.ts';
-import { checkNode } from '../cluster/luxid.ts';
-import { askMasterOf } from '../cluster/peers.ts';
-import type { NodeCheck } from '../cluster/rules/snapshot.ts';
+import { requireFullPass } from '../cluster/changes.ts';
+import { checkRejoinedNode } from '../cluster/luxid.ts';
+import { askNodeWhoIsMaster } from '../cluster/peers.ts';
+import type { RejoinedNodeCheck } from '../cluster/rules/snapshot.ts';
 import { observeSituation } from '../cluster/situation.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
-import { listSome } from '../env/format.ts';
+import { formatTruncatedList } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
-import { inspect } from '../health/inspect.ts';
+import { inspectCluster } from '../health/inspect.ts';
 import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withPassLock } from '../state/lock.ts';
-import { attemptOnMaster, awaitEndedJobs, type NodeSession, withMaster } from './session.ts';
+import { attemptWithLuxid, awaitEndedJobs, type NodeSession, withLocalLuxid } from './session.ts';
 
 /** What the earlier steps of a command will have done to the node. */
 type EarlierChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
@@ -25,21 +25,21 @@ type EarlierChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
 /** A node that has passed the readmission checks. */
 interface CheckedNode {
   readonly entry: GanetiNode;
-  readonly check: NodeCheck;
+  readonly check: RejoinedNodeCheck;
 }
 
 /**
  * Checks whether the node could be set online, without changing or printing anything. A failure lists all
  * objections, each with its remedy.
  */
-export async function checkReadmitAhead(
+export async function checkNodeCanBeReadmitted(
   session: NodeSession,
   change: EarlierChange = {},
 ): Promise<Result<CheckedNode>> {
   const { env, node } = session;
   const refuse = (why: string): Failure => failure(`${node} cannot be set online: ${why}`);
 
-  const inspected = await inspect(env);
+  const inspected = await inspectCluster(env);
   if (inspected.kind === 'no-cluster') return refuse(inspected.text);
 
   const { snapshot, gaps } = inspected.value;
@@ -49,7 +49,7 @@ export async function checkReadmitAhead(
     return refuse(gaps[0] ?? 'luxid does not know it. Run: gnt-cluster redist-conf');
   }
 
-  const check = await withMaster(session, (call) => checkNode(call, env, ssconf, node));
+  const check = await withLocalLuxid(session, (call) => checkRejoinedNode(call, env, ssconf, node));
   if (check.kind === 'failed') return refuse(check.message);
 
   const nodes = ganeti.nodes.map((other) => (other === entry ? { ...entry, ...change } : other));
@@ -67,7 +67,7 @@ export async function setOnline(session: NodeSession): Promise<Attempt> {
   const { io, node, options } = session;
 
   // A dry run has left the tags of the incidents in place.
-  const result = await checkReadmitAhead(session, options.dryRun ? { tags: [] } : {});
+  const result = await checkNodeCanBeReadmitted(session, options.dryRun ? { tags: [] } : {});
   if (result.kind === 'failed') return result;
   const checked = result.value;
 
@@ -84,18 +84,18 @@ export async function setOnline(session: NodeSession): Promise<Attempt> {
     io.print('It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n');
     return DONE;
   }
-  return await attemptOnMaster(session, (call) => submitAndWait(call, session, checked.entry));
+  return await attemptWithLuxid(session, (call) => submitAndWait(call, session, checked.entry));
 }
 
 /** Lists the instances whose primary node is still this node, and says how they start. */
-function reportStayedInstances({ io, ssconf, node }: NodeSession, { primaries }: NodeCheck): void {
+function reportStayedInstances({ io, ssconf, node }: NodeSession, { primaries }: RejoinedNodeCheck): void {
   const stayed = [...primaries.keys()].filter((instance) => primaries.get(instance) === node);
   if (stayed.length === 0) return;
 
   const next = isObserveOnly(ssconf.clusterTags)
     ? 'In observe mode, start each one afterwards with: gnt-ha repair INSTANCE'
     : 'Once it is online, those that should run can start.';
-  io.print(`Instances that stayed on it: ${listSome(stayed)}. ${next}\n`);
+  io.print(`Instances that stayed on it: ${formatTruncatedList(stayed)}. ${next}\n`);
 }
 
 /**
@@ -144,7 +144,7 @@ async function submitAndWait(call: LuxiCall, session: NodeSession, entry: Ganeti
   const { job } = answer;
   io.print(`Job ${job} sets it online...\n`);
   const results = await awaitEndedJobs(call, env, [job], JOB_TIMEOUT_MS);
-  forgetUnchanged(env);
+  requireFullPass(env);
 
   const ended = results.get(job);
   const see = advise('See', `gnt-job info ${job}`);
@@ -158,7 +158,7 @@ async function submitAndWait(call: LuxiCall, session: NodeSession, entry: Ganeti
     return failure(formatWithRemedy(`The job failed: ${ended.message}`, [...see, ...readd]));
   }
 
-  const named = (await askMasterOf(env, ssconf, { node })) ?? 'no node';
+  const named = (await askNodeWhoIsMaster(env, ssconf, { node })) ?? 'no node';
   if (named !== ssconf.masterNode) {
     return failure(`${node} is online, but still names ${named} as master. Run: gnt-cluster redist-conf`);
   }

@@ -4,15 +4,15 @@ import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { readIncidentTags } from '../state/incident-tags.ts';
-import { isInMaintenance, rehearsalTag } from '../state/maintenance-tags.ts';
-import { awaitNode } from './booting.ts';
+import { isInMaintenance, REHEARSAL_TAG } from '../state/maintenance-tags.ts';
+import { waitForBootingNode } from './booting.ts';
 import { bringBack } from './bring-back.ts';
 import { endIncidents } from './end-incidents.ts';
-import { maintain } from './maintain.ts';
+import { runMaintenance } from './maintain.ts';
 import { setOnline } from './online.ts';
-import { decideOff } from './rules/steps.ts';
-import { attemptOnMaster, exclusively, type NodeSession, queryNode } from './session.ts';
-import { changeNode, observeNode } from './steps.ts';
+import { decideLeaveMaintenance } from './rules/steps.ts';
+import { attemptWithLuxid, type NodeSession, queryNode, withMaintenanceLock } from './session.ts';
+import { applyNodeStep, collectMaintenanceFacts } from './steps.ts';
 
 type ReadmitStep = () => Promise<Attempt>;
 
@@ -27,7 +27,7 @@ export async function readmit(session: NodeSession): Promise<Attempt> {
   if (current.kind === 'failed') return current;
 
   const steps = listSteps(session, current.value);
-  if (steps.length === 0) return await attemptOnMaster(session, (call) => confirmInService(call, session));
+  if (steps.length === 0) return await attemptWithLuxid(session, (call) => confirmInService(call, session));
 
   for (const step of steps) {
     const attempt = await step();
@@ -42,11 +42,11 @@ async function awaitRejoin(session: NodeSession, entry: GanetiNode): Promise<Res
     // For an online node, the step that ends the maintenance does its own waiting.
     if (!entry.offline) return { kind: 'ok', value: entry };
 
-    const connected = await attemptOnMaster(session, (call) => connectRemoteNode(call, session));
+    const connected = await attemptWithLuxid(session, (call) => connectRemoteNode(call, session));
     if (connected.kind === 'failed') return connected;
   }
 
-  const hasWaited = await awaitNode(session, session.ssconf, session.node);
+  const hasWaited = await waitForBootingNode(session, session.ssconf, session.node);
   return hasWaited ? await queryNode(session) : { kind: 'ok', value: entry };
 }
 
@@ -54,7 +54,7 @@ function listSteps(session: NodeSession, entry: GanetiNode): readonly ReadmitSte
   const { offline, drained, tags = [] } = entry;
   const { options } = session;
   const hasIncidents = readIncidentTags(tags).length > 0;
-  const isMaintained = isInMaintenance(tags) || tags.includes(rehearsalTag);
+  const isMaintained = isInMaintenance(tags) || tags.includes(REHEARSAL_TAG);
   const wantsInstanceChanges = options.bringBack || options.removeOldVolumes;
 
   // A dry run cannot plan moves to a node that its earlier steps have left out of service.
@@ -64,8 +64,10 @@ function listSteps(session: NodeSession, entry: GanetiNode): readonly ReadmitSte
   const steps: ReadmitStep[] = [];
   if (hasIncidents) steps.push(() => endIncidents(session, entry));
   if (offline) steps.push(() => setOnline(session));
-  if (isMaintained && !staysOffline) steps.push(() => exclusively(session, () => maintain(session, 'off')));
-  if (wantsInstanceChanges && !staysEmpty) steps.push(() => exclusively(session, () => bringBack(session)));
+  if (isMaintained && !staysOffline)
+    steps.push(() => withMaintenanceLock(session, () => runMaintenance(session, 'off')));
+  if (wantsInstanceChanges && !staysEmpty)
+    steps.push(() => withMaintenanceLock(session, () => bringBack(session)));
   return steps;
 }
 
@@ -76,10 +78,10 @@ const CONNECT_MS = 10_000;
  * online.
  */
 async function connectRemoteNode(call: LuxiCall, session: NodeSession): Promise<Attempt> {
-  const step = decideOff(await observeNode(call, session));
+  const step = decideLeaveMaintenance(await collectMaintenanceFacts(call, session));
   if (step.kind !== 'connect') return DONE;
 
-  const connected = await changeNode(call, session, step);
+  const connected = await applyNodeStep(call, session, step);
   await session.env.clock.sleep(CONNECT_MS);
   return connected;
 }
@@ -89,7 +91,7 @@ async function connectRemoteNode(call: LuxiCall, session: NodeSession): Promise<
  * because the administrator who set it may still need it.
  */
 async function confirmInService(call: LuxiCall, session: NodeSession): Promise<Attempt> {
-  const { name, problem, drained, standby } = (await observeNode(call, session)).node;
+  const { name, problem, drained, standby } = (await collectMaintenanceFacts(call, session)).node;
   const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}`);
 
   if (problem !== undefined) return refuse(`${problem}. See: gnt-ha why ${name}`);

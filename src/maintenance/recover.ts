@@ -2,42 +2,52 @@
 // agents do the rest.
 
 import { observeForCommand } from '../cluster/observe.ts';
-import { isOff } from '../cluster/rules/dead.ts';
-import { isStaying } from '../cluster/rules/members.ts';
+import { isPoweredOffByFencing } from '../cluster/rules/dead.ts';
+import { isStayingInCluster } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { explainNodeState } from '../cluster/rules/node-state.ts';
-import { findNodeState, hasQuorum, nodesWithState, situationOf } from '../cluster/rules/snapshot.ts';
-import { without } from '../cluster/rules/votes.ts';
-import { hasMajority } from '../drbd/rules/authority.ts';
+import {
+  findNodeState,
+  findNodesWithState,
+  hasQuorum,
+  situationFromSnapshot,
+} from '../cluster/rules/snapshot.ts';
+import { excludeNodes } from '../cluster/rules/votes.ts';
+import { hasMajority } from '../drbd/rules/write-quorum.ts';
 import { queryRecords } from '../drbd/store.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { DOCS_DIR } from '../env/paths.ts';
-import { operatorName } from '../env/process.ts';
+import { formatOperatorName } from '../env/process.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
-import { DRAIN_FLAG } from '../ganeti/jobs.ts';
+import { DRAIN_FLAG_FILE } from '../ganeti/jobs.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
 import type { BadCopy } from '../instances/facts.ts';
-import { describeDisks } from '../instances/mirrors.ts';
-import { describeBadCopy, findBadCopy, isOnlyOld, observeMirror } from '../instances/rules/mirror.ts';
+import { readMirrorConfig } from '../instances/mirrors.ts';
+import {
+  describeBadCopy,
+  findBadCopy,
+  isUsableWithConsent,
+  summarizeMirror,
+} from '../instances/rules/mirror.ts';
 import type { ResourcePlacement } from '../pacemaker/cib.ts';
 import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
-import { formatHold, holdProperty } from '../pacemaker/holds.ts';
-import { assessMode } from '../permissions/guard.ts';
+import { formatHold, formatHoldPropertyName } from '../pacemaker/holds.ts';
+import { assessSituationFromTags } from '../permissions/guard.ts';
 import { clearFailedStarts } from '../permissions/pacemaker.ts';
 import { confirmOff, continueAlone } from '../permissions/power.ts';
 import { setProperty } from '../permissions/records.ts';
 import { LIFTED_LIMIT_MS } from '../permissions/rules/overrides.ts';
 import { WRITE_TIMEOUT_MS, writeLiftedLimit } from '../permissions/stored-overrides.ts';
 import {
-  areAgentsWaiting,
+  areAgentsWaitingForFencing,
   countRunningAgents,
   listPauseObstacles,
   listRecoveryObstacles,
 } from './rules/recover.ts';
-import { listPeers, listSignsOfLife, type Sign } from './signs-of-life.ts';
+import { listMirrorPeers, listSignsOfLife, type SignOfLife } from './signs-of-life.ts';
 
 /** One invocation of `gnt-ha recover`. */
 export interface RecoverContext {
@@ -50,27 +60,30 @@ export interface RecoverContext {
 }
 
 /** Returns the nodes that still have to be confirmed as off. After an interruption there may be none. */
-export function listUnconfirmed(nodes: readonly string[], { snapshot }: ClusterStatus): readonly string[] {
-  return nodes.filter((node) => !isOff(findNode(snapshot.cluster, node)));
+export function listNodesNotConfirmedOff(
+  nodes: readonly string[],
+  { snapshot }: ClusterStatus,
+): readonly string[] {
+  return nodes.filter((node) => !isPoweredOffByFencing(findNode(snapshot.cluster, node)));
 }
 
 /** Checks whether the nodes may be confirmed as off, and prints each objection. Changes nothing. */
 export async function checkRecovery(recovery: RecoverContext, status: ClusterStatus): Promise<boolean> {
   const { env, io, nodes } = recovery;
-  const isQueueDrained = env.files.stat(DRAIN_FLAG).kind === 'file';
+  const isQueueDrained = env.files.stat(DRAIN_FLAG_FILE).kind === 'file';
   const isTwoNode = hasTwoNode(env);
   const obstacles = listRecoveryObstacles(nodes, { ...status, isQueueDrained, isTwoNode });
   for (const text of obstacles) io.warn(`${text}\n`);
   if (obstacles.length > 0) return false;
 
   for (const other of status.snapshot.cluster.states) {
-    if (other.state === 'member' && !isStaying(other)) {
+    if (other.state === 'member' && !isStayingInCluster(other)) {
       io.warn(`${other.node} is shutting down. If that costs the quorum, the recovery waits for it.\n`);
     }
   }
 
   // Confirmed nodes are left to the agents' probes, because this host may now reject its own traffic to them.
-  const unconfirmed = listUnconfirmed(nodes, status);
+  const unconfirmed = listNodesNotConfirmedOff(nodes, status);
   if (unconfirmed.length === 0) return true;
 
   // The master may take minutes to answer, so the nodes are probed last, right before the confirmation.
@@ -92,7 +105,7 @@ export async function describeBadCopies(env: Env, node: string, status: ClusterS
   const config = read.value;
 
   const access = { env, config };
-  const peers = listPeers(config, node, [...nodesWithState(cluster, 'member')]);
+  const peers = listMirrorPeers(config, node, [...findNodesWithState(cluster, 'member')]);
   const asked = await Promise.all(
     peers.map(async (peer) => [peer.name, await askNode(access, peer, 'list')] as const),
   );
@@ -111,9 +124,9 @@ export async function describeBadCopies(env: Env, node: string, status: ClusterS
     const isPrimaryDead = config.nodes.get(node)?.primaries?.includes(instance) === true;
     const primary = isPrimaryDead ? node : survivor;
     const secondary = isPrimaryDead ? survivor : node;
-    const facts = { ...known, ...describeDisks(config, instance, primary), secondary };
+    const facts = { ...known, ...readMirrorConfig(config, instance, primary), secondary };
 
-    const badCopy = findBadCopy(observeMirror(facts, false), survivor);
+    const badCopy = findBadCopy(summarizeMirror(facts, false), survivor);
     if (badCopy !== undefined) {
       const advice = adviseOnBadCopy(badCopy, instance, node);
       lines.push(`${instance} needs your decision: ${describeBadCopy(badCopy)}. ${advice}\n`);
@@ -123,7 +136,7 @@ export async function describeBadCopies(env: Env, node: string, status: ClusterS
 }
 
 function adviseOnBadCopy(badCopy: BadCopy, instance: string, deadNode: string): string {
-  if (!isOnlyOld(badCopy)) return `It needs ${deadNode}.`;
+  if (!isUsableWithConsent(badCopy)) return `It needs ${deadNode}.`;
 
   // Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
   const mayHaveWrittenAlone = badCopy.sinceMs === undefined || badCopy.kind === 'outdated';
@@ -143,8 +156,8 @@ async function areSilent(
   { env, io, nodes, ignored }: RecoverContext,
   { snapshot, me }: ClusterStatus,
 ): Promise<boolean> {
-  const others = without([...nodesWithState(snapshot.cluster, 'member')], me);
-  const probe = async (node: string): Promise<(Sign & { node: string })[]> => {
+  const others = excludeNodes([...findNodesWithState(snapshot.cluster, 'member')], me);
+  const probe = async (node: string): Promise<(SignOfLife & { node: string })[]> => {
     const signs = await listSignsOfLife(env, node, { ssconf: snapshot.ssconf, me, others, ignored });
     return signs.map((sign) => ({ ...sign, node }));
   };
@@ -170,7 +183,7 @@ async function areSilent(
   }
 }
 
-function describeSigns(node: string, signs: readonly Sign[]): string {
+function describeSigns(node: string, signs: readonly SignOfLife[]): string {
   const lines = signs.map(({ text }) => `  ${text}\n`).join('');
   const advice = signs.every(({ kind }) => kind === 'guest')
     ? 'If it is off, and another machine answers for an instance, add: --ignore-instance INSTANCE'
@@ -197,13 +210,13 @@ async function askMaster(
   const hasObjected = outcome.kind === 'exited' && outcome.code === 1;
   if (!hasObjected) return true;
 
-  const objections = outcome.stderr.replace(`${NOTHING_DONE}\n`, '');
+  const objections = outcome.stderr.replace(`${NOTHING_CHANGED_MESSAGE}\n`, '');
   io.warn(`The master ${ssconf.masterNode} objects:\n${objections}`);
   return false;
 }
 
 /** The last sentence of each refusal of `gnt-ha recover`. */
-export const NOTHING_DONE = 'Nothing was changed.';
+export const NOTHING_CHANGED_MESSAGE = 'Nothing was changed.';
 
 /**
  * Exempts failed nodes from the offline limit, its cooldown and the protection of master candidates. They
@@ -215,15 +228,16 @@ export async function liftOfflineLimit(
   { snapshot, plan }: ClusterStatus,
   isDryRun: boolean,
 ): Promise<Attempt> {
-  const states = without(nodes, ...snapshot.ssconf.offlineNodes).map((node) => findNode(plan, node));
-  if (states.length === 0) return failure(`Already offline in Ganeti: ${nodes.join(', ')}. ${NOTHING_DONE}`);
+  const states = excludeNodes(nodes, ...snapshot.ssconf.offlineNodes).map((node) => findNode(plan, node));
+  if (states.length === 0)
+    return failure(`Already offline in Ganeti: ${nodes.join(', ')}. ${NOTHING_CHANGED_MESSAGE}`);
 
   // Only members are refused. The limit also blocks the confirmation that a node is off, so it must be
   // possible to lift it for every node that could be confirmed.
   const member = states.find(({ state }) => state === 'member');
   if (member !== undefined) {
     return failure(
-      `${member.node} is not known to have failed: ${explainNodeState(member)}. ${NOTHING_DONE}`,
+      `${member.node} is not known to have failed: ${explainNodeState(member)}. ${NOTHING_CHANGED_MESSAGE}`,
     );
   }
 
@@ -232,7 +246,7 @@ export async function liftOfflineLimit(
   }
 
   for (const { node, state } of states) {
-    const written = isDryRun ? DONE : await writeLiftedLimit(env, node, operatorName(env));
+    const written = isDryRun ? DONE : await writeLiftedLimit(env, node, formatOperatorName(env));
     if (written.kind === 'failed') {
       return failure(
         `The limit still applies to ${node}: ${written.message}. See: systemctl status pacemaker`,
@@ -255,7 +269,7 @@ const AGENT_MS = 90_000;
  * Scenario: `recover-lets-one-of-two-nodes-go-on-that-has-booted-alone`.
  */
 export async function gainQuorum({ env, io, nodes }: RecoverContext): Promise<Attempt> {
-  const alone = await continueAlone(env, assessMode(env, 'person'));
+  const alone = await continueAlone(env, assessSituationFromTags(env, 'person'));
   if (alone.kind === 'failed') return alone;
 
   io.print('Corosync continues with this node alone.\n');
@@ -277,7 +291,7 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<
     const status = result.value;
     if (status !== undefined && hasQuorum(status.snapshot.cluster)) {
       const running = countRunningAgents(status);
-      const isEnough = running === 'some' || areAgentsWaiting(unconfirmed, status);
+      const isEnough = running === 'some' || areAgentsWaitingForFencing(unconfirmed, status);
       if (running === 'all' || (isLate && isEnough)) return { kind: 'ok', value: status };
     }
 
@@ -292,8 +306,8 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<
  */
 export async function beginRecovery(recovery: RecoverContext, status: ClusterStatus): Promise<Attempt> {
   const { env, io, nodes } = recovery;
-  const confirmed = await confirmNodes(recovery, status, listUnconfirmed(nodes, status));
-  if (confirmed.kind === 'failed' || !areAgentsWaiting(nodes, status)) return confirmed;
+  const confirmed = await confirmNodes(recovery, status, listNodesNotConfirmedOff(nodes, status));
+  if (confirmed.kind === 'failed' || !areAgentsWaitingForFencing(nodes, status)) return confirmed;
 
   io.print('Waiting for the agents to start. If you interrupt this command now, run it again.\n');
   const started = await waitForAgents(env, []);
@@ -307,10 +321,13 @@ export async function beginRecovery(recovery: RecoverContext, status: ClusterSta
   }
 
   // Scenario: `recover-does-not-confirm-again-if-a-pause-has-begun-meanwhile`.
-  const [paused] = listPauseObstacles(situationOf(current.snapshot, 'person'));
+  const [paused] = listPauseObstacles(situationFromSnapshot(current.snapshot, 'person'));
   if (paused !== undefined) return failure(paused);
 
-  const isStillOff = await areSilent({ ...recovery, nodes: listUnconfirmed(nodes, current) }, current);
+  const isStillOff = await areSilent(
+    { ...recovery, nodes: listNodesNotConfirmedOff(nodes, current) },
+    current,
+  );
   if (!isStillOff) return failure('The recovery has stopped');
 
   return await confirmNodes(recovery, current, nodes);
@@ -334,7 +351,7 @@ async function confirmNodes(
 
   // The search for signs of life may have taken minutes, so the quorum is observed again.
   const current = await observeForCommand(env, ssconf.nodeList);
-  const situation = situationOf({ ...status.snapshot, cluster: current }, 'person');
+  const situation = situationFromSnapshot({ ...status.snapshot, cluster: current }, 'person');
 
   for (const node of due) {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
@@ -351,7 +368,7 @@ async function confirmNodes(
       ring: 0,
       failedMs: 0,
     } as const;
-    await setProperty(env, holdProperty(name), formatHold(over), WRITE_TIMEOUT_MS);
+    await setProperty(env, formatHoldPropertyName(name), formatHold(over), WRITE_TIMEOUT_MS);
   }
   return DONE;
 }
@@ -370,7 +387,7 @@ function listFailedStarts(placement: ResourcePlacement | undefined): ResourcePla
  * Returns one line for each failed start of the master role.
  * Scenario: `recover-says-why-no-new-master-starts`.
  */
-export function describeFailedStarts({ placement }: ClusterStatus): readonly string[] {
+export function describeFailedMasterStarts({ placement }: ClusterStatus): readonly string[] {
   return listFailedStarts(placement).map(
     ({ node, why }) => `${node} has not become the master (${why}). See: gnt-ha status`,
   );

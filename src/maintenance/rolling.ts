@@ -6,26 +6,32 @@ import type { LuxiCall } from '../ganeti/luxi.ts';
 import { changeTags, removeTags, setTags } from '../ganeti/opcodes.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { describeFailureOn, runOnNode, SSH_FAILED } from '../ganeti/ssh.ts';
+import { describeRemoteFailure, EXIT_SSH_FAILED, runOnNode } from '../ganeti/ssh.ts';
 import { observeStatus } from '../health/observe.ts';
 import { runRollingCommand } from '../permissions/nodes.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
-import { checkEmptyingAhead, maintain } from './maintain.ts';
-import { chooseNext, findDoneTags, isAbandoned, isReboot, type RollingNode } from './rules/rolling.ts';
-import { rollingTag } from './rules/tags.ts';
+import { checkNodeCanBeEmptied, runMaintenance } from './maintain.ts';
 import {
-  MAX_COMMAND_MS,
+  chooseNextNode,
+  findDoneTags,
+  isRebootCommand,
+  isRunAbandoned,
+  type RollingNode,
+} from './rules/rolling.ts';
+import { formatRollingTag } from './rules/tags.ts';
+import {
+  buildMaintenanceJobReason,
+  type MaintenanceSession,
   type NodeSession,
   queryNode,
-  reasonOf,
-  repeat,
+  REMOTE_COMMAND_TIMEOUT_MS,
+  repeatUntilDone,
   runJobOnMaster,
-  type Session,
-  stepOnMaster,
+  runStepOnMaster,
   waitingFor,
 } from './session.ts';
-import { findNodeProblem, observeResyncs } from './steps.ts';
+import { findNodeProblem, queryResyncProgress } from './steps.ts';
 
 /** The part of a rolling maintenance that concerns one node. */
 interface RollingTurn extends NodeSession {
@@ -43,7 +49,10 @@ interface NodeListing {
  * Runs the command on each node, while the node is empty. Continues where an earlier call of the same command
  * was interrupted. Stops at the first problem.
  */
-export async function maintainAll(session: Session, words: readonly string[]): Promise<Attempt> {
+export async function runRollingMaintenance(
+  session: MaintenanceSession,
+  words: readonly string[],
+): Promise<Attempt> {
   const { env, io } = session;
   // A hash identifies the command, because Ganeti's tags allow no spaces and at most 128 characters.
   const run = env.host.hmacSha1('', JSON.stringify(words)).slice(0, 12);
@@ -53,7 +62,7 @@ export async function maintainAll(session: Session, words: readonly string[]): P
     if (listing.kind === 'failed') return listing;
     const { ssconf, nodes } = listing.value;
 
-    const choice = chooseNext(nodes, run);
+    const choice = chooseNextNode(nodes, run);
     if (choice.kind === 'refused') return failure(`Nothing was done: ${choice.text}`);
     if (choice.kind === 'all-done') {
       io.print('All nodes are done.\n');
@@ -62,7 +71,7 @@ export async function maintainAll(session: Session, words: readonly string[]): P
 
     const { name: node, tags } = choice.node;
     const turn = { ...session, ssconf, node, run, words };
-    const isResumed = tags.includes(rollingTag('rolling', run));
+    const isResumed = tags.includes(formatRollingTag('rolling', run));
     const toCheck = isFirstTurn ? nodes.filter((other) => findDoneTags(other.tags, run).length === 0) : [];
     const allowed = isResumed ? DONE : await checkBeforeTurn(turn, toCheck);
     if (allowed.kind === 'failed') return allowed;
@@ -73,11 +82,12 @@ export async function maintainAll(session: Session, words: readonly string[]): P
 }
 
 /** Lists the nodes with their progress tags, after removing the tags of an abandoned run of this command. */
-async function loadProgress(session: Session, run: string): Promise<Result<NodeListing>> {
+async function loadProgress(session: MaintenanceSession, run: string): Promise<Result<NodeListing>> {
   const { env, io } = session;
   for (;;) {
-    const listing = await repeat(session, () => stepOnMaster(session, listNodes));
-    if (listing.kind === 'failed' || !isAbandoned(listing.value.nodes, run, env.clock.now())) return listing;
+    const listing = await repeatUntilDone(session, () => runStepOnMaster(session, listNodes));
+    if (listing.kind === 'failed' || !isRunAbandoned(listing.value.nodes, run, env.clock.now()))
+      return listing;
 
     io.print('This command was last run more than a week ago. It begins with the first node again.\n');
     const removed = await removeProgressTags(session, listing.value.nodes, run);
@@ -97,7 +107,7 @@ async function checkBeforeTurn(turn: RollingTurn, nodes: readonly RollingNode[])
   const obstacles: string[] = [];
   for (const { name } of nodes) {
     const laterTurn = { ...turn, node: name };
-    const emptied = await checkEmptyingAhead(laterTurn);
+    const emptied = await checkNodeCanBeEmptied(laterTurn);
     const obstacle = emptied.kind === 'failed' ? emptied.message : await findCommandObstacle(laterTurn);
     if (obstacle !== undefined) obstacles.push(obstacle);
   }
@@ -112,8 +122,8 @@ async function findCommandObstacle({ env, ssconf, node, words }: RollingTurn): P
   const search = { node, words: ['command', '-v', program], timeoutMs: SSH_TIMEOUT_MS };
   const outcome = await runOnNode(env, ssconf, search);
 
-  const isMissing = outcome.kind === 'exited' && outcome.code !== 0 && outcome.code !== SSH_FAILED;
-  return isMissing ? `${node} has no command "${program}".` : describeFailureOn(node, outcome);
+  const isMissing = outcome.kind === 'exited' && outcome.code !== 0 && outcome.code !== EXIT_SSH_FAILED;
+  return isMissing ? `${node} has no command "${program}".` : describeRemoteFailure(node, outcome);
 }
 
 /** Returns the nodes that a rolling maintenance visits, in Ganeti's order. */
@@ -125,11 +135,11 @@ async function listNodes(call: LuxiCall, ssconf: Ssconf): Promise<Ok<NodeListing
 
 /** Removes the tags of the finished nodes. The next rolling maintenance begins with the first node again. */
 async function removeProgressTags(
-  session: Session,
+  session: MaintenanceSession,
   nodes: readonly RollingNode[],
   run: string,
 ): Promise<Attempt> {
-  const why = reasonOf(session, 'all nodes');
+  const why = buildMaintenanceJobReason(session, 'all nodes');
   const ops = nodes.flatMap(({ name, tags }) =>
     changeTags({ kind: 'node', name }, { set: [], remove: findDoneTags(tags, run) }, why),
   );
@@ -148,7 +158,7 @@ async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
   const { env } = session;
   let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
 
-  return await repeat(session, async () => {
+  return await repeatUntilDone(session, async () => {
     const status = await observeStatus(env, {});
     const health = status.kind === 'ok' ? status.value.health : undefined;
     if (health?.state === 'ok' && !health.isActing) return DONE;
@@ -164,7 +174,7 @@ async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
       return failure(`Stopped before ${session.node}, because the cluster is not healthy: ${why}`);
     }
 
-    const resyncProgress = isSyncing ? await observeResyncs(session) : undefined;
+    const resyncProgress = isSyncing ? await queryResyncProgress(session) : undefined;
     return waitingFor(resyncProgress ?? why);
   });
 }
@@ -172,22 +182,22 @@ async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
 /** Empties the node, runs the command on it, and returns it to service. */
 async function maintainNext(turn: RollingTurn, tags: readonly string[]): Promise<Attempt> {
   // A boot tag shows that an interrupted call has started the command. After a reboot it need not run again.
-  const bootTag = tags.find((tag) => tag.startsWith(rollingTag('boot', '')));
+  const bootTag = tags.find((tag) => tag.startsWith(formatRollingTag('boot', '')));
   if (bootTag !== undefined) {
     const back = await waitUntilBack(turn);
     if (back.kind === 'failed') return back;
 
-    const hasRebooted = rollingTag('boot', back.value) !== bootTag;
-    if (hasRebooted) return await maintain(turn, 'off');
+    const hasRebooted = formatRollingTag('boot', back.value) !== bootTag;
+    if (hasRebooted) return await runMaintenance(turn, 'off');
   }
 
-  const emptied = await maintain(turn, 'on');
+  const emptied = await runMaintenance(turn, 'on');
   if (emptied.kind === 'failed') return emptied;
 
   const ran = await runCommand(turn);
   if (ran.kind === 'failed') return ran;
 
-  return await maintain(turn, 'off');
+  return await runMaintenance(turn, 'off');
 }
 
 /** Runs the command on the empty node, and waits until the node works again. Fails if there is any doubt. */
@@ -205,16 +215,16 @@ async function runCommand(turn: RollingTurn): Promise<Attempt> {
   const outcome = await runRollingCommand(env, await observeSituation(env, 'person'), ssconf, {
     node,
     words,
-    timeoutMs: MAX_COMMAND_MS,
+    timeoutMs: REMOTE_COMMAND_TIMEOUT_MS,
     onOutput: (text) => io.print(text),
   });
   if (outcome.kind === 'failed') return stop(outcome.message);
   if (outcome.kind !== 'exited') return stop('the command did not end');
-  if (outcome.code !== 0 && outcome.code !== SSH_FAILED) {
+  if (outcome.code !== 0 && outcome.code !== EXIT_SSH_FAILED) {
     return stop(`the command failed with exit code ${outcome.code}`);
   }
 
-  const mustReboot = options.reboot || isReboot(words);
+  const mustReboot = options.reboot || isRebootCommand(words);
   const back = await waitUntilBack(turn, mustReboot ? bootBefore : undefined);
   if (back.kind === 'failed') return stop('it did not come back in time');
 
@@ -225,15 +235,15 @@ async function runCommand(turn: RollingTurn): Promise<Attempt> {
 
 /** Stores the node's boot ID in a tag, which also records that the command is about to start there. */
 async function rememberBoot(session: NodeSession, boot: string): Promise<Attempt> {
-  const why = reasonOf(session, session.node);
+  const why = buildMaintenanceJobReason(session, session.node);
   const subject = { kind: 'node', name: session.node } as const;
   const found = await queryNode(session);
   if (found.kind === 'failed') return found;
 
   const { tags = [] } = found.value;
-  const oldTags = tags.filter((tag) => tag.startsWith(rollingTag('boot', '')));
+  const oldTags = tags.filter((tag) => tag.startsWith(formatRollingTag('boot', '')));
   const removal = oldTags.length === 0 ? [] : [removeTags(subject, oldTags, why)];
-  return await runJobOnMaster(session, [...removal, setTags(subject, [rollingTag('boot', boot)], why)]);
+  return await runJobOnMaster(session, [...removal, setTags(subject, [formatRollingTag('boot', boot)], why)]);
 }
 
 /**
@@ -252,7 +262,7 @@ async function waitUntilBack(session: NodeSession, oldBoot?: string): Promise<Re
   const { clock } = session.env;
   let healthy: { readonly boot: string; readonly sinceMs: number } | undefined;
 
-  return await repeat(session, async () => {
+  return await repeatUntilDone(session, async () => {
     const problem = await findNodeProblem(session);
     const boot = problem === undefined ? await readBoot(session) : undefined;
     if (boot === undefined) {

@@ -4,8 +4,8 @@ import { locateMaster } from '../cluster/self.ts';
 import { observeSituation } from '../cluster/situation.ts';
 import { type Attempt, DONE, type Failure, failure, type Ok, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
-import { MAINTENANCE_LOCK } from '../env/paths.ts';
-import { type EndedOutcome, waitForJobs } from '../ganeti/job-wait.ts';
+import { MAINTENANCE_LOCK_FILE } from '../env/paths.ts';
+import { type FinishedJobOutcome, waitForJobs } from '../ganeti/job-wait.ts';
 import { queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import type { JobReason, Opcode } from '../ganeti/opcodes.ts';
@@ -16,7 +16,7 @@ import { type Purpose, type Situation, withException } from '../permissions/rule
 import { withLock } from '../state/lock.ts';
 
 /** The environment and the origin of planned work, which are enough to submit its jobs. */
-export interface MaintenanceCall {
+export interface MaintenanceContext {
   readonly env: Env;
   /** Who asked for the work. The name appears in the reason trail of each job. */
   readonly operator: string;
@@ -31,7 +31,7 @@ export interface MaintenanceCall {
 type Flag = 'dryRun' | 'failover' | 'rolling' | 'reboot' | 'retry' | 'bringBack' | 'removeOldVolumes';
 
 /** One run of planned work by a command or by the maintenance daemon, with its options and its output. */
-export interface Session extends MaintenanceCall {
+export interface MaintenanceSession extends MaintenanceContext {
   readonly io: Pick<CommandIo, 'print' | 'warn'>;
   readonly options: Readonly<Partial<Record<Flag, boolean>>>;
   /** The ID of the rolling maintenance to which the session belongs. */
@@ -39,20 +39,20 @@ export interface Session extends MaintenanceCall {
 }
 
 /** A session on the master that works on one node. */
-export interface NodeSession extends Session {
+export interface NodeSession extends MaintenanceSession {
   readonly ssconf: Ssconf;
   /** Ganeti's full name of the node. */
   readonly node: string;
 }
 
 /** Returns the purpose of the work for the permissions table. Only the work for a shutdown is automatic. */
-function purposeOf({ isShutdown, isRehearsal }: MaintenanceCall): Purpose {
+function purposeOf({ isShutdown, isRehearsal }: MaintenanceContext): Purpose {
   if (isShutdown) return 'automatic';
   return isRehearsal ? 'rehearsal' : 'person';
 }
 
 /** Observes the situation for the next step of planned work. */
-export async function observeSituationOf(maintenance: MaintenanceCall): Promise<Situation> {
+export async function observeMaintenanceSituation(maintenance: MaintenanceContext): Promise<Situation> {
   const situation = await observeSituation(maintenance.env, purposeOf(maintenance));
   return withException(situation, 'reboot', maintenance.isShutdown === true);
 }
@@ -60,27 +60,27 @@ export async function observeSituationOf(maintenance: MaintenanceCall): Promise<
 const LUXI_TIMEOUT_MS = 30_000;
 
 /** Calls `use` with a connection to luxid on this host. Fails if luxid does not answer. */
-export function withMaster<T>(
-  { env }: MaintenanceCall,
+export function withLocalLuxid<T>(
+  { env }: MaintenanceContext,
   use: (call: LuxiCall) => Promise<T>,
 ): Promise<Result<T>> {
   return withLuxi(env, { requestMs: LUXI_TIMEOUT_MS, connectMs: 2_000 }, use);
 }
 
 /** Makes a change through luxid on this host. Fails if either the connection or the change fails. */
-export async function attemptOnMaster(
-  maintenance: MaintenanceCall,
+export async function attemptWithLuxid(
+  maintenance: MaintenanceContext,
   change: (call: LuxiCall) => Promise<Attempt>,
 ): Promise<Attempt> {
-  const answer = await withMaster(maintenance, change);
+  const answer = await withLocalLuxid(maintenance, change);
   return answer.kind === 'ok' ? answer.value : answer;
 }
 
 /** Returns what luxid knows about the node. */
 export async function queryNode(
-  session: MaintenanceCall & { readonly node: string },
+  session: MaintenanceContext & { readonly node: string },
 ): Promise<Result<GanetiNode>> {
-  const nodes = await withMaster(session, queryNodes);
+  const nodes = await withLocalLuxid(session, queryNodes);
   if (nodes.kind === 'failed') return nodes;
 
   const entry = nodes.value.find(({ name }) => name === session.node);
@@ -90,14 +90,17 @@ export async function queryNode(
 }
 
 /** Runs the work unless other planned work runs on this host. */
-export async function exclusively({ env }: Session, work: () => Promise<Attempt>): Promise<Attempt> {
+export async function withMaintenanceLock(
+  { env }: MaintenanceSession,
+  work: () => Promise<Attempt>,
+): Promise<Attempt> {
   const busy =
     'Another gnt-ha command is moving instances or the master role. Try again when it has finished.';
-  return (await withLock(env, MAINTENANCE_LOCK, 0, work, true)) ?? failure(busy);
+  return (await withLock(env, MAINTENANCE_LOCK_FILE, 0, work, true)) ?? failure(busy);
 }
 
 /** The result of work that has to continue on another host. Callers compare with this very object. */
-export const ROLE_MOVED = failure(
+export const MASTER_MOVED_FAILURE = failure(
   'This node is no longer the Ganeti master. Run the same command on the master.',
 );
 
@@ -107,7 +110,7 @@ const MAX_WAIT_MS = 30 * 60_000;
 const WAIT_POLL_MS = 2_000;
 
 /** The timeout of a command on another node, which may upgrade a system or migrate many large instances. */
-export const MAX_COMMAND_MS = 12 * 60 * 60_000;
+export const REMOTE_COMMAND_TIMEOUT_MS = 12 * 60 * 60_000;
 
 /** The result of a step after which the work continues. `text` names what to wait for, or is empty. */
 interface Waiting {
@@ -116,22 +119,22 @@ interface Waiting {
 }
 
 /** The result of one step of planned work: the work continues, has failed, or is done. */
-export type Progress<Done = typeof DONE> = Waiting | Failure | Done;
+export type MaintenanceProgress<Done = typeof DONE> = Waiting | Failure | Done;
 
-/** Returns the step result that makes `repeat` print this text, sleep, and try again. */
+/** Returns the step result that makes `repeatUntilDone` print this text, sleep, and try again. */
 export function waitingFor(text: string): Waiting {
   return { kind: 'wait', text };
 }
 
-/** The step result that makes `repeat` take the next step at once. */
-export const GO_ON = waitingFor('');
+/** The step result that makes `repeatUntilDone` take the next step at once. */
+export const CONTINUE_IMMEDIATELY = waitingFor('');
 
 /**
  * Calls `next` until it succeeds or fails, and prints each wait. Fails if one wait lasts for half an hour.
  */
-export async function repeat<Done extends typeof DONE | Ok<unknown> = typeof DONE>(
-  { env, io }: Session,
-  next: () => Promise<Progress<Done>>,
+export async function repeatUntilDone<Done extends typeof DONE | Ok<unknown> = typeof DONE>(
+  { env, io }: MaintenanceSession,
+  next: () => Promise<MaintenanceProgress<Done>>,
 ): Promise<Done | Failure> {
   let printed = '';
   let sinceMs = env.clock.monotonic();
@@ -161,20 +164,23 @@ export async function repeat<Done extends typeof DONE | Ok<unknown> = typeof DON
 /**
  * Takes a step if this host is still the master. An unknown master and a silent luxid are reasons to wait.
  */
-export async function stepOnMaster<Done extends typeof DONE | Ok<unknown> = typeof DONE>(
-  session: Session,
-  step: (call: LuxiCall, ssconf: Ssconf) => Promise<Progress<Done>>,
-): Promise<Progress<Done>> {
+export async function runStepOnMaster<Done extends typeof DONE | Ok<unknown> = typeof DONE>(
+  session: MaintenanceSession,
+  step: (call: LuxiCall, ssconf: Ssconf) => Promise<MaintenanceProgress<Done>>,
+): Promise<MaintenanceProgress<Done>> {
   const place = await locateMaster(session.env);
   if (place.kind === 'unknown') return waitingFor(place.text);
-  if (place.kind === 'other') return ROLE_MOVED;
+  if (place.kind === 'other') return MASTER_MOVED_FAILURE;
 
-  const result = await withMaster(session, (call) => step(call, place.ssconf));
+  const result = await withLocalLuxid(session, (call) => step(call, place.ssconf));
   return result.kind === 'failed' ? waitingFor(result.message) : result.value;
 }
 
 /** Returns the entry for the reason trail of the session's jobs. */
-export function reasonOf({ env, operator, options }: Session, node: string): JobReason {
+export function buildMaintenanceJobReason(
+  { env, operator, options }: MaintenanceSession,
+  node: string,
+): JobReason {
   const work = options.bringBack || options.removeOldVolumes ? 'return to' : 'maintenance of';
   return { source: 'gnt-ha', text: `${work} ${node} by ${operator}`, nowMs: env.clock.now() };
 }
@@ -187,11 +193,11 @@ const SETTLE_MS = 1_000;
 /** Submits a job, and waits for its end. Throws LuxiError. */
 export async function runJob(
   call: LuxiCall,
-  maintenance: MaintenanceCall,
+  maintenance: MaintenanceContext,
   ops: readonly Opcode[],
 ): Promise<Attempt> {
   const { env } = maintenance;
-  const answer = await submitJob(call, env, await observeSituationOf(maintenance), ops);
+  const answer = await submitJob(call, env, await observeMaintenanceSituation(maintenance), ops);
   if (answer.kind === 'refused') return failure(answer.text);
 
   const { job } = answer;
@@ -201,8 +207,8 @@ export async function runJob(
 }
 
 /** Connects to luxid, submits a job, and waits for its end. Succeeds at once if there are no opcodes. */
-export async function runJobOnMaster(session: MaintenanceCall, ops: readonly Opcode[]): Promise<Attempt> {
-  return ops.length === 0 ? DONE : await attemptOnMaster(session, (call) => runJob(call, session, ops));
+export async function runJobOnMaster(session: MaintenanceContext, ops: readonly Opcode[]): Promise<Attempt> {
+  return ops.length === 0 ? DONE : await attemptWithLuxid(session, (call) => runJob(call, session, ops));
 }
 
 /** Waits until at least one job has ended, or until the timeout. Returns the results of those that have. */
@@ -224,7 +230,7 @@ export async function awaitEndedJobs(
   return ended;
 }
 
-function toAttempt(outcome: EndedOutcome): Attempt {
+function toAttempt(outcome: FinishedJobOutcome): Attempt {
   if (outcome.kind === 'success') return DONE;
   return failure(outcome.kind === 'failed' ? outcome.error : 'Ganeti no longer knows its job');
 }

@@ -4,30 +4,30 @@
 import { observeForCommand } from '../cluster/observe.ts';
 import { isHealthy } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { shutdownMigrationMs } from '../cluster/rules/pass-settings.ts';
+import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.ts';
 import { hasQuorum } from '../cluster/rules/snapshot.ts';
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { MAINTENANCE_LOCK } from '../env/paths.ts';
+import { MAINTENANCE_LOCK_FILE } from '../env/paths.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
-import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import { GOING_DOWN_ATTRIBUTE, MAY_GO_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { setAttributeOfAny } from '../permissions/records.ts';
+import { setMemberOrRemoteAttribute } from '../permissions/records.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { withLock } from '../state/lock.ts';
-import { isInMaintenance, shutdownTag } from '../state/maintenance-tags.ts';
+import { isInMaintenance, SHUTDOWN_TAG } from '../state/maintenance-tags.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
-import { maintainOnce } from './maintain.ts';
-import { listDuties, type ShutdownDuty, type ShutdownNode } from './rules/shutdown.ts';
+import { runMaintenanceStep } from './maintain.ts';
+import { planShutdownActions, type ShutdownAction, type ShutdownNode } from './rules/shutdown.ts';
 import {
-  observeSituationOf,
-  type Progress,
-  ROLE_MOVED,
-  type Session,
+  MASTER_MOVED_FAILURE,
+  type MaintenanceProgress,
+  type MaintenanceSession,
+  observeMaintenanceSituation,
   waitingFor,
-  withMaster,
+  withLocalLuxid,
 } from './session.ts';
 
 /**
@@ -47,7 +47,7 @@ const RETRY_MS = 5 * 60_000;
  * The in-memory state of a running maintenance. Losing it is harmless, as Ganeti and Pacemaker have the rest.
  */
 interface OpenMaintenance {
-  readonly kind: ShutdownDuty['kind'];
+  readonly kind: ShutdownAction['kind'];
   readonly settled: Map<string, Attempt>;
   waitsFor: string;
 }
@@ -62,7 +62,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   /** The time after which a run counts as hung. One run waits for the migrations of a whole node. */
   readonly limitMs = 2 * 3_600_000;
   readonly #env: Env;
-  readonly #session: Session;
+  readonly #session: MaintenanceSession;
   /** The running maintenance of each node, by name. */
   readonly #work = new Map<string, OpenMaintenance>();
   /** The earliest time for the next attempt to return each node to service (monotonic clock). */
@@ -84,7 +84,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   follow(pass: PassOutcome<RepairSnapshot>): void {
     if (pass.kind === 'ok') {
       const { facts, living } = pass.value;
-      this.#isTaggedInPass = living.some((node) => facts.nodes.get(node)?.tags?.includes(shutdownTag));
+      this.#isTaggedInPass = living.some((node) => facts.nodes.get(node)?.tags?.includes(SHUTDOWN_TAG));
     }
   }
 
@@ -104,11 +104,11 @@ export class ShutdownTask implements Task<RepairSnapshot> {
 
     // `newer-master` and `queue-drained` hold for a moment while the master role moves. Neither is a reason
     // to let a node go down with its guests.
-    const refusal = findRefusal(await observeSituationOf(this.#session), 'move-instance');
+    const refusal = findRefusal(await observeMaintenanceSituation(this.#session), 'move-instance');
     if (refusal?.kind === 'newer-master') return false;
     const isAllowedNow = refusal === undefined || refusal.kind === 'queue-drained';
 
-    const duties = listDuties(nodes, !isAllowedNow).filter(({ node, kind }) =>
+    const duties = planShutdownActions(nodes, !isAllowedNow).filter(({ node, kind }) =>
       kind === 'off' ? env.clock.monotonic() >= (this.#retryMs.get(node) ?? 0) : isWanted,
     );
     for (const [name, work] of this.#work) {
@@ -120,7 +120,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   }
 
   /** Takes one step for each node, and releases the nodes for which nothing more can be done. */
-  async #carryOut(duties: readonly ShutdownDuty[], nodes: readonly ObservedShutdownNode[]): Promise<void> {
+  async #carryOut(duties: readonly ShutdownAction[], nodes: readonly ObservedShutdownNode[]): Promise<void> {
     const isAnyReturning = duties.some(({ kind }) => kind === 'off');
 
     for (const duty of duties) {
@@ -151,7 +151,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     }
 
     const cluster = await observeForCommand(env, readNodeList(env.files));
-    const configured = await withMaster(this.#session, queryNodes);
+    const configured = await withLocalLuxid(this.#session, queryNodes);
     if (!hasQuorum(cluster) || configured.kind !== 'ok') return undefined;
 
     const nodes = configured.value.map(({ name, tags = [] }): ObservedShutdownNode => {
@@ -170,18 +170,18 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   }
 
   /** Takes one step of the node's maintenance. Returns how that has ended, or undefined if it continues. */
-  async #takeStep({ node, kind }: ShutdownDuty): Promise<'done' | 'failed' | undefined> {
+  async #takeStep({ node, kind }: ShutdownAction): Promise<'done' | 'failed' | undefined> {
     const env = this.#env;
     const work = this.#work.get(node) ?? { kind, settled: new Map(), waitsFor: '' };
     this.#work.set(node, work);
 
     const wanted = kind === 'on' ? 'on' : 'off';
-    const step = (): Promise<Progress> =>
-      maintainOnce({ ...this.#session, node, wanted, settled: work.settled });
-    const result = await withLock(env, MAINTENANCE_LOCK, 0, step, true);
+    const step = (): Promise<MaintenanceProgress> =>
+      runMaintenanceStep({ ...this.#session, node, wanted, settled: work.settled });
+    const result = await withLock(env, MAINTENANCE_LOCK_FILE, 0, step, true);
     const progress = result ?? waitingFor('another gnt-ha maintenance runs on this host');
 
-    if (progress === ROLE_MOVED) return undefined;
+    if (progress === MASTER_MOVED_FAILURE) return undefined;
     if (progress.kind === 'failed') env.log('warning', progress.message);
     if (progress.kind !== 'wait') return progress.kind;
 
@@ -198,7 +198,12 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const id = node?.pacemaker?.attributes[GOING_DOWN_ATTRIBUTE];
     if (node?.pacemaker === undefined || id === undefined) return;
 
-    const released = await setAttributeOfAny(this.#env, node.pacemaker.name, MAY_GO_ATTRIBUTE, id);
+    const released = await setMemberOrRemoteAttribute(
+      this.#env,
+      node.pacemaker.name,
+      MAY_GO_DOWN_ATTRIBUTE,
+      id,
+    );
     if (released.kind === 'failed') {
       this.#env.log('warning', `${node.name} keeps waiting: ${released.message}`);
     } else {
@@ -208,15 +213,15 @@ export class ShutdownTask implements Task<RepairSnapshot> {
 }
 
 function findMaintenanceOrigin(tags: readonly string[]): ShutdownNode['maintainedBy'] {
-  if (tags.includes(shutdownTag)) return 'shutdown';
+  if (tags.includes(SHUTDOWN_TAG)) return 'shutdown';
   return isInMaintenance(tags) ? 'person' : undefined;
 }
 
 function isMigrationWanted({ files }: Env): boolean {
-  return shutdownMigrationMs(readClusterTags(files)) !== undefined;
+  return readShutdownMigrationTimeoutMs(readClusterTags(files)) !== undefined;
 }
 
 function isWaiting({ attributes }: PacemakerNode): boolean {
   const id = attributes[GOING_DOWN_ATTRIBUTE];
-  return id !== undefined && attributes[MAY_GO_ATTRIBUTE] !== id;
+  return id !== undefined && attributes[MAY_GO_DOWN_ATTRIBUTE] !== id;
 }

@@ -3,9 +3,9 @@
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { shutdownMigrationMs } from '../cluster/rules/pass-settings.ts';
+import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
-import { successorsOf } from '../cluster/rules/successors.ts';
+import { findMasterSuccessors } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
 import { readDevices } from '../drbd/devices.ts';
 import type { Attempt } from '../env/attempt.ts';
@@ -13,15 +13,15 @@ import { mapLimited } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { GOING_DOWN_FILE } from '../env/paths.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import type { Self } from '../master/rules/role.ts';
-import { GOING_DOWN_ATTRIBUTE, MAY_GO_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import type { OwnNodeIdentity } from '../master/rules/role.ts';
+import { GOING_DOWN_ATTRIBUTE, MAY_GO_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { findPacemakerMasters, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
-import { leaveMirror } from '../permissions/drbd.ts';
-import { assessMode } from '../permissions/guard.ts';
+import { takeDeviceDown } from '../permissions/drbd.ts';
+import { assessSituationFromTags } from '../permissions/guard.ts';
 import { standByForShutdown } from '../permissions/nodes.ts';
-import { setAttributeOfAny } from '../permissions/records.ts';
+import { setMemberOrRemoteAttribute } from '../permissions/records.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
-import { type DepartureFacts, decideDeparture, listSpareMirrors } from './rules/shutdown.ts';
+import { decideShutdownWait, listDisconnectableMinors, type ShutdownFacts } from './rules/shutdown.ts';
 
 /**
  * How long a shutdown waits for the master role to move. The promotable agent waits minutes for running jobs.
@@ -41,7 +41,7 @@ const MAX_MIRRORS_MS = 30_000;
 
 const MIRRORS_AT_ONCE = 8;
 
-interface Shutdown extends Self {
+interface Shutdown extends OwnNodeIdentity {
   readonly env: Env;
   /** The ID of this shutdown, which keeps a late answer to an earlier one from releasing the node. */
   readonly id: string;
@@ -56,7 +56,7 @@ export async function prepareShutdown(env: Env): Promise<void> {
   const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return;
 
-  const refusal = findRefusal(assessMode(env), 'go-down');
+  const refusal = findRefusal(assessSituationFromTags(env), 'go-down');
   if (refusal !== undefined) {
     return env.log('info', `this node goes down without migrating its instances: ${refusal.text}`);
   }
@@ -81,7 +81,13 @@ async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
   const announced = await announce(env, findNode(cluster, me).pacemaker?.name ?? '', id);
   if (announced.kind === 'failed') return env.log('warning', `this node goes down: ${announced.message}`);
 
-  await awaitDeparture({ env, ssconf, me, id, migrationMs: shutdownMigrationMs(ssconf.clusterTags) });
+  await awaitDeparture({
+    env,
+    ssconf,
+    me,
+    id,
+    migrationMs: readShutdownMigrationTimeoutMs(ssconf.clusterTags),
+  });
 }
 
 /**
@@ -89,12 +95,13 @@ async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
  * a shutdown, and a guest whose secondary node just vanishes cannot write until DRBD's timeout.
  */
 async function leaveMirrors(env: Env): Promise<void> {
-  const minors = listSpareMirrors(readDevices(env) ?? []);
+  const minors = listDisconnectableMinors(readDevices(env) ?? []);
   const endMs = env.clock.monotonic() + MAX_MIRRORS_MS;
 
   await mapLimited(minors, MIRRORS_AT_ONCE, async (minor) => {
     const timeoutMs = Math.min(TIMEOUT_MS, endMs - env.clock.monotonic());
-    const left = timeoutMs > 0 ? await leaveMirror(env, assessMode(env), minor, timeoutMs) : undefined;
+    const left =
+      timeoutMs > 0 ? await takeDeviceDown(env, assessSituationFromTags(env), minor, timeoutMs) : undefined;
     if (left?.kind === 'done') return;
 
     const why = left?.message ?? 'the timeout has expired';
@@ -107,8 +114,10 @@ async function leaveMirrors(env: Env): Promise<void> {
  */
 async function announce(env: Env, node: string, id: string): Promise<Attempt> {
   // The transient standby comes first, so that the master's maintenance does not set a permanent one.
-  const standby = await standByForShutdown(env, assessMode(env), node);
-  return standby.kind === 'failed' ? standby : await setAttributeOfAny(env, node, GOING_DOWN_ATTRIBUTE, id);
+  const standby = await standByForShutdown(env, assessSituationFromTags(env), node);
+  return standby.kind === 'failed'
+    ? standby
+    : await setMemberOrRemoteAttribute(env, node, GOING_DOWN_ATTRIBUTE, id);
 }
 
 /** Waits until this node may go down, or until the timeouts have expired. */
@@ -124,7 +133,9 @@ async function awaitDeparture(shutdown: Shutdown): Promise<void> {
     const facts = await observeDeparture(shutdown);
     const nowMs = clock.monotonic();
     const hasMigrationTimedOut = facts.migration === 'open' && nowMs - beganMs >= migrationMs;
-    const { kind, text } = decideDeparture(hasMigrationTimedOut ? { ...facts, migration: 'ended' } : facts);
+    const { kind, text } = decideShutdownWait(
+      hasMigrationTimedOut ? { ...facts, migration: 'ended' } : facts,
+    );
 
     if (facts.standstill === undefined) lastWorkingMs = nowMs;
     const isBriefStandstill = facts.standstill !== undefined && nowMs - lastWorkingMs < STANDSTILL_MS;
@@ -151,16 +162,16 @@ function logDeparture({ log }: Env, reason: string, hasMigrationTimedOut: boolea
   }
 }
 
-async function observeDeparture(shutdown: Shutdown): Promise<DepartureFacts> {
+async function observeDeparture(shutdown: Shutdown): Promise<ShutdownFacts> {
   const { env, ssconf, me, id, migrationMs } = shutdown;
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const placement = await queryPlacement(env, TIMEOUT_MS);
   const { pacemaker } = findNode(cluster, me);
   const pacemakerName = pacemaker?.name ?? '';
 
-  let migration: DepartureFacts['migration'] = 'not-wanted';
+  let migration: ShutdownFacts['migration'] = 'not-wanted';
   if (migrationMs !== undefined) {
-    migration = pacemaker?.attributes[MAY_GO_ATTRIBUTE] === id ? 'ended' : 'open';
+    migration = pacemaker?.attributes[MAY_GO_DOWN_ATTRIBUTE] === id ? 'ended' : 'open';
   }
 
   if (cluster.answer.kind !== 'ok' || placement === undefined) {
@@ -183,7 +194,7 @@ function locateMasterRole(
   cluster: ClusterSnapshot,
   placement: ResourcePlacement,
   pacemakerName: string,
-): DepartureFacts['master'] {
+): ShutdownFacts['master'] {
   // Pacemaker has to agree, because Ganeti's master may be shutting down too, or be in mid-failover.
   const master = readMasterNode(env.files).value;
   const isElsewhereInGaneti = master !== undefined && master !== me;
@@ -194,7 +205,7 @@ function locateMasterRole(
   const isStarting = placement.instances.some(
     ({ type, role }) => role === 'Promoting' || (type === 'ganeti-master' && role === 'Starting'),
   );
-  const successors = successorsOf({ ...ssconf, masterNode: me }, cluster, placement);
+  const successors = findMasterSuccessors({ ...ssconf, masterNode: me }, cluster, placement);
   const hasSuccessor = successors !== undefined && successors.able.length > 0;
   return isStarting || hasSuccessor ? 'moving' : 'none';
 }

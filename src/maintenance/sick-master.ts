@@ -1,35 +1,35 @@
 // Marks this node as sick in Pacemaker, and hands the role of a sick master to a healthy candidate. The code
 // runs in the monitor of `ganeti-node`, because the maintenance daemon may be the part that is broken.
 
-import { readHandoverMark, readSickMark } from '../cluster/rules/marks.ts';
 import { findNode } from '../cluster/rules/node.ts';
+import { readHandoverMark, readSickMark } from '../cluster/rules/sickness-attributes.ts';
 import type { ClusterSnapshot, NodesSnapshot } from '../cluster/rules/snapshot.ts';
 import { examineDrainFlag } from '../cluster/situation.ts';
 import type { Env } from '../env/env.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import {
+  buildMasterPreference,
   isSwitchoverUnderWay,
   observeSwitchover,
-  preferenceFor,
-  withdrawPreference,
+  withdrawMasterPreference,
 } from '../incidents/pacemaker.ts';
 import { observeInstances, toMembership } from '../instances/observe.ts';
-import { decideHandover, describeStay, type HandoverDecision } from '../master/rules/handover.ts';
+import { decideHandover, describeBlockedHandover, type HandoverDecision } from '../master/rules/handover.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
 import { preferSuccessor } from '../permissions/master.ts';
 import { clearFailedCibWrite } from '../permissions/pacemaker.ts';
-import { deleteAttributeOf, setNodeMark } from '../permissions/records.ts';
+import { deleteAttributeOf, setTimestampedAttribute } from '../permissions/records.ts';
 import { withConditions } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import type { Problem } from '../problems/problem.ts';
 import { appendEvents } from '../state/event-log.ts';
-import type { Sickness } from '../state/sickness.ts';
-import { observeMove } from './move-master.ts';
-import { decideMove, type MoveFacts } from './rules/switchover-obstacles.ts';
+import type { HostFault } from '../state/host-faults.ts';
+import { collectPlannedSwitchoverFacts } from './move-master.ts';
+import { decidePlannedSwitchover, type PlannedSwitchoverFacts } from './rules/switchover-obstacles.ts';
 
 const TIMEOUT_MS = 5_000;
 
@@ -37,7 +37,7 @@ interface OwnState {
   /** Ganeti's name of this node. */
   readonly me: string;
   readonly isMaster: boolean;
-  readonly sickness: Sickness | undefined;
+  readonly sickness: HostFault | undefined;
 }
 
 /**
@@ -45,7 +45,7 @@ interface OwnState {
  *
  * @returns The problem that explains why a sick master keeps its role, if it does.
  */
-export async function followSickness(
+export async function publishSicknessAndHandOver(
   env: Env,
   cluster: ClusterSnapshot,
   { me, isMaster, sickness }: OwnState,
@@ -72,14 +72,18 @@ export async function followSickness(
   if (decision.kind !== 'offer') return undefined;
 
   const obstacle = await handOver(env, status, decision, sickness);
-  return obstacle === undefined ? undefined : describeStay(me, obstacle);
+  return obstacle === undefined ? undefined : describeBlockedHandover(me, obstacle);
 }
 
-async function writeSickMark(env: Env, pacemakerName: string, sickness: Sickness | undefined): Promise<void> {
+async function writeSickMark(
+  env: Env,
+  pacemakerName: string,
+  sickness: HostFault | undefined,
+): Promise<void> {
   const written =
     sickness === undefined
       ? await deleteAttributeOf(env, pacemakerName, SICK_ATTRIBUTE)
-      : await setNodeMark(env, pacemakerName, SICK_ATTRIBUTE, { word: sickness.part });
+      : await setTimestampedAttribute(env, pacemakerName, SICK_ATTRIBUTE, { word: sickness.part });
   warnIfFailed(env, written);
 }
 
@@ -100,7 +104,7 @@ async function closeOffers(env: Env, cluster: ClusterSnapshot, me: string): Prom
       if (!isWithdrawn) continue;
     }
 
-    await setNodeMark(env, pacemaker.name, HANDOVER_ATTRIBUTE, { ...mark, word: 'over' });
+    await setTimestampedAttribute(env, pacemaker.name, HANDOVER_ATTRIBUTE, { ...mark, word: 'over' });
   }
 }
 
@@ -109,7 +113,11 @@ async function withdrawOffer(env: Env, successor: PacemakerNode): Promise<boolea
   const placement = await queryPlacement(env, TIMEOUT_MS);
   if (placement === undefined) return false;
 
-  const withdrawn = await withdrawPreference(env, preferenceFor(successor.name, placement), successor);
+  const withdrawn = await withdrawMasterPreference(
+    env,
+    buildMasterPreference(successor.name, placement),
+    successor,
+  );
   return withdrawn.kind === 'done';
 }
 
@@ -123,7 +131,7 @@ async function handOver(
   env: Env,
   status: ClusterStatus,
   { to: able, waitsForJobs }: Extract<HandoverDecision, { kind: 'offer' }>,
-  { problem }: Sickness,
+  { problem }: HostFault,
 ): Promise<string | undefined> {
   const { snapshot, plan, successors } = status;
   const { ssconf, cluster } = snapshot;
@@ -136,9 +144,9 @@ async function handOver(
   const switchover = await observeSwitchover(env, ssconf);
   if (switchover === undefined || successors === null) return 'Pacemaker does not answer';
 
-  const facts = await observeMove(env, status, { ...successors, able });
+  const facts = await collectPlannedSwitchoverFacts(env, status, { ...successors, able });
   const jobs = waitsForJobs ? await listAwaitedJobs(env, snapshot, facts.jobs) : [];
-  const move = decideMove({ ...facts, jobs, wanted: undefined, preferable: switchover.able });
+  const move = decidePlannedSwitchover({ ...facts, jobs, wanted: undefined, preferable: switchover.able });
   if (move.kind !== 'move') return move.text;
 
   const preference = switchover.preferences.get(move.to);
@@ -146,9 +154,11 @@ async function handOver(
 
   // Write the marks before the preference, because they limit the number of attempts.
   const masterName = findNode(cluster, ssconf.masterNode).pacemaker?.name ?? '';
-  const masterMarked = await setNodeMark(env, masterName, HANDOVER_ATTRIBUTE, { word: 'over' });
+  const masterMarked = await setTimestampedAttribute(env, masterName, HANDOVER_ATTRIBUTE, { word: 'over' });
   if (masterMarked.kind === 'failed') return masterMarked.message;
-  const successorMarked = await setNodeMark(env, preference.node, HANDOVER_ATTRIBUTE, { word: 'open' });
+  const successorMarked = await setTimestampedAttribute(env, preference.node, HANDOVER_ATTRIBUTE, {
+    word: 'open',
+  });
   if (successorMarked.kind === 'failed') return successorMarked.message;
 
   const text = `${ssconf.masterNode} cannot do the work of the master (${problem.code}), so the role moves to ${move.to}`;
@@ -167,8 +177,8 @@ async function handOver(
 async function listAwaitedJobs(
   env: Env,
   { cluster, ssconf }: NodesSnapshot,
-  jobs: MoveFacts['jobs'],
-): Promise<MoveFacts['jobs']> {
+  jobs: PlannedSwitchoverFacts['jobs'],
+): Promise<PlannedSwitchoverFacts['jobs']> {
   if (jobs.length === 0) return jobs;
 
   const membership = toMembership(cluster, ssconf.clusterTags);

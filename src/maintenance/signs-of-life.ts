@@ -9,11 +9,11 @@ import type { Env } from '../env/env.ts';
 import { type GuestConfig, type GuestNode, readGuestConfig } from '../ganeti/guest-config.ts';
 import { askGuestsHook } from '../ganeti/guests-hook.ts';
 import { SSH_PORT, type Ssconf } from '../ganeti/ssconf.ts';
-import { askMirrors, nodedOf } from '../instances/ask-nodes.ts';
-import { PROBE_MS } from '../instances/node-hook.ts';
+import { askMirrors, toNodedEndpoint } from '../instances/ask-nodes.ts';
+import { HOST_PROBE_TIMEOUT_MS } from '../instances/node-hook.ts';
 
 /** An indication that a node is still on, or a note that one of the checks was not possible. */
-export interface Sign {
+export interface SignOfLife {
   /**
    * The source of the sign. A `mirror` may stay connected for up to 21 s after its peer's death. `unasked`
    * marks a check that was not possible, and proves nothing.
@@ -24,7 +24,7 @@ export interface Sign {
 }
 
 /** The members from which a node is probed, and the instances to leave out of the search. */
-export interface WitnessNodes {
+export interface SignOfLifeSearch {
   readonly ssconf: Ssconf;
   /** Ganeti's name of this node. */
   readonly me: string;
@@ -46,19 +46,19 @@ const MAX_PARALLEL_PROBES = 32;
 export async function listSignsOfLife(
   env: Env,
   node: string,
-  witnesses: WitnessNodes,
-): Promise<readonly Sign[]> {
+  witnesses: SignOfLifeSearch,
+): Promise<readonly SignOfLife[]> {
   const { ssconf, me, others } = witnesses;
   const config = readGuestConfig(env);
   const [localSign, witnessSigns, instanceSigns] = await Promise.all([
-    findSignOfLife(env, node, ssconf, PROBE_MS),
+    findSignOfLife(env, node, ssconf, HOST_PROBE_TIMEOUT_MS),
     mapLimited(others, MAX_PARALLEL_PROBES, (other) => askWitness(env, other, node, ssconf)),
     config.kind === 'ok'
       ? askInstances(env, config.value, node, witnesses)
       : [{ kind: 'unasked', text: `its mirrors and instances were not checked: ${config.message}` } as const],
   ]);
 
-  const signs: Sign[] = [];
+  const signs: SignOfLife[] = [];
   if (localSign !== undefined) signs.push({ kind: 'host', text: `seen from ${me}, ${localSign}` });
   return [...signs, ...witnessSigns.flat(), ...instanceSigns];
 }
@@ -67,7 +67,12 @@ export async function listSignsOfLife(
  * Asks another member to probe the node, in case only this host has lost its connection to it. The witness
  * answers only if this host is a master candidate.
  */
-async function askWitness(env: Env, witness: string, node: string, { primaryIps }: Ssconf): Promise<Sign[]> {
+async function askWitness(
+  env: Env,
+  witness: string,
+  node: string,
+  { primaryIps }: Ssconf,
+): Promise<SignOfLife[]> {
   const noded = { env, address: primaryIps.get(witness) ?? '' };
   const answer = await askGuestsHook(noded, { kind: 'probe-node', node });
   if (answer.kind === 'failed') {
@@ -85,9 +90,9 @@ async function askInstances(
   env: Env,
   config: GuestConfig,
   node: string,
-  { me, others, ignored }: WitnessNodes,
-): Promise<Sign[]> {
-  const peers = listPeers(config, node, [me, ...others]);
+  { me, others, ignored }: SignOfLifeSearch,
+): Promise<SignOfLife[]> {
+  const peers = listMirrorPeers(config, node, [me, ...others]);
   const guests = (config.nodes.get(node)?.primaries ?? []).filter((name) => !ignored.includes(name));
 
   const signs = await Promise.all([
@@ -98,8 +103,13 @@ async function askInstances(
 }
 
 /** Returns a sign for each instance whose mirror on the peer is still connected to the node. */
-async function askMirrorPeer(env: Env, config: GuestConfig, peer: GuestNode, node: string): Promise<Sign[]> {
-  const mirrors = await askMirrors(nodedOf({ env, config }, peer), peer.drbdDisks);
+async function askMirrorPeer(
+  env: Env,
+  config: GuestConfig,
+  peer: GuestNode,
+  node: string,
+): Promise<SignOfLife[]> {
+  const mirrors = await askMirrors(toNodedEndpoint({ env, config }, peer), peer.drbdDisks);
   if (mirrors.size === 0) {
     return [
       { kind: 'unasked', text: `${peer.name} did not say whether its mirrors are connected to ${node}` },
@@ -119,7 +129,7 @@ async function askMirrorPeer(env: Env, config: GuestConfig, peer: GuestNode, nod
 }
 
 /** Returns the living nodes that share a mirror with `node`, each with only the shared disks. */
-export function listPeers(
+export function listMirrorPeers(
   config: GuestConfig,
   node: string,
   living: readonly string[],
@@ -137,13 +147,13 @@ const NICS = v.array(v.object({ ip: v.nullish(v.string()) }));
  * Probes a guest's SSH port, because guests may be reachable over a network of their own. As in
  * `gnt-instance add`, the instance's name serves as an address, and a refused connection counts as an answer.
  */
-async function probeGuest(env: Env, config: GuestConfig, name: string): Promise<Sign[]> {
+async function probeGuest(env: Env, config: GuestConfig, name: string): Promise<SignOfLife[]> {
   const parsed = v.safeParse(NICS, config.instance(name)?.object.nics);
   const nics = parsed.success ? parsed.output : [];
   const nicAddresses = nics.map(({ ip }) => ip).filter((ip) => typeof ip === 'string');
 
   const answers = await Promise.all(
-    [name, ...nicAddresses].map((address) => env.net.probeTcp(address, SSH_PORT, PROBE_MS)),
+    [name, ...nicAddresses].map((address) => env.net.probeTcp(address, SSH_PORT, HOST_PROBE_TIMEOUT_MS)),
   );
   const isUp = answers.some((answer) => answer.kind === 'ok' || answer.code === 'ECONNREFUSED');
   return isUp ? [{ kind: 'guest', text: `its instance ${name} answers on the network` }] : [];

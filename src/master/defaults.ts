@@ -2,56 +2,60 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { DAEMON_UTIL_HOOK, NO_VOTING } from '../env/paths.ts';
+import { DAEMON_UTIL_HOOK_PATH, NO_VOTING_FILE } from '../env/paths.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 
 /**
  * Ganeti's defaults file. `daemon-util` reads it for the watcher, the init script, failovers and upgrades.
  */
-export const DEFAULTS_FILE = '/etc/default/ganeti';
+export const GANETI_DEFAULTS_FILE = '/etc/default/ganeti';
 
 /**
- * The lines that make daemon-util read two files: `NO_VOTING` lets luxid and wconfd skip the vote, and
- * `DAEMON_UTIL_HOOK` ends the jobs after `stop-master`. The block has no `=`, because systemd reads the same
+ * The lines that make daemon-util read two files: `NO_VOTING_FILE` lets luxid and wconfd skip the vote, and
+ * `DAEMON_UTIL_HOOK_PATH` ends the jobs after `stop-master`. The block has no `=`, because systemd reads the same
  * file as a list of assignments. It ends with status 0, because daemon-util runs under `set -e`.
  */
-export const DEFAULTS_BLOCK = `# BEGIN ganeti-ha
-if [ -r ${NO_VOTING} ]; then . ${NO_VOTING}; fi
-if [ -r ${DAEMON_UTIL_HOOK} ]; then . ${DAEMON_UTIL_HOOK}; fi
+export const GANETI_DEFAULTS_BLOCK = `# BEGIN ganeti-ha
+if [ -r ${NO_VOTING_FILE} ]; then . ${NO_VOTING_FILE}; fi
+if [ -r ${DAEMON_UTIL_HOOK_PATH} ]; then . ${DAEMON_UTIL_HOOK_PATH}; fi
 # END ganeti-ha
 `;
 
 /** Appends our block to /etc/default/ganeti unless it is already there. Removing the package deletes it. */
 export function addDefaultsBlock(env: Env): Attempt {
-  const found = env.files.read(DEFAULTS_FILE);
+  const found = env.files.read(GANETI_DEFAULTS_FILE);
   if (found.kind === 'unreadable') {
     return failure(found.message);
   }
 
   const before = found.value ?? '';
-  if (before.includes(DEFAULTS_BLOCK)) {
+  if (before.includes(GANETI_DEFAULTS_BLOCK)) {
     return DONE;
   }
 
   // Writing would replace a link, or a file of another owner, with a plain file of root.
-  const stat = env.files.lstat(DEFAULTS_FILE);
+  const stat = env.files.lstat(GANETI_DEFAULTS_FILE);
   const isOwnFile = stat.kind === 'file' && stat.uid === env.host.uid;
   if (stat.kind !== 'missing' && !isOwnFile) {
-    return failure(`${DEFAULTS_FILE} is not a regular file owned by root`);
+    return failure(`${GANETI_DEFAULTS_FILE} is not a regular file owned by root`);
   }
 
   const newline = before === '' || before.endsWith('\n') ? '' : '\n';
-  return env.files.write(DEFAULTS_FILE, before + newline + DEFAULTS_BLOCK, isOwnFile ? stat.mode : 0o644);
+  return env.files.write(
+    GANETI_DEFAULTS_FILE,
+    before + newline + GANETI_DEFAULTS_BLOCK,
+    isOwnFile ? stat.mode : 0o644,
+  );
 }
 
 /** Restores our block in /etc/default/ganeti, as after a Ganeti upgrade. Returns a problem if that fails. */
-export function keepDefaultsBlock(env: Env): readonly Problem[] {
+export function ensureDefaultsBlock(env: Env): readonly Problem[] {
   const added = addDefaultsBlock(env);
   if (added.kind === 'done') {
     return [];
   }
 
-  const text = `${DEFAULTS_FILE} lacks the lines of ganeti-ha (${added.message}), so running jobs would outlive a master failover.`;
+  const text = `${GANETI_DEFAULTS_FILE} lacks the lines of ganeti-ha (${added.message}), so running jobs would outlive a master failover.`;
   return [{ code: Reason.daemonSettingsUnwritable, text }];
 }

@@ -1,10 +1,10 @@
 // Makes a node that has missed a change of master follow the working master.
 
-import { askPeers, readOwnSerial } from '../cluster/peers.ts';
+import { askPeers, readOwnConfigSerial } from '../cluster/peers.ts';
 import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
 import { findPacemakerNode } from '../cluster/rules/node.ts';
-import { listReports } from '../cluster/rules/votes.ts';
-import { readSelf } from '../cluster/self.ts';
+import { listReportedMasters } from '../cluster/rules/votes.ts';
+import { readOwnNodeInfo } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { readGuestConfig } from '../ganeti/guest-config.ts';
@@ -13,34 +13,38 @@ import { KVM_DIR } from '../ganeti/qmp.ts';
 import { listSsconfLines, readMasterNode } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { GIVEN_WAY_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import { YIELDED_TO_MASTER_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { findWorkingMasters, queryPlacement } from '../pacemaker/cib.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { assessMode } from '../permissions/guard.ts';
+import { assessSituationFromTags } from '../permissions/guard.ts';
 import { followMaster } from '../permissions/master.ts';
 import { deleteAttributeOf, setNodeAttribute } from '../permissions/records.ts';
 import { Reason } from '../problems/codes.ts';
-import { noteProblem } from '../state/problems.ts';
-import { isRoleStarting, readRunState, rememberOffline } from '../state/run-state.ts';
-import { type FollowOccasion, mustFollow, type RoleHolder } from './rules/follow.ts';
-import type { Self } from './rules/role.ts';
+import { publishOneTimeProblem } from '../state/problems.ts';
+import { isMasterRoleStarting, markConfigOutdated, readRunState } from '../state/run-state.ts';
+import { type FollowMasterTrigger, mustFollowRoleHolder, type RoleHolder } from './rules/follow.ts';
+import type { OwnNodeIdentity } from './rules/role.ts';
 
 const PACEMAKER_TIMEOUT_MS = 5_000;
 
 /**
- * Records the working master in this node's ssconf and stops the master daemons here, if `mustFollow`
+ * Records the working master in this node's ssconf and stops the master daemons here, if `mustFollowRoleHolder`
  * requires it. Afterwards this node votes for that master, and neither a boot nor Ganeti's watcher can start
  * a master here. The configuration of this node stays as it is.
  *
  * @returns Whether the name was changed and no master daemon is left.
  */
-export async function followWorkingMaster(env: Env, self: Self, occasion: FollowOccasion): Promise<boolean> {
+export async function followWorkingMaster(
+  env: Env,
+  self: OwnNodeIdentity,
+  occasion: FollowMasterTrigger,
+): Promise<boolean> {
   const holder = await askRoleHolder(env, self);
-  if (holder === undefined || !mustFollow(self, holder, occasion)) {
+  if (holder === undefined || !mustFollowRoleHolder(self, holder, occasion)) {
     return false;
   }
 
-  const hasRole = readRunState(env) === 'started' || isRoleStarting(env);
+  const hasRole = readRunState(env) === 'started' || isMasterRoleStarting(env);
   const hasNameChanged = readMasterNode(env.files).value !== self.ssconf.masterNode;
   if (hasRole || hasNameChanged) {
     return false;
@@ -48,14 +52,14 @@ export async function followWorkingMaster(env: Env, self: Self, occasion: Follow
 
   // Even if the configuration here has the higher serial, it must not become the master's when the holder
   // fails.
-  const holderSerial = listReports(holder.peerAnswers)[0]?.serial ?? 0;
-  rememberOffline(env, Math.max(holderSerial, (readOwnSerial(env) ?? 0) + 1));
+  const holderSerial = listReportedMasters(holder.peerAnswers)[0]?.serial ?? 0;
+  markConfigOutdated(env, Math.max(holderSerial, (readOwnConfigSerial(env) ?? 0) + 1));
 
   const wasMaster = self.ssconf.masterNode === self.me;
-  const followed = await followMaster(env, assessMode(env), { master: holder.node, wasMaster });
+  const followed = await followMaster(env, assessSituationFromTags(env), { master: holder.node, wasMaster });
   if (followed.kind === 'failed') {
     const text = `${holder.node} is the master, but this node could not give way to it: ${followed.message}`;
-    noteProblem(env, { code: Reason.masterDaemonsNotStopped, text });
+    publishOneTimeProblem(env, { code: Reason.masterDaemonsNotStopped, text });
     return false;
   }
 
@@ -69,34 +73,34 @@ export async function followWorkingMaster(env: Env, self: Self, occasion: Follow
  *
  * @param ownNode This node's entry in Pacemaker, if it is known.
  */
-export async function publishGivenWay(
+export async function publishIdleAfterFork(
   env: Env,
-  self: Self,
+  self: OwnNodeIdentity,
   ownNode: PacemakerNode | undefined,
 ): Promise<void> {
   const hasGivenWay = rejectsOwnMaster(self.ssconf) && (await isIdle(env, self));
-  const published = ownNode?.attributes[GIVEN_WAY_ATTRIBUTE];
+  const published = ownNode?.attributes[YIELDED_TO_MASTER_ATTRIBUTE];
 
   if (hasGivenWay && published !== self.ssconf.masterNode) {
-    warnIfFailed(env, await setNodeAttribute(env, GIVEN_WAY_ATTRIBUTE, self.ssconf.masterNode));
+    warnIfFailed(env, await setNodeAttribute(env, YIELDED_TO_MASTER_ATTRIBUTE, self.ssconf.masterNode));
   } else if (!hasGivenWay && ownNode !== undefined && published !== undefined) {
-    warnIfFailed(env, await deleteAttributeOf(env, ownNode.name, GIVEN_WAY_ATTRIBUTE));
+    warnIfFailed(env, await deleteAttributeOf(env, ownNode.name, YIELDED_TO_MASTER_ATTRIBUTE));
   }
 }
 
 /**
- * Runs `publishGivenWay` from a probe, the only action that Pacemaker calls in standby or maintenance mode.
+ * Runs `publishIdleAfterFork` from a probe, the only action that Pacemaker calls in standby or maintenance mode.
  * Scenario: `a-forked-node-that-boots-in-standby-keeps-no-guest-down`.
  */
-export async function publishGivenWayInProbe(context: ActionContext): Promise<void> {
-  const self = await readSelf(context);
+export async function publishIdleAfterForkInProbe(context: ActionContext): Promise<void> {
+  const self = await readOwnNodeInfo(context);
   if (self !== undefined) {
-    await publishGivenWay(context.env, self, undefined);
+    await publishIdleAfterFork(context.env, self, undefined);
   }
 }
 
 /** Whether this node is known to run neither a master daemon nor a guest. */
-async function isIdle(env: Env, { me, ssconf }: Self): Promise<boolean> {
+async function isIdle(env: Env, { me, ssconf }: OwnNodeIdentity): Promise<boolean> {
   if (VOTING_DAEMONS.some((daemon) => readDaemonState(env, daemon).kind !== 'stopped')) {
     return false;
   }
@@ -122,7 +126,7 @@ async function isIdle(env: Env, { me, ssconf }: Self): Promise<boolean> {
  * Asks the node on which Pacemaker runs the master role what it knows about this node. Returns undefined if
  * there is no such node, or if the local ssconf already names it as master.
  */
-async function askRoleHolder(env: Env, self: Self): Promise<RoleHolder | undefined> {
+async function askRoleHolder(env: Env, self: OwnNodeIdentity): Promise<RoleHolder | undefined> {
   const { me, ssconf } = self;
   const holder = await findRoleHolder(env, self);
   if (holder === undefined || holder.node === me || holder.node === ssconf.masterNode) {
@@ -141,7 +145,7 @@ async function askRoleHolder(env: Env, self: Self): Promise<RoleHolder | undefin
 /** Returns the only member on which Pacemaker runs the master role, in a partition with quorum. */
 async function findRoleHolder(
   env: Env,
-  { ssconf: { nodeList } }: Self,
+  { ssconf: { nodeList } }: OwnNodeIdentity,
 ): Promise<Pick<RoleHolder, 'node' | 'isMonitored'> | undefined> {
   const holders = findWorkingMasters(await queryPlacement(env, PACEMAKER_TIMEOUT_MS));
   if (holders.length !== 1) {

@@ -7,7 +7,7 @@ import { describeOutcome } from '../env/tools.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import { type DaemonProgress, noteRestart } from '../state/progress.ts';
+import { type DaemonProgress, recordDaemonRestart } from '../state/daemon-progress.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 
 /**
@@ -46,7 +46,7 @@ export async function replaceMaintenanceDaemon(
 
   // Without a pid file, the last daemon was stopped on purpose, or it crashed before writing that file.
   const isRegularStart = progress.kind === 'none' && isMaintenanceDaemonRunning(env);
-  if (!isRegularStart) noteRestart(env);
+  if (!isRegularStart) recordDaemonRestart(env);
 
   if (started.kind === 'failed') {
     const text = `ganeti-maintd does not start (${started.message}); no instance is repaired.`;

@@ -1,27 +1,27 @@
 // A planned move of the master role: waits for running jobs, and cleans up if the move fails.
 
-import { askMasterOf } from '../cluster/peers.ts';
+import { askNodeWhoIsMaster } from '../cluster/peers.ts';
 import { identifyMaster, identifyNode } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { inBrackets } from '../env/format.ts';
-import { SWITCHOVER_BEGUN } from '../env/paths.ts';
+import { parenthesize } from '../env/format.ts';
+import { SWITCHOVER_BEGUN_FILE } from '../env/paths.ts';
 import { readText } from '../env/process.ts';
-import { DRAIN_FLAG, queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
+import { DRAIN_FLAG_FILE, queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { isSameNode } from '../ganeti/names.ts';
-import { fileSizeOn } from '../ganeti/noded.ts';
+import { readFileSizeOn } from '../ganeti/noded.ts';
 import { probeWconfd } from '../ganeti/probes.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { Deadline } from '../ocf/deadline.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { queryQuorum, ringIdentity } from '../pacemaker/membership.ts';
-import { endOwnDrainOn } from '../permissions/queue.ts';
+import { queryQuorum, readRingFingerprint } from '../pacemaker/membership.ts';
+import { undoSwitchoverDrainOn } from '../permissions/queue.ts';
 import { Reason } from '../problems/codes.ts';
 import { appendEvents } from '../state/event-log.ts';
-import { noteProblem } from '../state/problems.ts';
+import { publishOneTimeProblem } from '../state/problems.ts';
 import { readRunState } from '../state/run-state.ts';
 import {
   drainQueue,
@@ -31,15 +31,15 @@ import {
   type UndrainResult,
   writeDrainRecord,
 } from './queue-drain.ts';
-import { nodeOf, resourceOf } from './score.ts';
+import { getOwnPacemakerName, getResourceName } from './score.ts';
 
 /**
  * Whether Pacemaker can promote another node. The score alone does not prove that: if all nodes shut down
  * together, they still have their scores.
  */
 function hasOtherCandidate(context: ActionContext, { nodes }: ClusterState): boolean {
-  const scoreAttribute = `master-${resourceOf(context)}`;
-  const others = nodes.filter(({ name }) => !isSameNode(name, nodeOf(context)));
+  const scoreAttribute = `master-${getResourceName(context)}`;
+  const others = nodes.filter(({ name }) => !isSameNode(name, getOwnPacemakerName(context)));
 
   return others.some(({ online, standby, shutdown, maintenance, attributes }) => {
     const isAvailable = online && !standby && !shutdown && !maintenance;
@@ -53,11 +53,11 @@ const CRM_MON_TIMEOUT_MS = 2_000;
 const NODED_TIMEOUT_MS = 1_000;
 
 export function hasBegunSwitchover({ files }: Env): boolean {
-  return files.stat(SWITCHOVER_BEGUN).kind === 'file';
+  return files.stat(SWITCHOVER_BEGUN_FILE).kind === 'file';
 }
 
-export function forgetSwitchover({ files }: Env): void {
-  files.remove(SWITCHOVER_BEGUN);
+export function deleteSwitchoverRecord({ files }: Env): void {
+  files.remove(SWITCHOVER_BEGUN_FILE);
 }
 
 /**
@@ -65,7 +65,7 @@ export function forgetSwitchover({ files }: Env): void {
  */
 export function recordSwitchover(env: Env): void {
   if (hasBegunSwitchover(env)) return;
-  const written = env.files.write(SWITCHOVER_BEGUN, `${env.clock.now()}\n`);
+  const written = env.files.write(SWITCHOVER_BEGUN_FILE, `${env.clock.now()}\n`);
   warnIfFailed(env, written, 'GNH115 the start of the switchover could not be recorded: ');
 }
 
@@ -74,7 +74,7 @@ export function recordSwitchover(env: Env): void {
  * so. If another node can still take the role, the queue stays drained for up to 5 minutes, so that no new
  * jobs start which the next failover would interrupt.
  */
-export async function afterFailedPromote(context: ActionContext): Promise<void> {
+export async function undrainAfterFailedPromote(context: ActionContext): Promise<void> {
   if (!hasBegunSwitchover(context.env)) return;
 
   const hasSwitchoverFailed = isOverdue(context.env) || (await isLastCandidate(context));
@@ -88,7 +88,7 @@ export async function undrainIfOverdue(context: ActionContext): Promise<void> {
 
 /** Whether the switchover to this node has exceeded its timeout. A damaged record counts as overdue. */
 function isOverdue(env: Env): boolean {
-  const ageMs = env.clock.now() - (Number(readText(env, SWITCHOVER_BEGUN)) || 0);
+  const ageMs = env.clock.now() - (Number(readText(env, SWITCHOVER_BEGUN_FILE)) || 0);
   return ageMs < 0 || ageMs >= SWITCHOVER_TIMEOUT_MS;
 }
 
@@ -110,7 +110,7 @@ async function undrainCurrentMaster(context: ActionContext): Promise<void> {
   const { masterNode } = ssconf;
   const identity = await identifyNode(context, masterNode);
   if (identity === 'ours') {
-    forgetSwitchover(env);
+    deleteSwitchoverRecord(env);
     return;
   }
 
@@ -122,7 +122,7 @@ async function undrainCurrentMaster(context: ActionContext): Promise<void> {
     return;
   }
 
-  forgetSwitchover(env);
+  deleteSwitchoverRecord(env);
   if (undrained.kind === 'nothing') return;
 
   const text = `${masterNode} had drained it for a switchover to this node, which failed`;
@@ -134,7 +134,11 @@ async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Pr
   const address = primaryIps.get(masterNode);
   if (address === undefined) return { kind: 'failed', message: 'ssconf has no address of it' };
 
-  const named = await askMasterOf(env, { primaryIps }, { node: masterNode, timeoutMs: NODED_TIMEOUT_MS });
+  const named = await askNodeWhoIsMaster(
+    env,
+    { primaryIps },
+    { node: masterNode, timeoutMs: NODED_TIMEOUT_MS },
+  );
   if (named === undefined) return failure('its noded does not report the master');
 
   // If the role has moved again, that failover has undrained the queue.
@@ -142,11 +146,11 @@ async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Pr
 
   // An empty flag means that an administrator drained the queue.
   const noded = { env, address, timeoutMs: NODED_TIMEOUT_MS };
-  const size = await fileSizeOn(noded, DRAIN_FLAG);
+  const size = await readFileSizeOn(noded, DRAIN_FLAG_FILE);
   if (size === 'missing' || size === 0) return { kind: 'nothing' };
   if (typeof size !== 'number') return size;
 
-  return await endOwnDrainOn(noded);
+  return await undoSwitchoverDrainOn(noded);
 }
 
 const POLL_MS = 500;
@@ -164,7 +168,7 @@ const MAX_JOB_START_MS = 3_000;
  * runs them.
  */
 async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt | 'quorum-lost'> {
-  const ring = ringIdentity(env);
+  const ring = readRingFingerprint(env);
   let idleSinceMs: number | undefined;
 
   for (;;) {
@@ -180,7 +184,7 @@ async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt |
     idleSinceMs = running.length > 0 ? undefined : (idleSinceMs ?? nowMs);
 
     const areQueuedJobsBlocked = idleSinceMs !== undefined && nowMs - idleSinceMs >= MAX_JOB_START_MS;
-    if (jobs.value.length === 0 || areQueuedJobsBlocked || deadline.left() <= 0) {
+    if (jobs.value.length === 0 || areQueuedJobsBlocked || deadline.remainingMs() <= 0) {
       reportRunningJobs(env, running);
       return DONE;
     }
@@ -195,7 +199,7 @@ async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt |
 /** Whether this node still has the quorum that it had in the given Corosync ring. */
 async function hasKeptQuorum(env: Env, ring: string | undefined): Promise<boolean> {
   // A loss of quorum changes the ring, so an unchanged ring saves starting a process.
-  if (ringIdentity(env) === ring) return true;
+  if (readRingFingerprint(env) === ring) return true;
 
   const answer = await queryQuorum(env, QUORUM_TIMEOUT_MS);
   return answer.kind === 'ok' && answer.value;
@@ -204,9 +208,9 @@ async function hasKeptQuorum(env: Env, ring: string | undefined): Promise<boolea
 function reportRunningJobs(env: Env, running: readonly UnfinishedJob[]): void {
   if (running.length === 0) return;
 
-  const jobs = running.map(({ id, summary }) => `${id} ${inBrackets(summary.join(', '))}`).join(', ');
+  const jobs = running.map(({ id, summary }) => `${id} ${parenthesize(summary.join(', '))}`).join(', ');
   const text = `jobs still running at the deadline of the switchover: ${jobs}; they fail when they next need the daemons of this node`;
-  noteProblem(env, { code: Reason.switchoverLeftJobs, text });
+  publishOneTimeProblem(env, { code: Reason.switchoverLeftJobs, text });
   appendEvents(env, 'demote', [{ event: 'problem', code: Reason.switchoverLeftJobs, text }]);
 }
 
@@ -230,13 +234,17 @@ export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadli
   if (owner !== 'ours') return;
 
   // If quorum is lost or unknown, the master daemons must stop at once, without waiting for jobs.
-  const answer = await queryClusterState(env, Math.min(SWITCHOVER_CRM_MON_TIMEOUT_MS, deadline.left()));
+  const answer = await queryClusterState(
+    env,
+    Math.min(SWITCHOVER_CRM_MON_TIMEOUT_MS, deadline.remainingMs()),
+  );
   if (answer.kind === 'unavailable' || !answer.value.quorum) return;
 
   const drained = await drainQueue(context, isLeaving(context, answer.value));
   await publishAdminDrain(context, drained.kind === 'administrators', answer.value);
 
-  const report = (text: string): void => noteProblem(env, { code: Reason.switchoverLeftJobs, text });
+  const report = (text: string): void =>
+    publishOneTimeProblem(env, { code: Reason.switchoverLeftJobs, text });
   if (drained.kind === 'failed') {
     report(`the job queue was not drained for the switchover: ${drained.message}`);
     return;
@@ -272,7 +280,7 @@ async function renewDrainRecord(context: ActionContext): Promise<void> {
 
 /** Whether this node is going to standby or shutting down, and Pacemaker can promote another node. */
 function isLeaving(context: ActionContext, state: ClusterState): boolean {
-  const ownNode = state.nodes.find(({ name }) => isSameNode(name, nodeOf(context)));
+  const ownNode = state.nodes.find(({ name }) => isSameNode(name, getOwnPacemakerName(context)));
   const isGoingAway = ownNode !== undefined && (ownNode.standby || ownNode.shutdown);
   return isGoingAway && hasOtherCandidate(context, state);
 }

@@ -4,17 +4,17 @@ import { HEALTH_STATES } from '../health/rules/health.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
 import { listShownProblems } from '../health/texts.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
-import { type Problem, remedyOf } from '../problems/problem.ts';
-import { is, REASONS } from '../problems/reasons.ts';
+import { getRemedy, type Problem } from '../problems/problem.ts';
+import { matchReason, REASONS } from '../problems/reasons.ts';
 import { formatRemedy } from '../problems/remedy.ts';
 import type { FailureRecord } from '../report/records.ts';
-import { findKind, makeReport } from '../report/rules/report.ts';
+import { classifyFailure, makeReport } from '../report/rules/report.ts';
 import {
-  countBy,
+  countByLabel,
   findPublicRemedy,
   type Metric,
+  type MonitoringView,
   type Sample,
-  type ShownCluster,
   toSamples,
   UNPROTECTED_REASONS,
 } from './metric.ts';
@@ -26,9 +26,9 @@ const MAX_NAMED = 200;
  * Returns a sample for each problem, with labels that are safe to show without a login. A Ganeti instance has
  * the label `name`, because Prometheus uses `instance` for the host that it scrapes.
  */
-function listProblems({ health }: ShownCluster): readonly Sample[] {
+function listProblems({ health }: MonitoringView): readonly Sample[] {
   const problems = listShownProblems(health);
-  const hasPlannedWork = problems.some(is('planned'));
+  const hasPlannedWork = problems.some(matchReason('planned'));
 
   // Equal problems become one sample, because Prometheus rejects all metrics if a series appears twice.
   const samples = new Map<string, Sample>();
@@ -37,8 +37,8 @@ function listProblems({ health }: ShownCluster): readonly Sample[] {
     const { code, node = '', instances = [] } = problem;
     const { title: reason, severity } = REASONS[code];
     const name = instances.length === 1 ? instances.join() : '';
-    const planned = String(hasPlannedWork && is('planned', 'follows-plan')(problem));
-    const remedy = formatRemedy(remedyOf({ ...problem, remedy: findPublicRemedy(problem) }));
+    const planned = String(hasPlannedWork && matchReason('planned', 'follows-plan')(problem));
+    const remedy = formatRemedy(getRemedy({ ...problem, remedy: findPublicRemedy(problem) }));
 
     const labels = { code, severity, planned, node, name, reason, remedy };
     samples.set(JSON.stringify(labels), { labels, value: 1 });
@@ -48,21 +48,21 @@ function listProblems({ health }: ShownCluster): readonly Sample[] {
 }
 
 /** Returns the last real failure, which a later rehearsal must not hide. */
-function findLastFailure({ failures }: ShownCluster): FailureRecord | undefined {
-  return failures.findLast(({ nodes }) => findKind(nodes) !== 'rehearsal');
+function findLastFailure({ failures }: MonitoringView): FailureRecord | undefined {
+  return failures.findLast(({ nodes }) => classifyFailure(nodes) !== 'rehearsal');
 }
 
-function sampleFailureTime(view: ShownCluster): readonly Sample[] {
+function sampleFailureTime(view: MonitoringView): readonly Sample[] {
   const failure = findLastFailure(view);
   if (failure === undefined) return [];
 
   const value = makeReport(failure, undefined).atMs / 1_000;
   const byNode = Map.groupBy(failure.nodes, ({ node }) => node);
 
-  return [...byNode].map(([node, failed]) => ({ labels: { node, kind: findKind(failed) }, value }));
+  return [...byNode].map(([node, failed]) => ({ labels: { node, kind: classifyFailure(failed) }, value }));
 }
 
-function sampleRecoveryDuration(view: ShownCluster): readonly Sample[] {
+function sampleRecoveryDuration(view: MonitoringView): readonly Sample[] {
   const failure = findLastFailure(view);
   if (failure === undefined) return [];
 
@@ -82,7 +82,7 @@ export const HEALTH_METRICS: readonly Metric[] = [
     help: '1 for the health that gnt-ha status shows: ok, warning, critical or unknown. 0 for the others. Nodes other than the master see only part of the cluster, and report this metric only if the health is critical.',
     labels: ['state'],
     samples: ({ health: { state }, snapshot }) =>
-      snapshot.onMaster || state === 'critical' ? countBy([state], 'state', HEALTH_STATES, String) : [],
+      snapshot.onMaster || state === 'critical' ? countByLabel([state], 'state', HEALTH_STATES, String) : [],
   },
   {
     name: 'ganeti_ha_problem',
@@ -103,14 +103,14 @@ export const INSTANCE_METRICS: readonly Metric[] = [
     name: 'ganeti_ha_observed_instances',
     help: 'Number of instances by the state that the nodes report, such as running, down or unknown.',
     labels: ['state'],
-    samples: ({ health }) => countBy(health.instances, 'state', INSTANCE_STATES, ({ state }) => state),
+    samples: ({ health }) => countByLabel(health.instances, 'state', INSTANCE_STATES, ({ state }) => state),
   },
   {
     name: 'ganeti_ha_unprotected_instances',
     help: 'Number of instances that would not restart by themselves after a failure of their node, by the reason.',
     labels: ['reason'],
     samples: ({ health }) =>
-      countBy(health.instances, 'reason', UNPROTECTED_REASONS, ({ protection }) => protection),
+      countByLabel(health.instances, 'reason', UNPROTECTED_REASONS, ({ protection }) => protection),
   },
   {
     name: 'ganeti_ha_instance_unprotected',

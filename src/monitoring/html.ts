@@ -24,7 +24,7 @@ export function html(
 }
 
 /** Renders a remedy with its commands marked as code, and each step on a new line. */
-export function remedyHtml(remedy: Remedy): Html {
+export function renderRemedy(remedy: Remedy): Html {
   const steps = remedy.map((step, index) => {
     const command = step.command !== undefined && html` <code>${step.command}</code>`;
     return html`${index > 0 && html`<br>`}${describeRemedyStep(step)}${command}`;
@@ -37,15 +37,15 @@ export function remedyHtml(remedy: Remedy): Html {
 export type Tone = Health | 'busy' | 'idle';
 
 /** Renders a small coloured label, which by default shows the name of its tone. */
-export function badge(tone: Tone, text: string = tone.toUpperCase()): Html {
+export function renderBadge(tone: Tone, text: string = tone.toUpperCase()): Html {
   return html`<strong class="${tone}">${text}</strong>`;
 }
 
 /** A function that removes the cluster's domain from the host names in a text. */
-export type Shorten = (text: string) => string;
+export type NameShortener = (text: string) => string;
 
 /** Returns a function that removes the cluster's domain, which most nodes and instances share, from a text. */
-export function shortenNames(cluster: string): Shorten {
+export function createNameShortener(cluster: string): NameShortener {
   const domain = cluster.includes('.') ? cluster.slice(cluster.indexOf('.')) : undefined;
   const shorten = (name: string): string =>
     domain && name.endsWith(domain) ? name.slice(0, -domain.length) : name;

@@ -5,10 +5,10 @@ import type { HttpAnswer } from '../env/http-server.ts';
 import type { Incident } from '../state/incident-tags.ts';
 import type { MaintdView } from './daemon-view.ts';
 import type { HttpPath } from './http-paths.ts';
-import type { ShownCluster } from './metric.ts';
-import { metricsText } from './metrics.ts';
-import { statusPage } from './page.ts';
-import { explanationPage } from './page-why.ts';
+import type { MonitoringView } from './metric.ts';
+import { formatMetrics } from './metrics.ts';
+import { renderStatusPage } from './page.ts';
+import { renderReasonsPage } from './page-why.ts';
 
 /** The protocol versions below `/`, as in ganeti-maintd(8). */
 const VERSIONS = [1];
@@ -16,7 +16,7 @@ const VERSIONS = [1];
 /** The data from which the daemon answers an HTTP request. */
 export interface HttpView extends MaintdView {
   /** The status of the cluster, which is observed only for `/metrics` and `/ui`. */
-  readonly seen?: ShownCluster | undefined;
+  readonly seen?: MonitoringView | undefined;
   /** Whether the administrator allows everybody to read the reports of diagnose scripts. */
   readonly showsReports?: boolean;
 }
@@ -46,16 +46,16 @@ export function answerRequest(path: Exclude<HttpPath, '/why'>, view: HttpView, n
       return jsonAnswer(view.evacuated);
     case '/metrics':
       return seen
-        ? { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: metricsText(seen) }
+        ? { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: formatMetrics(seen) }
         : NOT_SEEN;
     case '/ui':
-      return seen ? { status: 200, type: HTML, body: statusPage(seen, nowMs) } : NOT_SEEN;
+      return seen ? { status: 200, type: HTML, body: renderStatusPage(seen, nowMs) } : NOT_SEEN;
   }
 }
 
 /** Returns the response for `/why`, which does not depend on the cluster and can be cached. */
 export function answerWhy(files: Env['files']): HttpAnswer {
-  return { status: 200, type: HTML, body: explanationPage(files) };
+  return { status: 200, type: HTML, body: renderReasonsPage(files) };
 }
 
 /** Returns an incident with the keys that ganeti-maintd(8) defines, plus `node-name` and `action`. */

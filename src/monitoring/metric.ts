@@ -3,7 +3,7 @@
 import type { ClusterStatus } from '../health/observe.ts';
 import { ALL_RISKS } from '../health/rules/instances.ts';
 import type { Problem } from '../problems/problem.ts';
-import { is } from '../problems/reasons.ts';
+import { matchReason } from '../problems/reasons.ts';
 import type { Remedy } from '../problems/remedy.ts';
 import type { FailureRecord } from '../report/records.ts';
 
@@ -14,7 +14,7 @@ export interface Sample {
 }
 
 /** The status of the cluster and its recorded failures, as the metrics and the status page show them. */
-export interface ShownCluster extends ClusterStatus {
+export interface MonitoringView extends ClusterStatus {
   /** The recorded failures, oldest first. */
   readonly failures: readonly FailureRecord[];
 }
@@ -27,7 +27,7 @@ export interface Metric {
   /** The names of the metric's labels, other than `cluster`. */
   readonly labels?: readonly string[];
   /** Returns the current values, or none if they are unknown, because zero would look healthy. */
-  samples(view: ShownCluster): readonly Sample[];
+  samples(view: MonitoringView): readonly Sample[];
 }
 
 /** Returns one sample with the value, or no sample if the value is unknown. */
@@ -36,7 +36,7 @@ export function toSamples(value: number | boolean | null | undefined): readonly 
 }
 
 /** Returns a sample for each value of a label, which counts the items with that value. Unknown items give none. */
-export function countBy<T>(
+export function countByLabel<T>(
   items: readonly T[] | null | undefined,
   label: string,
   values: readonly string[],
@@ -60,6 +60,6 @@ export const UNPROTECTED_REASONS: readonly string[] = [
  * names and commands. It must not be replaced by the default, whose retry could erase data on a dead node.
  */
 export function findPublicRemedy({ code, remedy, isPublic, instances }: Problem): Remedy | undefined {
-  const isAboutRepair = instances !== undefined && !is('harmless')({ code });
+  const isAboutRepair = instances !== undefined && !matchReason('harmless')({ code });
   return isPublic || isAboutRepair ? remedy : undefined;
 }

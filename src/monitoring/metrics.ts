@@ -2,14 +2,14 @@
 
 import { isOwnSource } from '../ganeti/jobs.ts';
 import type { ClusterStatus } from '../health/observe.ts';
-import { cooldownEnd } from '../nodes/rules/limits.ts';
-import { slotsOf, takenSlots } from '../nodes/rules/offline.ts';
+import { findCooldownEnd } from '../nodes/rules/limits.ts';
+import { computeOfflineLimit, listNodesCountedAgainstLimit } from '../nodes/rules/offline.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
 import { findMode, MODE_TEXTS } from '../permissions/rules/observe-only.ts';
-import { activePauses, type Pause } from '../permissions/rules/overrides.ts';
+import { listActivePauses, type Pause } from '../permissions/rules/overrides.ts';
 import { INCIDENT_STATUSES } from '../state/incident-tags.ts';
 import { HEALTH_METRICS, INSTANCE_METRICS } from './health-metrics.ts';
-import { countBy, type Metric, type Sample, type ShownCluster, toSamples } from './metric.ts';
+import { countByLabel, type Metric, type MonitoringView, type Sample, toSamples } from './metric.ts';
 
 function findPacemakerState({ snapshot }: ClusterStatus): ClusterState | undefined {
   const { answer } = snapshot.cluster;
@@ -46,12 +46,12 @@ const NODE_METRICS: readonly Metric[] = [
     name: 'ganeti_ha_mode',
     help: `1 for the mode of the cluster, 0 for the others: ${Object.keys(MODE_TEXTS).join(', ')}.`,
     labels: ['mode'],
-    samples: ({ snapshot }) => countBy([snapshot], 'mode', Object.keys(MODE_TEXTS), findMode),
+    samples: ({ snapshot }) => countByLabel([snapshot], 'mode', Object.keys(MODE_TEXTS), findMode),
   },
   {
     name: 'ganeti_ha_pauses',
     help: 'Number of active pauses.',
-    samples: (view) => toSamples(listActivePauses(view)?.length),
+    samples: (view) => toSamples(listKnownPauses(view)?.length),
   },
   {
     name: 'ganeti_ha_pause_end_timestamp_seconds',
@@ -106,14 +106,16 @@ const MASTER_METRICS: readonly Metric[] = [
   {
     name: 'ganeti_ha_offline_limit',
     help: 'How many nodes may be marked offline within ten minutes.',
-    samples: ({ plan }) => toSamples(slotsOf(plan.input)),
+    samples: ({ plan }) => toSamples(computeOfflineLimit(plan.input)),
   },
   {
     name: 'ganeti_ha_offline_remaining',
     help: 'How many more nodes the offline limit allows now.',
     samples: ({ plan: { input } }) => {
-      const isBlocked = cooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
-      return toSamples(isBlocked ? 0 : Math.max(0, slotsOf(input) - takenSlots(input).length));
+      const isBlocked = findCooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
+      return toSamples(
+        isBlocked ? 0 : Math.max(0, computeOfflineLimit(input) - listNodesCountedAgainstLimit(input).length),
+      );
     },
   },
 ];
@@ -159,7 +161,7 @@ const REPAIR_METRICS: readonly Metric[] = [
     help: 'Number of faults that nodes reported, by incident status.',
     labels: ['status'],
     samples: ({ repairs }) =>
-      countBy(repairs?.incidents, 'status', INCIDENT_STATUSES, ({ status }) => status),
+      countByLabel(repairs?.incidents, 'status', INCIDENT_STATUSES, ({ status }) => status),
   },
 ];
 
@@ -171,15 +173,15 @@ export const METRICS = Object.entries({
 }).flatMap(([knownBy, metrics]) => metrics.map((metric) => ({ ...metric, knownBy })));
 
 /** Returns the active pauses, or undefined if they cannot be read. */
-function listActivePauses({ snapshot }: ClusterStatus): readonly Pause[] | undefined {
+function listKnownPauses({ snapshot }: ClusterStatus): readonly Pause[] | undefined {
   const { overrides, nowMs } = snapshot;
-  return overrides.kind === 'ok' ? activePauses(overrides.value.pauses, nowMs) : undefined;
+  return overrides.kind === 'ok' ? listActivePauses(overrides.value.pauses, nowMs) : undefined;
 }
 
 function samplePauseEnds(status: ClusterStatus): readonly Sample[] {
   const samples: Sample[] = [];
 
-  for (const { id, untilMs } of listActivePauses(status) ?? []) {
+  for (const { id, untilMs } of listKnownPauses(status) ?? []) {
     if (untilMs !== undefined) samples.push({ labels: { pause: id }, value: untilMs / 1_000 });
   }
 
@@ -187,12 +189,12 @@ function samplePauseEnds(status: ClusterStatus): readonly Sample[] {
 }
 
 /** Formats the metrics in Prometheus' text format 0.0.4. A metric whose value is unknown is left out. */
-export function metricsText(view: ShownCluster): string {
+export function formatMetrics(view: MonitoringView): string {
   const available = METRICS.filter(({ knownBy }) => knownBy !== 'master' || view.snapshot.onMaster);
   return available.map((metric) => formatMetric(metric, view)).join('');
 }
 
-function formatMetric({ name, help, samples }: Metric, view: ShownCluster): string {
+function formatMetric({ name, help, samples }: Metric, view: MonitoringView): string {
   const lines = samples(view).map((sample) => {
     const labels = formatLabels({ cluster: view.cluster, ...sample.labels });
     return `${name}{${labels}} ${sample.value}\n`;

@@ -1,10 +1,15 @@
 // The recent failures, each as a timeline with a bar for each step, and for each instance or group of them.
 
 import { formatAge } from '../env/format.ts';
-import { type InstanceRow, listInstanceRows, toRow } from '../report/rules/instance-rows.ts';
-import { describeFailure, describeReportStep, makeReport, type Report } from '../report/rules/report.ts';
-import { type Html, html, type Shorten, type Tone } from './html.ts';
-import type { ShownCluster } from './metric.ts';
+import { type InstanceRow, listInstanceRows, toInstanceRow } from '../report/rules/instance-rows.ts';
+import {
+  describeFailure,
+  describeReportStep,
+  type FailureReport,
+  makeReport,
+} from '../report/rules/report.ts';
+import { type Html, html, type NameShortener, type Tone } from './html.ts';
+import type { MonitoringView } from './metric.ts';
 
 /** One bar of a timeline. If `seconds` is null, the bar has not ended and reaches the right edge. */
 interface Bar extends InstanceRow {
@@ -15,7 +20,11 @@ interface Bar extends InstanceRow {
 const MAX_EARLIER = 10;
 
 /** Renders the timeline of the last failure, followed by the earlier failures in collapsed form. */
-export function failureSection({ failures, health }: ShownCluster, shorten: Shorten, nowMs: number): Html {
+export function renderFailureSection(
+  { failures, health }: MonitoringView,
+  shorten: NameShortener,
+  nowMs: number,
+): Html {
   const last = failures.at(-1);
   if (last === undefined) {
     return html`<section><h2>Failures</h2><small>No failure is recorded.</small></section>`;
@@ -25,8 +34,9 @@ export function failureSection({ failures, health }: ShownCluster, shorten: Shor
   // The present state of an instance says nothing about an earlier failure.
   const earlier = failures.slice(-1 - MAX_EARLIER, -1).map((failure) => makeReport(failure, undefined));
 
-  const outline = (shown: Report): Html => html`${shorten(describeFailure(shown))}. <b>${shown.result}</b>`;
-  const fold = (shown: Report): Html =>
+  const outline = (shown: FailureReport): Html =>
+    html`${shorten(describeFailure(shown))}. <b>${shown.result}</b>`;
+  const fold = (shown: FailureReport): Html =>
     html`<details id="failure-${shown.atMs}"><summary>${outline(shown)}</summary>${renderTimeline(shown, shorten, false)}</details>`;
   const earlierSection = html`<section id="earlier"><h2>Earlier failures</h2>${earlier.toReversed().map(fold)}</section>`;
 
@@ -38,7 +48,7 @@ ${renderTimeline(report, shorten, true)}
 ${earlier.length > 0 && earlierSection}`;
 }
 
-function renderTimeline(report: Report, shorten: Shorten, isLast: boolean): Html {
+function renderTimeline(report: FailureReport, shorten: NameShortener, isLast: boolean): Html {
   const steps = report.steps.map(
     (step): Bar => ({
       ...step,
@@ -49,7 +59,7 @@ function renderTimeline(report: Report, shorten: Shorten, isLast: boolean): Html
 
   const waiting = report.isOver ? 'critical' : 'warning';
   const toBar = (row: InstanceRow): Bar => ({ ...row, tone: row.seconds === null ? waiting : 'ok' });
-  const instances = (report.instances ?? []).map((instance) => toBar(toRow([instance])));
+  const instances = (report.instances ?? []).map((instance) => toBar(toInstanceRow([instance])));
   const groups = listInstanceRows(report.instances ?? []).map(toBar);
 
   // The axis extends a fifth beyond the start of an unfinished bar, so that the bar is visible.

@@ -63,7 +63,7 @@ const SCRIPT_HASH = createHash('sha256').update(SCRIPT.html).digest('base64');
  * Wraps a body in a complete HTML document. Its Content-Security-Policy forbids all other scripts and all
  * external content, as a second defence in case some text is not escaped.
  */
-export function wholePage(title: string, navigation: Html, body: Html | readonly Html[]): string {
+export function renderDocument(title: string, navigation: Html, body: Html | readonly Html[]): string {
   const page = html`<!doctype html>
 <html lang="en">
 <head>

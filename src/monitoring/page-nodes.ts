@@ -3,8 +3,8 @@
 
 import { type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
-import { badge, type Html, html, type Shorten, type Tone } from './html.ts';
-import type { ShownCluster } from './metric.ts';
+import { type Html, html, type NameShortener, renderBadge, type Tone } from './html.ts';
+import type { MonitoringView } from './metric.ts';
 
 const STATE_TONES: Readonly<Record<InstanceHealth['state'], Tone>> = {
   twice: 'critical',
@@ -38,7 +38,7 @@ interface Card {
   readonly instances: readonly InstanceHealth[] | null;
 }
 
-function listCards({ plan, snapshot, health }: ShownCluster): readonly Card[] {
+function listCards({ plan, snapshot, health }: MonitoringView): readonly Card[] {
   const byNode = Map.groupBy(sortByUrgency(health.instances ?? []), ({ node }) => node);
   const roles = new Map(snapshot.ganeti?.nodes.map(({ name, role }) => [name, role]));
 
@@ -83,7 +83,7 @@ function sortCards(cards: readonly Card[]): readonly Card[] {
 }
 
 /** Renders the instance filter and a card for each node. */
-export function nodeSection(view: ShownCluster, shorten: Shorten): Html {
+export function renderNodeSection(view: MonitoringView, shorten: NameShortener): Html {
   const isLarge = (view.health.instances?.length ?? 0) > MAX_OPEN.cluster;
   const cards = listCards(view).map((card) => renderCard(card, isLarge, shorten));
 
@@ -96,7 +96,7 @@ export function nodeSection(view: ShownCluster, shorten: Shorten): Html {
 <div id="nodes" class="cards" data-live>${cards}</div>`;
 }
 
-function renderCard({ node, label, tone, instances }: Card, isLarge: boolean, shorten: Shorten): Html {
+function renderCard({ node, label, tone, instances }: Card, isLarge: boolean, shorten: NameShortener): Html {
   const all = instances ?? [];
   const unhealthy = all.filter(({ state }) => !['ok', 'idle'].includes(STATE_TONES[state]));
   const openCount = Math.min(MAX_OPEN.card, isLarge ? unhealthy.length : all.length);
@@ -111,13 +111,13 @@ function renderCard({ node, label, tone, instances }: Card, isLarge: boolean, sh
   const details = html`<details id="node-${node}">${summary}${renderInstances(collapsed, shorten)}</details>`;
 
   return html`<article class="${tone}">
-<h3><b>${shorten(node)}</b> ${badge(tone, label)}</h3>
+<h3><b>${shorten(node)}</b> ${renderBadge(tone, label)}</h3>
 ${body}
 ${collapsed.length > 0 && details}
 </article>`;
 }
 
-function renderInstances(instances: readonly InstanceHealth[], shorten: Shorten): Html {
+function renderInstances(instances: readonly InstanceHealth[], shorten: NameShortener): Html {
   const items = instances.map((health) => {
     const { instance, state, protection } = health;
     const note = html`<small class="${isAtRisk(protection) && 'warning'}">${outlineProtection(health)}</small>`;

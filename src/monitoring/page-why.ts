@@ -2,22 +2,22 @@
 
 import { posix } from 'node:path';
 import type { Env } from '../env/env.ts';
-import { REASONS_DIR } from '../env/paths.ts';
+import { REASON_PAGES_DIR } from '../env/paths.ts';
 import { isReasonCode, REASONS } from '../problems/reasons.ts';
 import { type Html, html } from './html.ts';
-import { wholePage } from './page-frame.ts';
+import { renderDocument } from './page-frame.ts';
 
 /** Renders the documentation that the package installs, so the explanations need no access to the Internet. */
-export function explanationPage(files: Pick<Env['files'], 'read'>): string {
+export function renderReasonsPage(files: Pick<Env['files'], 'read'>): string {
   const sections = Object.keys(REASONS).map((code) => {
-    const file = files.read(`${REASONS_DIR}/${code}.md`);
+    const file = files.read(`${REASON_PAGES_DIR}/${code}.md`);
     const text = file.value ?? `# ${code}\nIts text is missing. Install ganeti-ha again.`;
     const blocks = text.match(BLOCK) ?? [];
 
     return html`<section class="why" id="${code}">${blocks.map(renderBlock)}</section>`;
   });
 
-  return wholePage('Reason codes', html`<a href="ui">Back to the status</a>`, sections);
+  return renderDocument('Reason codes', html`<a href="ui">Back to the status</a>`, sections);
 }
 
 /** Matches one block of the Markdown in the reason pages: a heading, commands, a table, a list or a paragraph. */
@@ -59,6 +59,6 @@ function renderInline(text: string): readonly Html[] {
 
     const code = file.replace('.md', '');
     if (isReasonCode(code)) return html`<a href="#${code}">${renderInline(label)}</a>`;
-    return html`${renderInline(label)} <small>(${posix.join(REASONS_DIR, file)})</small>`;
+    return html`${renderInline(label)} <small>(${posix.join(REASON_PAGES_DIR, file)})</small>`;
   });
 }

@@ -2,50 +2,58 @@
 
 import { listKnownProblems } from '../check/observe.ts';
 import { CHECK_AREAS } from '../check/rules/all.ts';
-import { PROBLEMS } from '../check/rules/finding.ts';
-import { formatAge, formatCount, formatTime, listSome, timeOfDay } from '../env/format.ts';
-import { MAINTD_LOG } from '../env/paths.ts';
-import { type ClusterHealth, describeClusterBasis } from '../health/rules/health.ts';
+import { PROBLEM_STATUSES } from '../check/rules/finding.ts';
+import { formatAge, formatCount, formatTime, formatTimeOfDay, formatTruncatedList } from '../env/format.ts';
+import { MAINTD_LOG_FILE } from '../env/paths.ts';
+import { type ClusterHealth, fingerprintCluster } from '../health/rules/health.ts';
 import { isAtRisk } from '../health/rules/instances.ts';
 import { describeProtection, listShownProblems, mergeNodeProblems } from '../health/texts.ts';
 import { findMode } from '../permissions/rules/observe-only.ts';
-import { type Problem, remedyOf } from '../problems/problem.ts';
-import { is, REASONS } from '../problems/reasons.ts';
+import { getRemedy, type Problem } from '../problems/problem.ts';
+import { matchReason, REASONS } from '../problems/reasons.ts';
 import { formatRemedy } from '../problems/remedy.ts';
-import { nextPassIn } from '../repair/summary.ts';
-import { outlineEntry } from '../state/event-texts.ts';
-import { describeReaction } from '../state/incident-tags.ts';
-import { badge, type Html, html, remedyHtml, type Shorten, shortenNames, type Tone } from './html.ts';
-import { findPublicRemedy, type ShownCluster, UNPROTECTED_REASONS } from './metric.ts';
-import { failureSection } from './page-failure.ts';
-import { wholePage } from './page-frame.ts';
-import { nodeSection } from './page-nodes.ts';
+import { computeNextPassDelayMs } from '../repair/summary.ts';
+import { describeRedactedEntry } from '../state/event-texts.ts';
+import { describeIncidentProgress } from '../state/incident-tags.ts';
+import {
+  createNameShortener,
+  type Html,
+  html,
+  type NameShortener,
+  renderBadge,
+  renderRemedy,
+  type Tone,
+} from './html.ts';
+import { findPublicRemedy, type MonitoringView, UNPROTECTED_REASONS } from './metric.ts';
+import { renderFailureSection } from './page-failure.ts';
+import { renderDocument } from './page-frame.ts';
+import { renderNodeSection } from './page-nodes.ts';
 
 /**
  * Renders the status page, which is designed to be read on a phone. The page has no login, so it shows only
  * names, states, codes and numbers, and no text that may quote a script or a user. Its script refreshes the
  * elements that have the attribute `data-live`.
  */
-export function statusPage(view: ShownCluster, nowMs: number): string {
+export function renderStatusPage(view: MonitoringView, nowMs: number): string {
   const { cluster, health, snapshot, repairs } = view;
-  const shorten = shortenNames(cluster);
+  const shorten = createNameShortener(cluster);
   const master = shorten(snapshot.ssconf.masterNode);
 
-  return wholePage(
+  return renderDocument(
     `${health.state.toUpperCase()}: ${cluster}`,
     html`<span>${cluster}</span> <small id="seen" data-live>Master ${master}, ${formatTime(snapshot.nowMs)}</small>`,
     html`<div id="health" data-live>
 ${warnOfOldPass(view, nowMs)}
-<header class="${health.state}">${badge(health.state)} <h1>${describeHealth(health)}</h1>
-${health.isActing && badge('busy', 'ganeti-ha is working')}</header>
+<header class="${health.state}">${renderBadge(health.state)} <h1>${describeHealth(health)}</h1>
+${health.isActing && renderBadge('busy', 'ganeti-ha is working')}</header>
 ${renderTiles(view)}
 ${renderProblemSection(listShownProblems(health), shorten)}
 ${renderIncidentSection(view)}
 ${renderCheckSection(view, shorten)}
 </div>
-${nodeSection(view, shorten)}
+${renderNodeSection(view, shorten)}
 <div id="history" data-live>
-${failureSection(view, shorten, nowMs)}
+${renderFailureSection(view, shorten, nowMs)}
 ${renderEventSection(view, shorten)}
 ${repairs?.balancing !== undefined && html`<small>Balancing is ${repairs.balancing}</small>`}
 </div>
@@ -93,7 +101,7 @@ const MODE_TILES = {
 } as const;
 
 /** Renders the key figures, which match the first row of the Grafana dashboard. */
-function renderTiles({ snapshot, plan, health }: ShownCluster): Html {
+function renderTiles({ snapshot, plan, health }: MonitoringView): Html {
   const { instances } = health;
   const nodes = snapshot.cluster.answer.kind === 'ok' ? plan.states : null;
   const mode = findMode(snapshot);
@@ -110,13 +118,13 @@ ${renderCount('Nodes down', 'warning', nodes, ({ state }) => state !== 'member')
 /** How late a pass may be before the page warns of old data. A busy luxid makes passes slow. */
 const MAX_DELAY_MS = 120_000;
 
-function warnOfOldPass({ repairs, snapshot }: ShownCluster, nowMs: number): Html | false {
+function warnOfOldPass({ repairs, snapshot }: MonitoringView, nowMs: number): Html | false {
   if (repairs === undefined) return false;
 
   const ageMs = nowMs - repairs.atMs;
-  if (ageMs <= nextPassIn(repairs, undefined) + MAX_DELAY_MS) return false;
+  if (ageMs <= computeNextPassDelayMs(repairs, undefined) + MAX_DELAY_MS) return false;
 
-  return html`<p class="old">The instance states are ${formatAge(ageMs)} old. See on ${snapshot.ssconf.masterNode}: ${MAINTD_LOG}</p>`;
+  return html`<p class="old">The instance states are ${formatAge(ageMs)} old. See on ${snapshot.ssconf.masterNode}: ${MAINTD_LOG_FILE}</p>`;
 }
 
 /**
@@ -140,7 +148,7 @@ function redactProblems(first: Problem, others: readonly Problem[]): Problem {
   const subjects = [first, ...others]
     .flatMap(({ node, instances }) => instances ?? node)
     .filter((name) => name !== undefined);
-  const names = listSome([...new Set(subjects)]) || 'Cluster';
+  const names = formatTruncatedList([...new Set(subjects)]) || 'Cluster';
   const text = `${names}: ${REASONS[first.code].title}.`;
 
   return { ...first, text, cause: undefined, remedy: findPublicRemedy(first) };
@@ -148,14 +156,17 @@ function redactProblems(first: Problem, others: readonly Problem[]): Problem {
 
 const MAX_PROBLEMS = 20;
 
-function renderProblemSection(problems: readonly Problem[], shorten: Shorten): Html | false {
-  const groups = toPublicProblems([...problems.filter(is('critical')), ...problems.filter(is('warning'))]);
+function renderProblemSection(problems: readonly Problem[], shorten: NameShortener): Html | false {
+  const groups = toPublicProblems([
+    ...problems.filter(matchReason('critical')),
+    ...problems.filter(matchReason('warning')),
+  ]);
   if (groups.length === 0) return false;
 
   const items = groups.slice(0, MAX_PROBLEMS).map((shown) => {
     // The remedy keeps the full names, because a command may be copied from it.
-    return html`<li>${badge(REASONS[shown.code].severity)} <a href="why#${shown.code}">Explain ${shown.code}</a>
-<div><b>${shorten(shown.text)}</b><p>${remedyHtml(remedyOf(shown))}</p></div></li>`;
+    return html`<li>${renderBadge(REASONS[shown.code].severity)} <a href="why#${shown.code}">Explain ${shown.code}</a>
+<div><b>${shorten(shown.text)}</b><p>${renderRemedy(getRemedy(shown))}</p></div></li>`;
   });
 
   const more = groups.length - items.length;
@@ -168,33 +179,33 @@ function renderProblemSection(problems: readonly Problem[], shorten: Shorten): H
  * Renders the result of the last check for each area. Warnings are only counted, because even their names,
  * such as `fencing-secret`, would show an attacker where to look.
  */
-function renderCheckAreas(view: ShownCluster): Html {
+function renderCheckAreas(view: MonitoringView): Html {
   const { checked } = view;
-  const isCurrent = checked?.basis.cluster === describeClusterBasis(view, listKnownProblems(view));
+  const isCurrent = checked?.basis.cluster === fingerprintCluster(view, listKnownProblems(view));
   if (!isCurrent) {
-    return html`<p>${badge('unknown')} The cluster has not been checked since its last change.</p>`;
+    return html`<p>${renderBadge('unknown')} The cluster has not been checked since its last change.</p>`;
   }
 
   const areas = Object.entries(CHECK_AREAS).map(([area, questions]) => {
     const results = checked.results.filter(({ id }) => id in questions);
     const byStatus = Object.groupBy(results, ({ status }) => status);
-    const worst = PROBLEMS.find((status) => status in byStatus) ?? 'ok';
+    const worst = PROBLEM_STATUSES.find((status) => status in byStatus) ?? 'ok';
 
     const passed = `${byStatus.ok?.length ?? 0} of ${results.length} checks passed`;
     const critical = byStatus.critical?.map(({ id }) => id);
-    const summary = critical === undefined ? passed : `${passed}. Critical: ${listSome(critical)}`;
+    const summary = critical === undefined ? passed : `${passed}. Critical: ${formatTruncatedList(critical)}`;
 
-    return html`<li><b>${area}</b> ${badge(worst)}<small>${summary}</small></li>`;
+    return html`<li><b>${area}</b> ${renderBadge(worst)}<small>${summary}</small></li>`;
   });
 
   return html`<ul class="areas">${areas}</ul>`;
 }
 
-function renderCheckSection(view: ShownCluster, shorten: Shorten): Html {
+function renderCheckSection(view: MonitoringView, shorten: NameShortener): Html {
   const unprotected = (view.health.instances ?? []).filter(({ protection }) => isAtRisk(protection));
   const byRisk = Map.groupBy(unprotected, ({ protection }) => protection);
   const risks = [...byRisk].map(([protection, instances]) => {
-    const names = listSome(instances.map(({ instance }) => shorten(instance)));
+    const names = formatTruncatedList(instances.map(({ instance }) => shorten(instance)));
     return html`<p class="risk"><b>${names}</b> &ndash; ${describeProtection(protection)}</p>`;
   });
 
@@ -205,10 +216,10 @@ ${risks}
 </section>`;
 }
 
-function renderIncidentSection({ repairs }: ShownCluster): Html | false {
+function renderIncidentSection({ repairs }: MonitoringView): Html | false {
   const items = (repairs?.incidents ?? []).map(
     (incident) =>
-      html`<li><b>${incident.node}</b>: ${describeReaction(incident)}. <small>See: <code>gnt-ha incidents</code></small></li>`,
+      html`<li><b>${incident.node}</b>: ${describeIncidentProgress(incident)}. <small>See: <code>gnt-ha incidents</code></small></li>`,
   );
 
   return items.length > 0 && html`<section><h2>Incidents</h2><ul>${items}</ul></section>`;
@@ -216,11 +227,14 @@ function renderIncidentSection({ repairs }: ShownCluster): Html | false {
 
 const MAX_EVENTS = 20;
 
-function renderEventSection({ events }: ShownCluster, shorten: Shorten): Html | false {
+function renderEventSection({ events }: MonitoringView, shorten: NameShortener): Html | false {
   const lines = events
     .slice(-MAX_EVENTS)
     .toReversed()
-    .map((entry) => html`<li><small>${timeOfDay(entry.at)}</small> ${shorten(outlineEntry(entry))}</li>`);
+    .map(
+      (entry) =>
+        html`<li><small>${formatTimeOfDay(entry.at)}</small> ${shorten(describeRedactedEntry(entry))}</li>`,
+    );
   if (lines.length === 0) return false;
 
   return html`<section><details id="events"><summary>Event log</summary><ol>${lines}</ol></details></section>`;

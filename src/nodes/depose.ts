@@ -3,7 +3,7 @@
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { GANETI_RUN_DIR } from '../env/paths.ts';
 import { askGuestsHook } from '../ganeti/guests-hook.ts';
-import { fileSizeOn, type Noded } from '../ganeti/noded.ts';
+import { type Noded, readFileSizeOn } from '../ganeti/noded.ts';
 
 /** How to poll for the end of the daemons. Under systemd they may exit after noded has answered. */
 const STOP_WAIT = { pauseMs: 500, limitMs: 3_000 } as const;
@@ -60,6 +60,6 @@ async function askMasterDaemons(noded: Noded): Promise<'running' | 'only-ip' | '
     return hasMasterIp ? 'only-ip' : 'stopped';
   }
 
-  const pidFile = await fileSizeOn(noded, `${GANETI_RUN_DIR}/ganeti-wconfd.pid`);
+  const pidFile = await readFileSizeOn(noded, `${GANETI_RUN_DIR}/ganeti-wconfd.pid`);
   return pidFile === 'missing' ? 'stopped' : 'unknown';
 }

@@ -1,12 +1,12 @@
 // Follows and cancels the jobs of earlier node passes, and provides the context in which a pass submits jobs.
 
 import type { Env } from '../env/env.ts';
-import { timeOfDay } from '../env/format.ts';
-import type { EndedOutcome } from '../ganeti/job-wait.ts';
+import { formatTimeOfDay } from '../env/format.ts';
+import type { FinishedJobOutcome } from '../ganeti/job-wait.ts';
 import {
   isAgentSource,
   type JobOutcome,
-  oobResults,
+  parseOobResults,
   queryJobOutcomes,
   queryOfflineJobs,
   type UnfinishedJob,
@@ -23,13 +23,18 @@ import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
 import type { EventLog } from '../state/event-log.ts';
-import { findDecisionsWithoutJob, isOutdated, type PendingJob, pendingJobs } from './rules/jobs.ts';
+import {
+  findDecisionsWithoutJob,
+  isJobAgainstRejoinedNode,
+  listPendingJobs,
+  type PendingJob,
+} from './rules/jobs.ts';
 
 /**
  * Returns the problem that a job filter stops the node's offline job, with the command that deletes the
  * filter.
  */
-export function describeFilter(job: number, node: string, { uuid, action, why }: JobFilter): Problem {
+export function describeBlockingFilter(job: number, node: string, { uuid, action, why }: JobFilter): Problem {
   const reason = why === '' ? '' : ` ("${why}")`;
   const text = `A job filter${reason} with ${action} keeps job ${job} from marking ${node} offline.`;
   return {
@@ -42,15 +47,15 @@ export function describeFilter(job: number, node: string, { uuid, action, why }:
 }
 
 /** A pass with its connection to luxid, and the nodes that are members now. */
-type JobFollower = PassContext & { readonly call: LuxiCall; readonly members: ReadonlySet<string> };
+type JobFollower = NodePassContext & { readonly call: LuxiCall; readonly members: ReadonlySet<string> };
 
 /**
  * Follows the jobs of earlier passes: logs how they ended and reports failures. Cancels jobs against nodes
  * that are members again. Throws LuxiError.
  */
-export async function followJobs(pass: JobFollower): Promise<void> {
+export async function checkPendingJobs(pass: JobFollower): Promise<void> {
   const { call, eventLog, members } = pass;
-  const pending = pendingJobs(eventLog.entries());
+  const pending = listPendingJobs(eventLog.entries());
   if (pending.length === 0) return;
 
   const ids = pending.map(({ job }) => job);
@@ -62,7 +67,7 @@ export async function followJobs(pass: JobFollower): Promise<void> {
     const outcome: JobOutcome = outcomes.get(job.job) ?? { kind: 'gone' };
     if (outcome.kind !== 'unfinished') {
       await recordJobEnd(pass, job, outcome);
-    } else if (isOutdated(job, members)) {
+    } else if (isJobAgainstRejoinedNode(job, members)) {
       await cancelOutdatedJob(pass, job);
     }
   }
@@ -72,7 +77,7 @@ export async function followJobs(pass: JobFollower): Promise<void> {
 async function recordJobEnd(
   { call, eventLog }: JobFollower,
   pending: PendingJob,
-  outcome: EndedOutcome,
+  outcome: FinishedJobOutcome,
 ): Promise<void> {
   const { job, node, what } = pending;
   const end = readJobEnd(pending, outcome);
@@ -81,7 +86,7 @@ async function recordJobEnd(
   const filter = await findRejectingFilter(call, pending, outcome);
   if (filter !== undefined) {
     eventLog.add({ ...event, filter });
-    eventLog.report(describeFilter(job, node, filter));
+    eventLog.report(describeBlockingFilter(job, node, filter));
     return;
   }
 
@@ -110,7 +115,7 @@ export async function cancelJobsOfOldMaster(
   pass: JobFollower,
   jobs: readonly UnfinishedJob[],
 ): Promise<void> {
-  const known = new Set(pendingJobs(pass.eventLog.entries()).map(({ job }) => job));
+  const known = new Set(listPendingJobs(pass.eventLog.entries()).map(({ job }) => job));
 
   for (const { id, offlines, powers, source } of jobs.toReversed()) {
     if (known.has(id) || !isAgentSource(source)) continue;
@@ -125,14 +130,14 @@ export async function cancelJobsOfOldMaster(
 
 type JobEnd = { readonly outcome: 'success' | 'failed' | 'gone'; readonly text: string };
 
-function readJobEnd(job: PendingJob, outcome: EndedOutcome): JobEnd {
+function readJobEnd(job: PendingJob, outcome: FinishedJobOutcome): JobEnd {
   if (outcome.kind === 'gone') return { outcome: 'gone', text: 'the job is no longer known to Ganeti' };
   if (outcome.kind === 'failed') return { outcome: 'failed', text: outcome.error };
   if (job.what !== 'poweroff') return { outcome: 'success', text: '' };
 
   // The job of OP_OOB_COMMAND succeeds even if its result for the node is "no data" or "unavailable".
   const errors = outcome.results
-    .flatMap((result) => oobResults(result) ?? [])
+    .flatMap((result) => parseOobResults(result) ?? [])
     .filter(({ status }) => status !== 'ok')
     .map(({ node, status }) => `${node}: ${status}`);
   return { outcome: errors.length === 0 ? 'success' : 'failed', text: errors.join(', ') };
@@ -181,7 +186,7 @@ export function describeFailedJob(
   text: string,
   againMs?: number,
 ): Problem {
-  const when = againMs === undefined ? '' : ` at ${timeOfDay(againMs)}`;
+  const when = againMs === undefined ? '' : ` at ${formatTimeOfDay(againMs)}`;
   const byPurpose = {
     offline: [Reason.offlineJobFailed, `to mark ${node} offline`, `; it is tried again${when}`],
     poweroff: [
@@ -229,7 +234,7 @@ export async function findUnacknowledgedJobs(
 }
 
 /** The context in which a node pass submits jobs. */
-export interface Submitter {
+export interface JobSubmitter {
   readonly env: Env;
   readonly call: LuxiCall;
   readonly situation: Situation;
@@ -247,7 +252,7 @@ export interface Submitter {
  * @throws LuxiError if the connection cannot be used any more.
  */
 export async function submitOrReport(
-  { call, env, situation, eventLog }: Pick<Submitter, 'call' | 'env' | 'situation' | 'eventLog'>,
+  { call, env, situation, eventLog }: Pick<JobSubmitter, 'call' | 'env' | 'situation' | 'eventLog'>,
   subject: string,
   ops: readonly Opcode[],
 ): Promise<number | undefined> {
@@ -260,7 +265,7 @@ export async function submitOrReport(
 }
 
 /** The context that all steps of a node pass share. */
-export interface PassContext extends Omit<ActionContext, 'call'> {
+export interface NodePassContext extends Omit<ActionContext, 'call'> {
   /** The agent's name in Ganeti's reason trail. */
   readonly source: string;
   readonly ssconf: Ssconf;
@@ -270,4 +275,4 @@ export interface PassContext extends Omit<ActionContext, 'call'> {
 }
 
 /** The context of the steps that have to consult the permissions table. */
-export type MasterContext = PassContext & { readonly situation: Situation };
+export type MasterContext = NodePassContext & { readonly situation: Situation };

@@ -1,17 +1,17 @@
 // Submits the jobs for a dead node: the offline flag, power off, and the ownership tag.
 
-import type { Settings } from '../cluster/rules/pass-settings.ts';
+import type { NodePassSettings } from '../cluster/rules/pass-settings.ts';
 import type { GanetiSnapshot } from '../cluster/rules/snapshot.ts';
 import type { LuxiError } from '../ganeti/luxi.ts';
-import { needsAutoPromote, offlinedTag, type PoolNode } from '../ganeti/node-roles.ts';
-import { offlineNode, onlyAfter, powerOffNode, setTags } from '../ganeti/opcodes.ts';
+import { type CandidatePoolNode, formatOfflinedTag, needsAutoPromote } from '../ganeti/node-roles.ts';
+import { offlineNode, powerOffNode, setTags, withSuccessDependency } from '../ganeti/opcodes.ts';
 import { queryClusterInfo } from '../ganeti/queries.ts';
-import { causedBy } from '../permissions/rules/table.ts';
-import { type Submitter, submitOrReport } from './jobs.ts';
-import { actionsOf, type Plan } from './rules/plan.ts';
+import { withFailedNodes } from '../permissions/rules/table.ts';
+import { type JobSubmitter, submitOrReport } from './jobs.ts';
+import { listActionsOfKind, type NodePassPlan } from './rules/plan.ts';
 
-interface OfflineSubmitter extends Submitter {
-  readonly plan: Plan;
+interface OfflineSubmitter extends JobSubmitter {
+  readonly plan: NodePassPlan;
   /** Whether the snapshot has become too old for more jobs. */
   isExpired(): boolean;
 }
@@ -24,16 +24,16 @@ type OfflineJobs = ReadonlyMap<string, number>;
  *
  * @throws LuxiError. The jobs that were submitted before the error are in the event log.
  */
-export async function submitOffline(
+export async function submitOfflineJobs(
   submitter: OfflineSubmitter,
   ganeti: GanetiSnapshot,
 ): Promise<OfflineJobs> {
   const { call, eventLog, plan, isExpired, source, nowMs } = submitter;
   const submitted = new Map<string, number>();
-  const actions = actionsOf(plan, 'mark-offline');
+  const actions = listActionsOfKind(plan, 'mark-offline');
   if (actions.length === 0) return submitted;
 
-  let pool: readonly PoolNode[] = ganeti.nodes;
+  let pool: readonly CandidatePoolNode[] = ganeti.nodes;
   const { poolSize } = await queryClusterInfo(call);
 
   for (const [index, { node, because, evidence }] of actions.entries()) {
@@ -45,7 +45,7 @@ export async function submitOffline(
 
     const autoPromote = needsAutoPromote(node, pool, poolSize);
     const op = offlineNode(node, { autoPromote }, { source, text: because, nowMs });
-    const situation = causedBy(submitter.situation, node);
+    const situation = withFailedNodes(submitter.situation, node);
     const job = await submitOrReport({ ...submitter, situation }, `${node} marked offline`, [op]);
     if (job === undefined) continue;
 
@@ -70,7 +70,7 @@ export async function submitPowerJobs(
   const { plan, eventLog, source, nowMs } = submitter;
   const nodes: string[] = [];
 
-  for (const { node, offlineJob: earlierJob } of actionsOf(plan, 'power')) {
+  for (const { node, offlineJob: earlierJob } of listActionsOfKind(plan, 'power')) {
     const offlineJob = offlineJobs.get(node) ?? earlierJob;
     if (offlineJob === undefined) continue;
 
@@ -79,7 +79,9 @@ export async function submitPowerJobs(
 
     // Ganeti refuses to power off a node that is not offline yet, so the job waits for the offline job.
     const op = powerOffNode(node, { source, text: 'tag ocf:node-offline:use-poweroff', nowMs });
-    const job = await submitOrReport(submitter, `poweroff of ${node}`, [onlyAfter(op, offlineJob)]);
+    const job = await submitOrReport(submitter, `poweroff of ${node}`, [
+      withSuccessDependency(op, offlineJob),
+    ]);
     if (job === undefined) continue;
 
     eventLog.add({ event: 'power-submitted', node, job, power: 'poweroff' });
@@ -102,7 +104,7 @@ export async function submitOwnershipTags(
   const { plan, source, nowMs } = submitter;
   const nodes: string[] = [];
 
-  for (const { node, serial } of actionsOf(plan, 'tag-offline')) {
+  for (const { node, serial } of listActionsOfKind(plan, 'tag-offline')) {
     const offlineJob = offlineJobs.get(node);
     if (offlineJob === undefined) continue;
 
@@ -111,8 +113,10 @@ export async function submitOwnershipTags(
     if (submitter.isExpired()) break;
 
     const why = { source, text: `marked offline by job ${offlineJob}`, nowMs };
-    const op = setTags({ kind: 'node', name: node }, [offlinedTag(serial)], why);
-    const job = await submitOrReport(submitter, `ownership tag of ${node}`, [onlyAfter(op, offlineJob)]);
+    const op = setTags({ kind: 'node', name: node }, [formatOfflinedTag(serial)], why);
+    const job = await submitOrReport(submitter, `ownership tag of ${node}`, [
+      withSuccessDependency(op, offlineJob),
+    ]);
     if (job !== undefined) nodes.push(node);
   }
   return nodes;
@@ -164,7 +168,7 @@ interface SubmittedNodes {
 export function describeExpiredSnapshot(
   wanted: readonly string[],
   { offlined, powered, tagged }: SubmittedNodes,
-  { usePoweroff, onReturn }: Pick<Settings, 'usePoweroff' | 'onReturn'>,
+  { usePoweroff, onReturn }: Pick<NodePassSettings, 'usePoweroff' | 'onReturn'>,
 ): string | undefined {
   const left = wanted.filter((node) => !offlined.includes(node));
   const unpowered = usePoweroff ? offlined.filter((node) => !powered.includes(node)) : [];

@@ -2,14 +2,14 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { NOTIFY_DIR, NOTIFY_TIMES } from '../env/paths.ts';
-import { uptimeMs } from '../env/process.ts';
+import { NOTIFY_DIR, NOTIFY_TIMES_FILE } from '../env/paths.ts';
+import { readUptimeMs } from '../env/process.ts';
 import { describeOutcome } from '../env/tools.ts';
-import type { OwnLogbook } from '../report/logbook.ts';
-import type { FailureRecord, Logbook, Message } from '../report/records.ts';
+import type { LocalLogbook } from '../report/logbook.ts';
+import type { FailureRecord, Logbook, NotificationRecord } from '../report/records.ts';
 import { makeReport } from '../report/rules/report.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
-import { decideMessages, NO_TIMES, type NotifyFacts, type Times } from './rules.ts';
+import { decideMessages, NO_PROBLEM_TIMES, type NotifyFacts, type ProblemTimes } from './rules.ts';
 
 const TIMEOUT_MS = 60_000;
 
@@ -22,7 +22,7 @@ const MAX_AGE_MS = 3 * 86_400_000;
 const IN_ORDER_MS = 3_600_000;
 
 /** Returns the object that a receiver reads as JSON on its standard input. */
-function toEventJson(message: Message, failures: readonly FailureRecord[]): object {
+function toEventJson(message: NotificationRecord, failures: readonly FailureRecord[]): object {
   const { failure: failureId, open: _open, waitsFor: _waitsFor, ...shown } = message;
   const record = failures.find((known) => known.id === failureId);
   const report = record === undefined ? null : { ...makeReport(record, undefined), left: message.problems };
@@ -31,10 +31,10 @@ function toEventJson(message: Message, failures: readonly FailureRecord[]): obje
 }
 
 /** Runs a receiver with one message. The message counts as delivered if the receiver exits with 0. */
-export async function sendTo(
+export async function sendToReceiver(
   env: Env,
   receiver: string,
-  message: Message,
+  message: NotificationRecord,
   failures: readonly FailureRecord[] = [],
 ): Promise<Attempt> {
   const outcome = await env.run({
@@ -58,16 +58,24 @@ export async function sendTo(
 }
 
 /** Returns the messages that still have to be delivered to a receiver, oldest first. */
-export function listWaiting({ messages }: Logbook, receiver: string, nowMs: number): readonly Message[] {
+export function listUndeliveredMessages(
+  { messages }: Logbook,
+  receiver: string,
+  nowMs: number,
+): readonly NotificationRecord[] {
   return messages.filter(({ waitsFor, atMs }) => waitsFor.includes(receiver) && nowMs - atMs < MAX_AGE_MS);
 }
 
 /** Sends all waiting messages to a receiver, oldest first. Returns the last failure, if there was one. */
-export async function deliver(env: Env, logbook: OwnLogbook, receiver: string): Promise<Attempt> {
+export async function deliverWaitingMessages(
+  env: Env,
+  logbook: LocalLogbook,
+  receiver: string,
+): Promise<Attempt> {
   let result: Attempt = DONE;
 
-  for (const message of listWaiting(logbook.content, receiver, env.clock.now())) {
-    const sent = await sendTo(env, receiver, message, logbook.content.failures);
+  for (const message of listUndeliveredMessages(logbook.content, receiver, env.clock.now())) {
+    const sent = await sendToReceiver(env, receiver, message, logbook.content.failures);
     if (sent.kind === 'done') {
       markDelivered(logbook, message.id, receiver);
       continue;
@@ -81,7 +89,7 @@ export async function deliver(env: Env, logbook: OwnLogbook, receiver: string): 
   return result;
 }
 
-function markDelivered(logbook: OwnLogbook, id: string, receiver: string): void {
+function markDelivered(logbook: LocalLogbook, id: string, receiver: string): void {
   const messages = logbook.content.messages.map((message) => {
     if (message.id !== id) return message;
     return { ...message, waitsFor: message.waitsFor.filter((name) => name !== receiver) };
@@ -94,23 +102,26 @@ function markDelivered(logbook: OwnLogbook, id: string, receiver: string): void 
 const TIMES_VALID_MS = 300_000;
 
 /** Reads how long each problem has lasted. The times are in a file, since each run from cron is a new process. */
-function readTimes(env: Env, nowMs: number): Times {
-  const stat = env.files.stat(NOTIFY_TIMES);
+function readTimes(env: Env, nowMs: number): ProblemTimes {
+  const stat = env.files.stat(NOTIFY_TIMES_FILE);
   const isValid = stat.kind === 'file' && Math.abs(nowMs - stat.mtimeMs) < TIMES_VALID_MS;
-  if (!isValid) return NO_TIMES;
+  if (!isValid) return NO_PROBLEM_TIMES;
 
-  return readStateFile<Times>(env, NOTIFY_TIMES, { present: isObject, gone: isObject }) ?? NO_TIMES;
+  return (
+    readStateFile<ProblemTimes>(env, NOTIFY_TIMES_FILE, { present: isObject, gone: isObject }) ??
+    NO_PROBLEM_TIMES
+  );
 }
 
 type Sender = Pick<NotifyFacts, 'cluster' | 'receivers' | 'health' | 'isMaster'>;
 
 /** Adds the notifications that are due to the logbook, from which they are delivered later. */
-export function addDueMessages(env: Env, logbook: OwnLogbook, sender: Sender): void {
+export function addDueMessages(env: Env, logbook: LocalLogbook, sender: Sender): void {
   const nowMs = env.clock.now();
   const times = readTimes(env, nowMs);
-  const facts = { ...sender, nowMs, uptimeMs: uptimeMs(env) ?? nowMs, host: env.host.nodename };
+  const facts = { ...sender, nowMs, uptimeMs: readUptimeMs(env) ?? nowMs, host: env.host.nodename };
   const decision = decideMessages(logbook.content, times, facts);
 
   logbook.replace(decision.logbook);
-  if (sender.health !== undefined) env.files.write(NOTIFY_TIMES, JSON.stringify(decision.times));
+  if (sender.health !== undefined) env.files.write(NOTIFY_TIMES_FILE, JSON.stringify(decision.times));
 }

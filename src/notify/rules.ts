@@ -1,31 +1,31 @@
 // Decides which notifications are due: for a failed node, a recovery, a restart, a problem, or a problem's end.
 // Problems are tracked by keys, such as `node h3` or `GNH435 db`. Each key is announced once while it lasts.
 
-import { formatTime, listSome } from '../env/format.ts';
+import { formatTime, formatTruncatedList } from '../env/format.ts';
 import { type ClusterHealth, isIncomplete } from '../health/rules/health.ts';
-import { isInstanceDown, isUnwell } from '../health/rules/instances.ts';
+import { isInstanceDown, isInstanceUnavailable } from '../health/rules/instances.ts';
 import { mergeNodeProblems, outlineProblem, summarizeInstances } from '../health/texts.ts';
 import { Reason } from '../problems/codes.ts';
-import { formatProblem, type Problem, remedyOf } from '../problems/problem.ts';
-import { is, isReasonCode, REASONS } from '../problems/reasons.ts';
+import { formatProblem, getRemedy, type Problem } from '../problems/problem.ts';
+import { isReasonCode, matchReason, REASONS } from '../problems/reasons.ts';
 import { formatRemedy, formatRemedyLines } from '../problems/remedy.ts';
-import type { FailedNode, FailureRecord, Logbook, Message } from '../report/records.ts';
+import type { FailedNode, FailureRecord, Logbook, NotificationRecord } from '../report/records.ts';
 import {
   describeFailure,
+  type FailureReport,
   formatReport,
-  isUnhandled,
   makeReport,
-  type Report,
+  needsManualRecovery,
 } from '../report/rules/report.ts';
-import { keyOf } from '../state/problems.ts';
+import { toProblemKey } from '../state/problems.ts';
 
 /** The uptime, in milliseconds, since which each problem key has been present or gone. */
-export interface Times {
+export interface ProblemTimes {
   readonly present: Readonly<Record<string, number>>;
   readonly gone: Readonly<Record<string, number>>;
 }
 
-export const NO_TIMES: Times = { present: {}, gone: {} };
+export const NO_PROBLEM_TIMES: ProblemTimes = { present: {}, gone: {} };
 
 /** The input of the decision on which notifications are due. */
 export interface NotifyFacts {
@@ -36,7 +36,7 @@ export interface NotifyFacts {
   /** The node that sends the notifications. */
   readonly host: string;
   readonly receivers: readonly string[];
-  /** The health of the cluster, or undefined if it was not observed this time: see `needsHealth`. */
+  /** The health of the cluster, or undefined if it was not observed this time: see `mayObserveHealth`. */
   readonly health: ClusterHealth | undefined;
   /** Whether this node is the master, which alone may declare a problem resolved. */
   readonly isMaster: boolean;
@@ -65,7 +65,7 @@ const WAIT_MS = {
 const MAX = { lines: 8, characters: 400, keys: 500 } as const;
 
 /** Whether the health should be observed now. Early in a recovery it is not, as that would slow the recovery. */
-export function needsHealth({ failures }: Logbook, nowMs: number): boolean {
+export function mayObserveHealth({ failures }: Logbook, nowMs: number): boolean {
   return !failures.some((failure) => {
     const waitMs = areAllOffline(failure) ? WAIT_MS.recovery : WAIT_MS.offline;
     return failure.endedMs === null && Math.abs(nowMs - failure.seenMs) < waitMs;
@@ -78,11 +78,11 @@ function areAllOffline({ nodes }: FailureRecord): boolean {
 
 interface NotifyDecision {
   readonly logbook: Logbook;
-  readonly times: Times;
+  readonly times: ProblemTimes;
 }
 
 /** Returns the logbook with the messages that are due, and the times for the next call. */
-export function decideMessages(before: Logbook, times: Times, facts: NotifyFacts): NotifyDecision {
+export function decideMessages(before: Logbook, times: ProblemTimes, facts: NotifyFacts): NotifyDecision {
   let logbook = announceRestarts(before, facts);
   for (const failure of before.failures) logbook = announceFailure(logbook, failure, facts);
 
@@ -107,7 +107,7 @@ function isReportExpected(failure: FailureRecord, { nowMs }: NotifyFacts): boole
   return failure.notified !== 'recovered' && isOnTime && areAllOffline(failure);
 }
 
-function updateTimes(times: Times, logbook: Logbook, facts: FactsWithHealth): Times {
+function updateTimes(times: ProblemTimes, logbook: Logbook, facts: FactsWithHealth): ProblemTimes {
   const { health, uptimeMs } = facts;
   const keys = listKeys(health);
   const announced = logbook.messages.flatMap(({ open }) => open);
@@ -119,7 +119,7 @@ function updateTimes(times: Times, logbook: Logbook, facts: FactsWithHealth): Ti
     return !keys.has(key) && !announced.includes(key) && goneForMs < WAIT_MS.gap;
   });
 
-  const carryOver = (previous: Times['present'], kept: readonly string[]): Times['present'] =>
+  const carryOver = (previous: ProblemTimes['present'], kept: readonly string[]): ProblemTimes['present'] =>
     Object.fromEntries(kept.map((key) => [key, previous[key] ?? uptimeMs]));
 
   return {
@@ -130,17 +130,17 @@ function updateTimes(times: Times, logbook: Logbook, facts: FactsWithHealth): Ti
 
 /** Returns the key of each current problem, with the time that it must last before it is announced. */
 function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, number> {
-  const isPlanned = problems.some(is('planned'));
+  const isPlanned = problems.some(matchReason('planned'));
   const waitFor = (problem: Problem): number => {
     if (problem.code === Reason.instanceRunsTwice) return 0;
-    return isPlanned && is('planned', 'follows-plan')(problem) ? WAIT_MS.planned : WAIT_MS.problem;
+    return isPlanned && matchReason('planned', 'follows-plan')(problem) ? WAIT_MS.planned : WAIT_MS.problem;
   };
 
   const ofProblems = problems.flatMap((problem) =>
     toKeys(problem).map((key) => [key, waitFor(problem)] as const),
   );
   const ofInstances = (instances ?? [])
-    .filter((instance) => isUnwell(instance) || instance.state === 'twice')
+    .filter((instance) => isInstanceUnavailable(instance) || instance.state === 'twice')
     .map(({ instance }) => [`instance ${instance}`, WAIT_MS.problem] as const);
 
   return new Map([...ofProblems, ...ofInstances].slice(0, MAX.keys));
@@ -149,20 +149,20 @@ function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, n
 /** Returns a key for each subject of a problem. A node or an instance keeps one key throughout its outage. */
 function toKeys(problem: Problem): readonly string[] {
   const { code, node, instances = [] } = problem;
-  const isAway = is('absence')(problem);
+  const isAway = matchReason('absence')(problem);
 
   if (instances.length > 0) return instances.map((instance) => `${isAway ? 'instance' : code} ${instance}`);
-  if (is('planned')(problem)) return [code];
-  if (!isAway || node === undefined) return [keyOf(problem)];
+  if (matchReason('planned')(problem)) return [code];
+  if (!isAway || node === undefined) return [toProblemKey(problem)];
 
   // The second key announces a node again when its warning becomes critical.
-  return is('critical')(problem) ? [`node ${node}`, `critical-node ${node}`] : [`node ${node}`];
+  return matchReason('critical')(problem) ? [`node ${node}`, `critical-node ${node}`] : [`node ${node}`];
 }
 
 /** Whether a missing key means that its problem has ended, and not just that this node cannot see it now. */
 function canBeOver(key: string, { health, isMaster }: FactsWithHealth): boolean {
   const [code = ''] = key.split(' ');
-  const isFoundByDaemon = code === 'instance' || (isReasonCode(code) && is('daemon')({ code }));
+  const isFoundByDaemon = code === 'instance' || (isReasonCode(code) && matchReason('daemon')({ code }));
   const isBlind = isIncomplete(health) || health.problems.some(({ code }) => code === Reason.noQuorum);
 
   return isMaster && !isBlind && (health.instances !== null || !isFoundByDaemon);
@@ -174,7 +174,7 @@ function listNewKeys({ messages }: Logbook, health: ClusterHealth): readonly (re
   return [...listKeys(health)].filter(([key]) => !announced.has(key));
 }
 
-type Draft = Pick<Message, 'id' | 'event' | 'subject' | 'text'> & Partial<Message>;
+type Draft = Pick<NotificationRecord, 'id' | 'event' | 'subject' | 'text'> & Partial<NotificationRecord>;
 
 /** Adds a message to the logbook, once. Without receivers it is dropped, so that a later one gets no old news. */
 function addMessage(logbook: Logbook, draft: Draft, facts: NotifyFacts): Logbook {
@@ -184,7 +184,10 @@ function addMessage(logbook: Logbook, draft: Draft, facts: NotifyFacts): Logbook
   return { ...logbook, messages: [...logbook.messages, completeMessage(draft, facts)] };
 }
 
-function formatSubjectPrefix({ severity, cluster }: Pick<Message, 'severity' | 'cluster'>): string {
+function formatSubjectPrefix({
+  severity,
+  cluster,
+}: Pick<NotificationRecord, 'severity' | 'cluster'>): string {
   return `[${severity.toUpperCase()}] ${cluster}: `;
 }
 
@@ -192,7 +195,7 @@ function formatSubjectPrefix({ severity, cluster }: Pick<Message, 'severity' | '
 export function completeMessage(
   draft: Draft,
   { nowMs, cluster, receivers }: Pick<NotifyFacts, 'nowMs' | 'cluster' | 'receivers'>,
-): Message {
+): NotificationRecord {
   // Names and reasons were written by other users. They must not add a header to a mail.
   const clean = (text: string): string => text.replaceAll(/[^\n -~]/g, '?');
   const { severity = 'ok' } = draft;
@@ -221,10 +224,11 @@ function shorten(texts: readonly string[], command = 'status'): string[] {
 
 /** Puts critical problems first, so that they are not left out. Cuts long texts, but never a remedy. */
 function fitProblems(problems: readonly Problem[]): readonly Problem[] {
-  return [...problems.filter(is('critical')), ...problems.filter(is('warning'))].map((problem) =>
-    problem.text.length > MAX.characters
-      ? { ...problem, text: `${problem.text.slice(0, MAX.characters)}...` }
-      : problem,
+  return [...problems.filter(matchReason('critical')), ...problems.filter(matchReason('warning'))].map(
+    (problem) =>
+      problem.text.length > MAX.characters
+        ? { ...problem, text: `${problem.text.slice(0, MAX.characters)}...` }
+        : problem,
   );
 }
 
@@ -238,18 +242,18 @@ function isOutdated(failed: FailedNode, health: ClusterHealth | undefined): bool
     ({ code, node }) => code === Reason.nodeNotFenced && node === failed.node,
   );
 
-  return isUnhandled(failed) && failed.withheld?.wasMaster === true && isWaiting !== true;
+  return needsManualRecovery(failed) && failed.withheld?.wasMaster === true && isWaiting !== true;
 }
 
-function describeEvent({ kind, what }: Report): string {
+function describeEvent({ kind, what }: FailureReport): string {
   return kind === 'rehearsal' ? `rehearsal: ${what}` : what;
 }
 
-function draftFailed(failure: FailureRecord, report: Report): Draft {
+function draftFailed(failure: FailureRecord, report: FailureReport): Draft {
   const names = (report.instances ?? []).map(({ instance }) => instance);
-  const affected = names.length > 0 ? ` It ran ${listSome(names)}.` : '';
+  const affected = names.length > 0 ? ` It ran ${formatTruncatedList(names)}.` : '';
 
-  const needsAdministrator = failure.nodes.some(isUnhandled);
+  const needsAdministrator = failure.nodes.some(needsManualRecovery);
   const result = needsAdministrator ? [report.result] : [];
   const outlook = needsAdministrator
     ? 'Another notification follows after that, or when the node is back.\n'
@@ -267,7 +271,7 @@ function draftFailed(failure: FailureRecord, report: Report): Draft {
 
 function draftRecovered(
   { id }: FailureRecord,
-  report: Report,
+  report: FailureReport,
   logbook: Logbook,
   health: ClusterHealth,
 ): Draft {
@@ -281,7 +285,7 @@ function draftRecovered(
     id: `${id}-recovered`,
     event: 'recovered',
     severity: health.state,
-    remedy: worst ? formatRemedy(remedyOf(worst)) : null,
+    remedy: worst ? formatRemedy(getRemedy(worst)) : null,
     subject: report.kind === 'rehearsal' ? `${what}, and is marked offline` : `${what}. ${result}`,
     text: formatReport({ ...report, left: problems }, health),
     problems,
@@ -360,7 +364,7 @@ function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
     id: `${first.atMs}-${first.instance}-restarted`,
     event: 'restarted',
     severity: 'warning',
-    subject: `restarted after a crash: ${listSome(names)}`,
+    subject: `restarted after a crash: ${formatTruncatedList(names)}`,
     text: `${list}\nAnother crash of the same guest within a day is reported as a problem.\n`,
   };
 
@@ -371,7 +375,10 @@ function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
 }
 
 /** Returns the body of a message: the state of the cluster, the lines of `news`, and each problem with its remedy. */
-function describeHealth(facts: FactsWithHealth, news: readonly string[]): Pick<Message, 'text' | 'problems'> {
+function describeHealth(
+  facts: FactsWithHealth,
+  news: readonly string[],
+): Pick<NotificationRecord, 'text' | 'problems'> {
   const { health, host, nowMs } = facts;
   const instances = summarizeInstances(health.instances);
   const state = `Health at ${formatTime(nowMs)}, seen from ${host}: ${health.state}. Instances: ${instances}.`;
@@ -379,7 +386,7 @@ function describeHealth(facts: FactsWithHealth, news: readonly string[]): Pick<M
   const problems = fitProblems(health.problems);
   const paragraphs = mergeNodeProblems(problems).map((problem) => {
     const heading = `\n${REASONS[problem.code].severity.toUpperCase()} ${problem.code} ${problem.text}`;
-    return [heading, ...formatRemedyLines(remedyOf(problem))].join('\n  ');
+    return [heading, ...formatRemedyLines(getRemedy(problem))].join('\n  ');
   });
 
   const text = [state, ...shorten(news), ...shorten(paragraphs), ''].join('\n');
@@ -387,7 +394,7 @@ function describeHealth(facts: FactsWithHealth, news: readonly string[]): Pick<M
 }
 
 /** Adds one message for all new problems, as soon as one of them has lasted long enough. */
-function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWithHealth): Logbook {
+function announceProblems(logbook: Logbook, { present }: ProblemTimes, facts: FactsWithHealth): Logbook {
   const { uptimeMs, nowMs, host, health } = facts;
   const newKeys = listNewKeys(logbook, health);
   const isDue = newKeys.some(([key, waitMs]) => uptimeMs - (present[key] ?? uptimeMs) >= waitMs);
@@ -410,9 +417,9 @@ function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWith
   const draft: Draft = {
     id: `${nowMs}-${host}-attention`,
     event: 'attention',
-    severity: newProblems.some(is('critical')) || hasNewOutage ? 'critical' : 'warning',
-    remedy: worst ? formatRemedy(remedyOf(worst)) : null,
-    subject: affected.length === 0 ? title : `${title}; affects ${listSome(affected)}`,
+    severity: newProblems.some(matchReason('critical')) || hasNewOutage ? 'critical' : 'warning',
+    remedy: worst ? formatRemedy(getRemedy(worst)) : null,
+    subject: affected.length === 0 ? title : `${title}; affects ${formatTruncatedList(affected)}`,
     ...describeHealth(facts, []),
     open,
   };
@@ -424,7 +431,7 @@ function announceProblems(logbook: Logbook, { present }: Times, facts: FactsWith
  * Forgets the keys of problems that have ended, so that they are announced again if they return.
  * Adds a `resolved` message when the last problem of an earlier message has ended.
  */
-function closeProblems(logbook: Logbook, { gone }: Times, facts: FactsWithHealth): Logbook {
+function closeProblems(logbook: Logbook, { gone }: ProblemTimes, facts: FactsWithHealth): Logbook {
   const { uptimeMs, health } = facts;
   const isOver = (key: string): boolean => uptimeMs - (gone[key] ?? uptimeMs) >= WAIT_MS.over;
   const messages = logbook.messages.map((message) => ({
@@ -447,7 +454,7 @@ function closeProblems(logbook: Logbook, { gone }: Times, facts: FactsWithHealth
   return addMessage({ ...logbook, messages }, draft, facts);
 }
 
-function describeResolved(message: Message): string {
+function describeResolved(message: NotificationRecord): string {
   const title = message.subject.slice(formatSubjectPrefix(message).length);
   return `resolved: ${title}`;
 }

@@ -2,13 +2,13 @@
 
 import type { Env } from '../env/env.ts';
 import { readClusterName } from '../ganeti/ssconf.ts';
-import type { SharedStatus } from '../health/observe.ts';
+import type { StatusCache } from '../health/observe.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import type { OwnLogbook } from '../report/logbook.ts';
+import type { LocalLogbook } from '../report/logbook.ts';
 import { describeReceiver, listReceivers } from '../state/receivers.ts';
 import type { Task } from '../state/task.ts';
-import { addDueMessages, deliver, listWaiting } from './deliver.ts';
+import { addDueMessages, deliverWaitingMessages, listUndeliveredMessages } from './deliver.ts';
 
 /** The interval at which the health is observed: normally, and while the report of a failure is due. */
 const OBSERVE_MS = { normal: 20_000, report: 3_000 } as const;
@@ -25,13 +25,13 @@ export class NotifyTask implements Task {
   /** The receivers that the last run has found. */
   receivers: readonly string[] = [];
   readonly #env: Env;
-  readonly #logbook: OwnLogbook;
-  readonly #getStatus: SharedStatus;
+  readonly #logbook: LocalLogbook;
+  readonly #getStatus: StatusCache;
   readonly #isRecovering: () => boolean;
   #dueMs = 0;
   #logbookChanges = -1;
 
-  constructor(env: Env, logbook: OwnLogbook, getStatus: SharedStatus, isRecovering: () => boolean) {
+  constructor(env: Env, logbook: LocalLogbook, getStatus: StatusCache, isRecovering: () => boolean) {
     this.#getStatus = getStatus;
     this.#isRecovering = isRecovering;
     this.#env = env;
@@ -80,12 +80,12 @@ export class NotifyTask implements Task {
 export class DeliveryTask implements Task {
   readonly name = 'delivery';
   readonly #env: Env;
-  readonly #logbook: OwnLogbook;
+  readonly #logbook: LocalLogbook;
   readonly #notify: NotifyTask;
   /** The next retry for each receiver whose last delivery has failed. `dueMs` is on the monotonic clock. */
   readonly #retries = new Map<string, { dueMs: number; pauseMs: number }>();
 
-  constructor(env: Env, logbook: OwnLogbook, notify: NotifyTask) {
+  constructor(env: Env, logbook: LocalLogbook, notify: NotifyTask) {
     this.#env = env;
     this.#logbook = logbook;
     this.#notify = notify;
@@ -98,7 +98,7 @@ export class DeliveryTask implements Task {
     // The receivers are listed afresh, because one may have been removed since the last run.
     const nowMs = this.#env.clock.now();
     const failing = listReceivers(this.#env).receivers.filter((receiver) => {
-      const [oldest] = listWaiting(this.#logbook.content, receiver, nowMs);
+      const [oldest] = listUndeliveredMessages(this.#logbook.content, receiver, nowMs);
       return this.#retries.has(receiver) && oldest !== undefined && nowMs - oldest.atMs > REPORT_AFTER_MS;
     });
 
@@ -116,7 +116,7 @@ export class DeliveryTask implements Task {
   listSubjects(): readonly string[] {
     const { clock } = this.#env;
     return this.#notify.receivers
-      .filter((receiver) => listWaiting(this.#logbook.content, receiver, clock.now()).length > 0)
+      .filter((receiver) => listUndeliveredMessages(this.#logbook.content, receiver, clock.now()).length > 0)
       .filter((receiver) => clock.monotonic() >= (this.#retries.get(receiver)?.dueMs ?? 0));
   }
 
@@ -124,7 +124,7 @@ export class DeliveryTask implements Task {
     const env = this.#env;
     const last = this.#retries.get(receiver);
 
-    const sent = await deliver(env, this.#logbook, receiver);
+    const sent = await deliverWaitingMessages(env, this.#logbook, receiver);
     if (sent.kind === 'done') {
       this.#retries.delete(receiver);
       return true;

@@ -1,7 +1,7 @@
 // The actions of each agent. A module is loaded only when Pacemaker calls its action.
 
 import type { Agent } from '../ocf/run-agent.ts';
-import { publishAs } from './publish.ts';
+import { createResultPublisher } from './publish.ts';
 
 /** The actions of `ocf:ganeti:ganeti-node`. The caller adds `meta-data` and `validate-all`. */
 export const nodeActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
@@ -12,7 +12,7 @@ export const nodeActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
     notify: async () => (await import('./node.ts')).notify,
   },
   giveUp: async () => (await import('../state/run-state.ts')).markNodeStopped,
-  publish: publishAs('ganeti-node'),
+  publish: createResultPublisher('ganeti-node'),
 };
 
 /** The actions of `ocf:ganeti:ganeti-master-promotable`. The caller adds `meta-data` and `validate-all`. */
@@ -25,7 +25,7 @@ export const promotableActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = 
     monitor: async () => (await import('./promotable-monitor.ts')).monitor,
   },
   giveUp: async () => (await import('../state/run-state.ts')).markAllStopped,
-  publish: publishAs('ganeti-master'),
+  publish: createResultPublisher('ganeti-master'),
 };
 
 /** The actions of `ocf:ganeti:ganeti-master`. The caller adds `meta-data` and `validate-all`. */
@@ -36,5 +36,5 @@ export const masterActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
     monitor: async () => (await import('./master-monitor.ts')).monitor,
   },
   giveUp: async () => (await import('../state/run-state.ts')).markSteppedDown,
-  publish: publishAs('ganeti-master'),
+  publish: createResultPublisher('ganeti-master'),
 };

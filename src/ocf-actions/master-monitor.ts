@@ -3,12 +3,12 @@
 import { isFullMode } from '../cluster/rules/pass-settings.ts';
 import { identifyMaster } from '../cluster/self.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
-import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
+import { limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, degraded, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
-import { findRepeatedRestarts, readDaemonProgress } from '../state/progress.ts';
-import { isNoVoting, readRunState } from '../state/run-state.ts';
+import { findRepeatedRestarts, readDaemonProgress } from '../state/daemon-progress.ts';
+import { isVotingDisabled, readRunState } from '../state/run-state.ts';
 
 /**
  * Time kept free for the check of full mode and for the end of this process. A luxid that hangs takes 5 s of
@@ -32,12 +32,12 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
     const { examineMasterRole } = await import('./master.ts');
 
     // Each query has its own timeout. If together they exceeded Pacemaker's, the exit reason would be lost.
-    const deadline = deadlineIn(env.clock, call.timeoutMs, FULL_CHECK_RESERVE_MS);
-    const result = await examineMasterRole({ ...context, env: boundedEnv(env, deadline) }, state);
+    const deadline = startDeadline(env.clock, call.timeoutMs, FULL_CHECK_RESERVE_MS);
+    const result = await examineMasterRole({ ...context, env: limitEnvToDeadline(env, deadline) }, state);
     if (result !== 'confirmed') return result;
   }
 
-  if (isNoVoting(env)) {
+  if (isVotingDisabled(env)) {
     const { watchNoVoting } = await import('../master/no-voting.ts');
     await watchNoVoting(context);
   }

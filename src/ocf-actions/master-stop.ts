@@ -1,14 +1,14 @@
 // The stop of `ganeti-master`: this node steps down, and stops its master daemons if it must.
 
-import { forgetUnchanged } from '../cluster/changes.ts';
+import { requireFullPass } from '../cluster/changes.ts';
 import { stopMaintenanceDaemon } from '../master/maintd.ts';
 import { observeAndDecide } from '../master/observe.ts';
-import { decideStop, decideWithoutQuorum } from '../master/rules/stop.ts';
-import { applyStop } from '../master/stop-daemons.ts';
-import { deadlineIn } from '../ocf/deadline.ts';
+import { decideStop, decideStopWithoutQuorum } from '../master/rules/stop.ts';
+import { applyMasterStopAction } from '../master/stop-daemons.ts';
+import { startDeadline } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { assessMode } from '../permissions/guard.ts';
+import { assessSituationFromTags } from '../permissions/guard.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import { appendEvents } from '../state/event-log.ts';
@@ -18,7 +18,7 @@ import { noteUnrecordedStop } from './publish.ts';
 /** Steps down as master, and stops the master daemons if they must not run on. Succeeds in every state. */
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
-  const deadline = deadlineIn(env.clock, call.timeoutMs);
+  const deadline = startDeadline(env.clock, call.timeoutMs);
   const simulated = simulations.active('stop-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
 
@@ -28,7 +28,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   const stateBefore = readRunState(env);
   const steppedDown = markSteppedDown(env);
   if (steppedDown.kind === 'failed') noteUnrecordedStop(env, steppedDown.message);
-  forgetUnchanged(env);
+  requireFullPass(env);
 
   const actions = await observeAndDecide(context, (facts) => decideStop(facts, stateBefore));
   const logStepDown = (text: string): void => {
@@ -41,12 +41,17 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 
   let outcome = '';
   for (const action of actions) {
-    outcome = await applyStop(context, assessMode(env), action, deadline.left());
+    outcome = await applyMasterStopAction(
+      context,
+      assessSituationFromTags(env),
+      action,
+      deadline.remainingMs(),
+    );
   }
 
   if (fullStop === undefined) {
     // A stop that may not touch the daemons has not checked the quorum, so it must not claim to have it.
-    const refusal = findRefusal(assessMode(env), 'control-master-daemons');
+    const refusal = findRefusal(assessSituationFromTags(env), 'control-master-daemons');
     const because = refusal?.text ?? 'this partition has quorum';
     logStepDown(`${because}; ${outcome || 'the daemons run until the next failover stops them'}`);
   }
@@ -57,9 +62,14 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 /** Stops the master daemons on an isolated node where Pacemaker sees no master role to stop. */
 export async function stopMasterWithoutQuorum(context: ActionContext): Promise<void> {
   const { env, call } = context;
-  const actions = await observeAndDecide(context, decideWithoutQuorum);
+  const actions = await observeAndDecide(context, decideStopWithoutQuorum);
 
   for (const action of actions) {
-    await applyStop(context, assessMode(env), action, deadlineIn(env.clock, call.timeoutMs).left());
+    await applyMasterStopAction(
+      context,
+      assessSituationFromTags(env),
+      action,
+      startDeadline(env.clock, call.timeoutMs).remainingMs(),
+    );
   }
 }

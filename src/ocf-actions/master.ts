@@ -1,9 +1,9 @@
 // The start of `ganeti-master`, and the slow path of its monitor, which asks other nodes.
 
-import { forgetUnchanged } from '../cluster/changes.ts';
+import { requireFullPass } from '../cluster/changes.ts';
 import { trackReturningCandidates } from '../cluster/peers.ts';
-import { masterReportText } from '../cluster/rules/votes.ts';
-import { ganetiPresence, isOnRemoteNode } from '../cluster/self.ts';
+import { describeVotesForOtherMaster } from '../cluster/rules/votes.ts';
+import { detectGanetiPresence, isOnRemoteNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { readConfig } from '../ganeti/config.ts';
@@ -11,42 +11,42 @@ import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
 import { probeMasterIp } from '../ganeti/probes.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import { addDefaultsBlock } from '../master/defaults.ts';
-import { claimVotes, runNewMasterPass, takeMasterRole } from '../master/failover.ts';
+import { claimVotesOfOutdatedNodes, runNewMasterPass, takeMasterRole } from '../master/failover.ts';
 import { startMaintenanceDaemon } from '../master/maintd.ts';
 import {
   clearMovedAttribute,
-  forgetManualFailover,
+  deleteManualFailoverRecord,
   recordManualFailover,
   remainingManualFailoverMs,
   setMovedAttribute,
 } from '../master/manual-failover.ts';
 import { persistNoVotingOrWarn } from '../master/no-voting.ts';
 import { observeAndDecide } from '../master/observe.ts';
-import type { Role, Self } from '../master/rules/role.ts';
+import type { OwnMasterStatus, OwnNodeIdentity } from '../master/rules/role.ts';
 import {
-  type AllowedSteps,
+  type AllowedStartSteps,
   decideDaemonRestart,
   decideStart,
-  describeUnidentified,
+  describeUnknownIdentity,
   type StartPlan,
   type WaitLimits,
 } from '../master/rules/start.ts';
-import { decideRole, mayClaimRole, needsStart } from '../master/rules/status.ts';
-import { checkNotMoved, restoreMasterDaemons, waitUntilComplete } from '../master/start-daemons.ts';
-import { applyStop } from '../master/stop-daemons.ts';
-import { blockFenced } from '../nodes/firewall.ts';
-import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
+import { decideRole, mayClaimRole, needsStartAfterBoot } from '../master/rules/status.ts';
+import { checkStillMaster, restoreMasterDaemons, waitForMasterDaemons } from '../master/start-daemons.ts';
+import { applyMasterStopAction } from '../master/stop-daemons.ts';
+import { blockFencedNodes } from '../nodes/firewall.ts';
+import { type Deadline, limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import { describeBadSsconf, failRunState } from '../ocf/own-node.ts';
 import {
   type ActionResult,
   actionFailure,
   ExitCode,
-  failureFor,
+  failNotInstalled,
   NOT_RUNNING,
-  notInstalled,
   notRunning,
   SUCCESS,
+  toActionFailure,
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { queryQuorum } from '../pacemaker/membership.ts';
@@ -64,7 +64,7 @@ import {
 
 const QUORUM_TIMEOUT_MS = 1_500;
 
-const LUXID_LEFT_RUNNING = failureFor({
+const LUXID_LEFT_RUNNING = toActionFailure({
   code: Reason.masterUnconfirmed,
   text: 'This node has stepped down and has no quorum, but luxid still runs; the role does not count as stopped.',
   remedy: advise('Bring the other nodes back.'),
@@ -92,10 +92,10 @@ export async function examineMasterRole(
   // role on the working master, too.
   const mayBeReturningMaster = context.call.probe && state !== 'started' && mayClaimRole(role);
   if (mayBeReturningMaster) {
-    const { followWorkingMaster, publishGivenWayInProbe } = await import('../master/follow.ts');
+    const { followWorkingMaster, publishIdleAfterForkInProbe } = await import('../master/follow.ts');
     const hasGivenWay = await followWorkingMaster(context.env, role, 'claim');
     if (hasGivenWay) {
-      await publishGivenWayInProbe(context);
+      await publishIdleAfterForkInProbe(context);
       return NOT_RUNNING;
     }
   }
@@ -108,7 +108,7 @@ export async function examineMasterRole(
  */
 async function reportRole(
   context: ActionContext,
-  role: Role,
+  role: OwnMasterStatus,
   state: RunState,
 ): Promise<ActionResult | 'confirmed'> {
   const isLeftRunning = state === 'stepped-down' && (await isIsolated(context));
@@ -116,12 +116,12 @@ async function reportRole(
 
   switch (role.kind) {
     case 'not-installed':
-      return notInstalled('the master role cannot run here');
+      return failNotInstalled('the master role cannot run here');
     case 'no-cluster':
       return NOT_RUNNING;
     case 'unreadable':
     case 'name-unknown':
-      return failureFor(describeUnidentified(role, 'it is not known whether this node is master'));
+      return toActionFailure(describeUnknownIdentity(role, 'it is not known whether this node is master'));
     case 'other':
       return await monitorNonMaster(context, role, state);
     case 'stale':
@@ -134,7 +134,10 @@ async function reportRole(
       );
     case 'confirmed':
       if (state === 'stepped-down' && !isLeftRunning) return NOT_RUNNING;
-      if (state === 'none' && needsStart(role.ssconf, isDaemonActive(context.env, 'ganeti-wconfd'))) {
+      if (
+        state === 'none' &&
+        needsStartAfterBoot(role.ssconf, isDaemonActive(context.env, 'ganeti-wconfd'))
+      ) {
         return NOT_RUNNING;
       }
 
@@ -144,23 +147,26 @@ async function reportRole(
   }
 }
 
-function monitorStaleMaster({ env }: ActionContext, role: Extract<Role, { kind: 'stale' }>): ActionResult {
+function monitorStaleMaster(
+  { env }: ActionContext,
+  role: Extract<OwnMasterStatus, { kind: 'stale' }>,
+): ActionResult {
   // luxid works here, so the role runs here, even if it also runs on another node. Never return 7 (not
   // running).
   if (role.luxidWorks) {
     return actionFailure(
       Reason.masterDisputed,
-      `${masterReportText(role)} as master, but luxid works here, too; a restart of this resource stops it.`,
+      `${describeVotesForOtherMaster(role)} as master, but luxid works here, too; a restart of this resource stops it.`,
     );
   }
 
   env.log(
     'warning',
-    `GNH109 ${role.me}: ssconf here names this node as master, but ${masterReportText(role)}`,
+    `GNH109 ${role.me}: ssconf here names this node as master, but ${describeVotesForOtherMaster(role)}`,
   );
   return notRunning({
     code: Reason.masterDisputed,
-    text: `ssconf here names this node, but ${masterReportText(role)} as master; this node is not master.`,
+    text: `ssconf here names this node, but ${describeVotesForOtherMaster(role)} as master; this node is not master.`,
     remedy: advise('If the problem stays, run', 'gnt-cluster redist-conf', role.master),
   });
 }
@@ -198,7 +204,7 @@ async function isIsolated({ env }: ActionContext): Promise<boolean> {
  * this is an error and not "not running".
  */
 function failMissingCluster(): ActionResult {
-  return failureFor(
+  return toActionFailure(
     describeBadSsconf(
       `This node took the master role, but now ${GANETI_DATA_DIR} has no Ganeti cluster`,
       'it is not known whether this node is still master',
@@ -209,7 +215,7 @@ function failMissingCluster(): ActionResult {
 
 async function monitorNonMaster(
   context: ActionContext,
-  { me, ssconf }: Self,
+  { me, ssconf }: OwnNodeIdentity,
   state: RunState,
 ): Promise<ActionResult> {
   const wasMovedManually = state === 'started' && !context.call.probe;
@@ -255,18 +261,18 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
 
-  if (ganetiPresence(env) === 'not-installed') {
-    return notInstalled('the master role was not taken');
+  if (detectGanetiPresence(env) === 'not-installed') {
+    return failNotInstalled('the master role was not taken');
   }
   if (isOnRemoteNode(env)) {
-    return failureFor({
+    return toActionFailure({
       code: Reason.notCandidate,
       text: 'This is a Pacemaker Remote node; the master role was not taken.',
       remedy: advise('Run', 'gnt-ha check'),
     });
   }
 
-  const deadline = deadlineIn(env.clock, call.timeoutMs, 5_000);
+  const deadline = startDeadline(env.clock, call.timeoutMs, 5_000);
   return await withStartMarker(env, () => startBeforeDeadline(context, deadline));
 }
 
@@ -287,7 +293,7 @@ async function startBeforeDeadline(context: ActionContext, deadline: Deadline): 
   const firstResult = await attemptStart(context, deadline);
 
   const mayRetry =
-    firstResult.reason?.code === Reason.masterFailoverFailed && deadline.left() >= RETRY.needsMs;
+    firstResult.reason?.code === Reason.masterFailoverFailed && deadline.remainingMs() >= RETRY.needsMs;
   if (!mayRetry) return firstResult;
 
   await env.clock.sleep(RETRY.afterMs);
@@ -301,13 +307,14 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   const { env } = context;
   const plan = await awaitStartPlan(context, deadline);
   const { master } = plan;
-  if (!('me' in master)) return failureFor(describeUnidentified(master, 'the master role was not taken'));
+  if (!('me' in master))
+    return toActionFailure(describeUnknownIdentity(master, 'the master role was not taken'));
 
   const applied = await applyStart(context, master, plan, deadline);
   if (applied.code !== ExitCode.success) return applied;
 
   // Check that the role has not moved away meanwhile. A failover has just done that itself.
-  const checked = master.kind === 'other' ? SUCCESS : await checkNotMoved(context, master.me);
+  const checked = master.kind === 'other' ? SUCCESS : await checkStillMaster(context, master.me);
   if (checked.code !== ExitCode.success) return checked;
 
   const address = probeMasterIp(env, master.ssconf.masterIp);
@@ -322,11 +329,11 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   if (marked.kind === 'failed' && readRunState(env) === 'stepped-down') {
     return failRunState('write', marked.message);
   }
-  forgetUnchanged(env);
+  requireFullPass(env);
 
   // The remaining steps must end before Pacemaker's timeout, or this start counts as failed. The next monitor
   // does the rest.
-  const boundedContext = { ...context, env: boundedEnv(env, deadline) };
+  const boundedContext = { ...context, env: limitEnvToDeadline(env, deadline) };
   const cluster = await runNewMasterPass(boundedContext, deadline.cap(10_000));
   await startMaintenanceDaemon(boundedContext);
   await clearMovedAttribute(boundedContext, cluster?.answer);
@@ -341,7 +348,7 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
  */
 async function recheckLuxid(context: ActionContext, me: string, deadline: Deadline): Promise<ActionResult> {
   const { env } = context;
-  if (isDaemonActive(env, 'ganeti-luxid') || deadline.left() < MIN_RESTART_MS) return SUCCESS;
+  if (isDaemonActive(env, 'ganeti-luxid') || deadline.remainingMs() < MIN_RESTART_MS) return SUCCESS;
 
   const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined || ssconf.masterNode !== me) return SUCCESS;
@@ -363,8 +370,8 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
     const nowMs = env.clock.monotonic();
     const limits: WaitLimits = {
       confirmation: nowMs + deadline.cap(WAIT_TIMEOUT_MS),
-      manualFailover: nowMs + Math.min(remainingManualFailoverMs(env), deadline.left() / 3),
-      preconditions: nowMs + Math.min(WAIT_TIMEOUT_MS, deadline.left() / 3) - POLL_MS,
+      manualFailover: nowMs + Math.min(remainingManualFailoverMs(env), deadline.remainingMs() / 3),
+      preconditions: nowMs + Math.min(WAIT_TIMEOUT_MS, deadline.remainingMs() / 3) - POLL_MS,
       ...runningLimits,
     };
     const plan = await observeAndDecide(context, (facts) => decideStart(facts, limits));
@@ -381,13 +388,13 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
       if (master.kind === 'other') {
         recordManualFailover(env);
       } else {
-        await waitUntilComplete(context, master.ssconf, deadline, WAIT_TIMEOUT_MS);
+        await waitForMasterDaemons(context, master.ssconf, deadline, WAIT_TIMEOUT_MS);
       }
       runningLimits = {};
       continue;
     }
 
-    if (master.kind === 'other') forgetManualFailover(env);
+    if (master.kind === 'other') deleteManualFailoverRecord(env);
     if (wait === undefined) return plan;
 
     if (wait.text !== undefined) env.log('info', wait.text);
@@ -399,28 +406,28 @@ async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promi
 /** Carries out the actions of a start plan in order, up to the first failure. */
 async function applyStart(
   context: ActionContext,
-  { me, ssconf }: Self,
-  { warning, refusal, actions, situation }: AllowedSteps,
+  { me, ssconf }: OwnNodeIdentity,
+  { warning, refusal, actions, situation }: AllowedStartSteps,
   deadline: Deadline,
 ): Promise<ActionResult> {
   const { env } = context;
   if (warning !== undefined) env.log('warning', warning);
-  if (refusal !== undefined) return failureFor(refusal);
+  if (refusal !== undefined) return toActionFailure(refusal);
 
   for (const action of actions) {
     let result = SUCCESS;
     switch (action.do) {
       case 'block-traffic':
-        await blockFenced(
+        await blockFencedNodes(
           { env, situation, ssconf, eventLog: openEventLog(env, 'master-start') },
           action.cluster.states,
         );
         break;
       case 'stop-master-daemons':
-        await applyStop(context, situation, action, deadline.cap(LEFTOVER_BUDGET_MS));
+        await applyMasterStopAction(context, situation, action, deadline.cap(LEFTOVER_BUDGET_MS));
         break;
       case 'claim-votes':
-        result = await claimVotes(env, { ...action, me, ssconf, situation });
+        result = await claimVotesOfOutdatedNodes(env, { ...action, me, ssconf, situation });
         break;
       case 'skip-vote':
         await persistNoVotingOrWarn(context, action.because);

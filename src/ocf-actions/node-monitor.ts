@@ -1,43 +1,43 @@
 // The monitor of `ganeti-node`. It runs often, so it loads other modules only when needed.
 
-import { unresolvedProblems } from '../cluster/changes.ts';
+import { readProblemsOfIdlePass } from '../cluster/changes.ts';
 import type { DaemonProblems } from '../cluster/own-daemons.ts';
 import { isFullMode } from '../cluster/rules/pass-settings.ts';
-import { ganetiPresence, readSelf } from '../cluster/self.ts';
-import { KNOWN_OFFLINE } from '../env/paths.ts';
+import { detectGanetiPresence, readOwnNodeInfo } from '../cluster/self.ts';
+import { KNOWN_OFFLINE_FILE } from '../env/paths.ts';
 import { isDaemonActive } from '../ganeti/daemons.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
-import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
+import { type Deadline, limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { describeBadSsconf, describeNoCluster, failRunState } from '../ocf/own-node.ts';
 import {
   type ActionResult,
   actionFailure,
   ExitCode,
+  failNotInstalled,
   NOT_RUNNING,
-  notInstalled,
   SUCCESS,
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { listAllSimulations } from '../ocf/simulation.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
+import { findHostFault, type HostFault } from '../state/host-faults.ts';
 import { readRepairState } from '../state/repair-state.ts';
 import { checkRunStateReadable, isMasterIpMissing, isNodeStarted } from '../state/run-state.ts';
-import { findSickness, type Sickness } from '../state/sickness.ts';
 
 type OwnDaemons = DaemonProblems & { readonly me?: string };
 
 /** Checks the daemons of this node in full mode. Does nothing in partial mode. */
 async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Promise<OwnDaemons> {
   const { env } = context;
-  const self = isFullMode(readClusterTags(env.files), 'node') ? await readSelf(context) : undefined;
+  const self = isFullMode(readClusterTags(env.files), 'node') ? await readOwnNodeInfo(context) : undefined;
   if (self?.address === undefined) return { optional: [] };
 
   const { ssconf, me, address } = self;
-  const { checkDaemons, findOptionalProblems } = await import('../cluster/own-daemons.ts');
+  const { checkEssentialDaemons, findOptionalDaemonProblems } = await import('../cluster/own-daemons.ts');
   const [essential, optional] = await Promise.all([
-    checkDaemons(env, address, deadline),
-    findOptionalProblems(env, ssconf, me, address),
+    checkEssentialDaemons(env, address, deadline),
+    findOptionalDaemonProblems(env, ssconf, me, address),
   ]);
 
   return { ...essential, me, optional: [...essential.optional, ...optional] };
@@ -53,7 +53,7 @@ const MARGIN_MS = 4_000;
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
-  const deadline = deadlineIn(env.clock, call.timeoutMs, MARGIN_MS);
+  const deadline = startDeadline(env.clock, call.timeoutMs, MARGIN_MS);
 
   const readable = checkRunStateReadable(env);
   if (readable.kind === 'failed') return failRunState('read', readable.message);
@@ -66,9 +66,9 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   // new ssconf nor the order to stop its luxid.
   const ssconfProblems = findSsconfProblems(context);
   const isNodedWorking = isDaemonActive(env, 'ganeti-noded');
-  const sickness = findSickness(env);
+  const sickness = findHostFault(env);
   const isHealthy = ssconfProblems.length === 0 && isNodedWorking && !sickness && !isMasterIpMissing(env);
-  const unresolved = isHealthy ? unresolvedProblems(env) : undefined;
+  const unresolved = isHealthy ? readProblemsOfIdlePass(env) : undefined;
 
   // The checks run in parallel. If a slow pass used up their time, healthy daemons would seem to hang.
   const [passProblems, daemons] = await Promise.all([
@@ -109,12 +109,12 @@ async function watchDrbdIfLoaded({ env }: ActionContext, deadline: Deadline): Pr
   if (env.files.read('/proc/drbd').kind !== 'ok') return;
 
   const { watchDrbd } = await import('../drbd/monitor.ts');
-  await watchDrbd(boundedEnv(env, deadline));
+  await watchDrbd(limitEnvToDeadline(env, deadline));
 }
 
 async function runMonitorPass(
   context: ActionContext,
-  sickness: Sickness | undefined,
+  sickness: HostFault | undefined,
 ): Promise<readonly Problem[]> {
   const { runNodePass } = await import('./node-pass.ts');
   return await runNodePass(context, { trigger: 'monitor', notifiedFenced: [], passWaitMs: 0, sickness });
@@ -122,14 +122,14 @@ async function runMonitorPass(
 
 async function answerNotStarted(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
-  if (ganetiPresence(env) === 'not-installed') {
-    return notInstalled('the role cannot run here');
+  if (detectGanetiPresence(env) === 'not-installed') {
+    return failNotInstalled('the role cannot run here');
   }
 
-  const mayHaveGivenWay = env.files.stat(KNOWN_OFFLINE).kind === 'file';
+  const mayHaveGivenWay = env.files.stat(KNOWN_OFFLINE_FILE).kind === 'file';
   if (mayHaveGivenWay) {
-    const { publishGivenWayInProbe } = await import('../master/follow.ts');
-    await publishGivenWayInProbe(context);
+    const { publishIdleAfterForkInProbe } = await import('../master/follow.ts');
+    await publishIdleAfterForkInProbe(context);
   }
   return NOT_RUNNING;
 }

@@ -1,56 +1,60 @@
 // The pass of `ganeti-node` on every node. On the master it includes the pass over all nodes.
 
-import { forgetUnchanged, readChangeMarks, rememberUnchanged } from '../cluster/changes.ts';
+import { readClusterFingerprints, recordIdlePass, requireFullPass } from '../cluster/changes.ts';
 import { observeForAgent } from '../cluster/observe.ts';
-import { findUnwritable, readHandoverMark, readSickMark } from '../cluster/rules/marks.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { requiredEvidence } from '../cluster/rules/pass-settings.ts';
-import { findFencingOff } from '../cluster/rules/protection.ts';
-import { type ClusterSnapshot, findNodeState, nodesWithState } from '../cluster/rules/snapshot.ts';
-import { successorsOf } from '../cluster/rules/successors.ts';
+import { readRequiredEvidence } from '../cluster/rules/pass-settings.ts';
+import { findFencingModeMismatch } from '../cluster/rules/protection.ts';
+import {
+  findUnwritableDirectory,
+  readHandoverMark,
+  readSickMark,
+} from '../cluster/rules/sickness-attributes.ts';
+import { type ClusterSnapshot, findNodeState, findNodesWithState } from '../cluster/rules/snapshot.ts';
+import { findMasterSuccessors } from '../cluster/rules/successors.ts';
 import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
 import { isConnected } from '../drbd/rules/device.ts';
 import type { Env } from '../env/env.ts';
-import { messageOf, stackOf } from '../env/format.ts';
+import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import {
-  KNOWN_OFFLINE,
-  MASTER_IP_MISSING,
-  MASTER_STARTED,
-  MASTER_STEPPED_DOWN,
-  MASTER_TAKEN,
+  KNOWN_OFFLINE_FILE,
+  MASTER_IP_MISSING_FILE,
+  MASTER_STARTED_FILE,
+  MASTER_STEPPED_DOWN_FILE,
+  MASTER_TAKEOVER_FILE,
 } from '../env/paths.ts';
-import { limitWaitFor } from '../env/process.ts';
+import { withShortUdpTimeoutFor } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf, type SsconfResult } from '../ganeti/ssconf.ts';
-import { keepDefaultsBlock } from '../master/defaults.ts';
-import { followWorkingMaster, publishGivenWay } from '../master/follow.ts';
-import { endNoVoting, keepNoVoting, mayControlMasterDaemons } from '../master/no-voting.ts';
+import { ensureDefaultsBlock } from '../master/defaults.ts';
+import { followWorkingMaster, publishIdleAfterFork } from '../master/follow.ts';
+import { endNoVoting, mayControlMasterDaemons, reconcileNoVoting } from '../master/no-voting.ts';
 import { observeAndDecide } from '../master/observe.ts';
-import type { Self } from '../master/rules/role.ts';
-import { decidePassRole, type PassRole, type PassRolePlan } from '../master/rules/stop.ts';
-import { applyStop } from '../master/stop-daemons.ts';
+import type { OwnNodeIdentity } from '../master/rules/role.ts';
+import { decideRoleInNodePass, type LeftoverCleanupPlan, type RoleInNodePass } from '../master/rules/stop.ts';
+import { applyMasterStopAction } from '../master/stop-daemons.ts';
 import { watchMissingNodes } from '../nodes/missing.ts';
-import { type PassReport, runMasterPass } from '../nodes/pass.ts';
+import { type NodePassReport, runMasterPass } from '../nodes/pass.ts';
 import {
+  checkLocalNodeOffline,
   checkMasterFencing,
-  checkNextMaster,
+  checkMasterHasSuccessor,
   checkNotifyEnabled,
   checkOwnConfd,
-  checkOwnOffline,
 } from '../nodes/report.ts';
-import { boundedEnv, type Deadline, deadlineIn } from '../ocf/deadline.ts';
+import { type Deadline, limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { CANDIDATE_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { queryPlacement } from '../pacemaker/cib.ts';
-import { type ClusterAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
-import { readCycledBoots } from '../pacemaker/power-cycles.ts';
+import { type ClusterStateAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
+import { readBootIdsBeforePowerCycle } from '../pacemaker/power-cycles.ts';
 import { setNodeAttribute } from '../permissions/records.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import { isOldConfigurationAccepted, isRoleStarting, readRunState } from '../state/run-state.ts';
-import type { Sickness } from '../state/sickness.ts';
+import type { HostFault } from '../state/host-faults.ts';
+import { isMasterRoleStarting, isOldConfigurationAccepted, readRunState } from '../state/run-state.ts';
 import { stopMasterWithoutQuorum } from './master-stop.ts';
 
 interface PassOptions {
@@ -61,13 +65,13 @@ interface PassOptions {
   /** When the pass must end. Default: shortly before the timeout of this call. */
   readonly deadline?: Deadline;
   /** The local fault that keeps this node from working as master. Only a monitor checks for one. */
-  readonly sickness?: Sickness | undefined;
+  readonly sickness?: HostFault | undefined;
 }
 
 /** What every step of the pass knows. */
-type NodePass = ActionContext & Self & PassOptions;
+type NodePass = ActionContext & OwnNodeIdentity & PassOptions;
 
-type PartReport = Pick<PassReport, 'reasons' | 'needsRecheck'>;
+type PartReport = Pick<NodePassReport, 'reasons' | 'needsRecheck'>;
 
 /**
  * Checks this node and the cluster, and on the master reacts to failed nodes. Returns the problems, most
@@ -76,20 +80,20 @@ type PartReport = Pick<PassReport, 'reasons' | 'needsRecheck'>;
  */
 export async function runNodePass(context: ActionContext, options: PassOptions): Promise<readonly Problem[]> {
   const { env, call } = context;
-  const deadline = options.deadline ?? deadlineIn(env.clock, call.timeoutMs);
-  const passWaitMs = Math.min(options.passWaitMs, deadline.left() / 2);
+  const deadline = options.deadline ?? startDeadline(env.clock, call.timeoutMs);
+  const passWaitMs = Math.min(options.passWaitMs, deadline.remainingMs() / 2);
 
   try {
-    const boundedContext = { ...context, env: boundedEnv(env, deadline) };
+    const boundedContext = { ...context, env: limitEnvToDeadline(env, deadline) };
     const reasons = await runBoundedPass(boundedContext, { ...options, passWaitMs });
-    if (deadline.left() > 0) return reasons;
+    if (deadline.remainingMs() > 0) return reasons;
 
-    forgetUnchanged(env);
+    requireFullPass(env);
     return [describeTimeout(call.timeoutMs), ...reasons];
   } catch (error) {
-    env.log('error', `GNH011 internal error in the pass of ${options.trigger}: ${stackOf(error)}`);
-    forgetUnchanged(env);
-    const text = `Internal error while checking the cluster (${messageOf(error)}); this node makes no decisions.`;
+    env.log('error', `GNH011 internal error in the pass of ${options.trigger}: ${errorStackOf(error)}`);
+    requireFullPass(env);
+    const text = `Internal error while checking the cluster (${errorMessageOf(error)}); this node makes no decisions.`;
     return [{ code: Reason.internalError, text }];
   }
 }
@@ -116,7 +120,7 @@ async function runBoundedPass(
   options: PassOptions,
 ): Promise<readonly Problem[]> {
   const { call } = boundedContext;
-  const changeMarks = readChangeMarks(boundedContext.env, options.trigger);
+  const changeMarks = readClusterFingerprints(boundedContext.env, options.trigger);
   const read = readSsconf(boundedContext.env.files);
   if (read.kind !== 'ok') return [describeUnusableSsconf(read)];
 
@@ -126,7 +130,7 @@ async function runBoundedPass(
     .map((name) => resolveName(name, ssconf.nodeList))
     .filter((node) => node !== undefined);
   const fencedIps = notified.map((node) => ssconf.primaryIps.get(node)).filter((ip) => ip !== undefined);
-  const env = limitWaitFor(boundedContext.env, fencedIps);
+  const env = withShortUdpTimeoutFor(boundedContext.env, fencedIps);
 
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: Reason.ownNameUnknown, text: me.text }];
@@ -140,18 +144,18 @@ async function runBoundedPass(
   }
 
   const [report] = await Promise.all([runFullPass(pass), disconnecting]);
-  const { reasons, needsRecheck, view: cluster } = report;
-  await publishGivenWay(env, pass, cluster && findNode(cluster, me.value).pacemaker);
+  const { reasons, needsRecheck, cluster: cluster } = report;
+  await publishIdleAfterFork(env, pass, cluster && findNode(cluster, me.value).pacemaker);
 
   // A notification names only one of two nodes that were fenced together.
   if (notified.length > 0 && cluster !== undefined) {
-    await disconnectMirrors(env, ssconf, [...nodesWithState(cluster, 'fenced')]);
+    await disconnectMirrors(env, ssconf, [...findNodesWithState(cluster, 'fenced')]);
   }
 
   if (needsRecheck) {
-    forgetUnchanged(env);
+    requireFullPass(env);
   } else {
-    rememberUnchanged(env, changeMarks, reasons);
+    recordIdlePass(env, changeMarks, reasons);
   }
   return reasons;
 }
@@ -162,13 +166,13 @@ async function runBoundedPass(
  */
 async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
   const { env, me, ssconf, trigger } = pass;
-  if (trigger === 'notify' || readRunState(env) === 'started' || isRoleStarting(env)) {
+  if (trigger === 'notify' || readRunState(env) === 'started' || isMasterRoleStarting(env)) {
     return pass;
   }
 
   const isJoining = trigger === 'start';
   const mayBeOutdated =
-    isJoining || ssconf.masterNode === me || env.files.stat(KNOWN_OFFLINE).kind === 'file';
+    isJoining || ssconf.masterNode === me || env.files.stat(KNOWN_OFFLINE_FILE).kind === 'file';
   if (!mayBeOutdated) {
     return pass;
   }
@@ -180,7 +184,7 @@ async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
 /** Publishes whether this node is sick, and advances a handover of the master role if one is due or open. */
 async function handleSickness(
   pass: NodePass,
-  status: PassRole,
+  status: RoleInNodePass,
   cluster?: ClusterSnapshot,
 ): Promise<PartReport> {
   const { env, me, trigger, sickness } = pass;
@@ -193,25 +197,25 @@ async function handleSickness(
   const hasWork = sickness !== undefined || isMarkedSick || hasOpenOffer;
   if (!hasWork || trigger !== 'monitor') return { reasons: [], needsRecheck: hasWork };
 
-  const { followSickness } = await import('../maintenance/sick-master.ts');
-  const problem = await followSickness(env, cluster, { me, isMaster, sickness });
+  const { publishSicknessAndHandOver } = await import('../maintenance/sick-master.ts');
+  const problem = await publishSicknessAndHandOver(env, cluster, { me, isMaster, sickness });
   return { reasons: problem === undefined ? [] : [problem], needsRecheck: true };
 }
 
 /** Runs the pass that fits the role of this node, and checks the node itself. */
-async function runFullPass(pass: NodePass): Promise<PassReport> {
+async function runFullPass(pass: NodePass): Promise<NodePassReport> {
   const { ssconf, me } = pass;
   const role = await reconcileRole(pass);
   const status = role.master;
   const outcome = await runPassForRole(pass, role);
-  const cluster = outcome.view;
+  const cluster = outcome.cluster;
 
   // A node that cannot store Ganeti's updates has outdated tags, and must not fence or judge fencing by them.
   const clusterForFencing = pass.sickness?.part === '/var/lib' ? undefined : cluster;
   const missing = await handleMissingNodes(pass, status, clusterForFencing);
 
   // Tell Pacemaker whether it may place the master role here.
-  const offline = status.kind === 'master' ? [] : await checkOwnOffline(pass);
+  const offline = status.kind === 'master' ? [] : await checkLocalNodeOffline(pass);
   const isCandidate = isUsableCandidate(pass, status, offline);
   const mayHoldRole = me === ssconf.masterNode || (await mayTakeRole(pass, cluster));
   const isEligible = isCandidate && mayHoldRole && pass.simulations.active('not-candidate') === undefined;
@@ -232,7 +236,11 @@ async function runFullPass(pass: NodePass): Promise<PassReport> {
     ...missing.reasons,
     ...offline,
     // Warn before any node fails: without fencing, none is marked offline unless `evidence:lost` is set.
-    ...findFencingOff(clusterForFencing?.answer, requiredEvidence(ssconf.clusterTags), ssconf.clusterTags),
+    ...findFencingModeMismatch(
+      clusterForFencing?.answer,
+      readRequiredEvidence(ssconf.clusterTags),
+      ssconf.clusterTags,
+    ),
     ...confdProblems,
     ...notifyProblems,
   ];
@@ -241,18 +249,18 @@ async function runFullPass(pass: NodePass): Promise<PassReport> {
   const mayChangeUnnoticed =
     offline.length > 0 || confdProblems.length > 0 || hasRemoteNodes(cluster?.answer);
   const needsRecheck = mayChangeUnnoticed || [outcome, missing, sick].some((part) => part.needsRecheck);
-  return { reasons, needsRecheck, view: cluster };
+  return { reasons, needsRecheck, cluster: cluster };
 }
 
 /**
  * Whether this node is a master candidate whose configuration is current, or accepted by an administrator.
  * Scenario: `an-administrator-keeps-the-other-side-of-a-fork`.
  *
- * @param offline The result of `checkOwnOffline`.
+ * @param offline The result of `checkLocalNodeOffline`.
  */
 function isUsableCandidate(
   { env, me, ssconf }: NodePass,
-  status: PassRole,
+  status: RoleInNodePass,
   offline: readonly Problem[],
 ): boolean {
   const isOutdated = status.kind === 'stale' || offline.length > 0;
@@ -267,11 +275,12 @@ function isUsableCandidate(
 async function mayTakeRole({ env, me, ssconf }: NodePass, cluster?: ClusterSnapshot): Promise<boolean> {
   if (!mayControlMasterDaemons(ssconf, cluster, [ssconf.masterNode])) return false;
 
-  const isUnwritable = cluster !== undefined && findUnwritable(findNode(cluster, me).pacemaker) !== undefined;
+  const isUnwritable =
+    cluster !== undefined && findUnwritableDirectory(findNode(cluster, me).pacemaker) !== undefined;
   if (!isUnwritable) return true;
 
   const placement = await queryPlacement(env, PLACEMENT_TIMEOUT_MS);
-  const successors = successorsOf(ssconf, cluster, placement);
+  const successors = findMasterSuccessors(ssconf, cluster, placement);
   return successors === undefined || successors.able.length === 0;
 }
 
@@ -289,13 +298,13 @@ const PRE_NOTIFY_MS = 3_000;
  * Scenario: `a-fencing-of-the-master-ends-the-wait-of-drbd`.
  */
 export async function disconnectFencedMaster(context: ActionContext): Promise<void> {
-  const env = boundedEnv(context.env, deadlineIn(context.env.clock, PRE_NOTIFY_MS, 0));
+  const env = limitEnvToDeadline(context.env, startDeadline(context.env.clock, PRE_NOTIFY_MS, 0));
   const ssconf = readSsconf(env.files).value;
   const { readDevices } = await import('../drbd/devices.ts');
   if (ssconf === undefined || readDevices(env)?.some(isConnected) !== true) return;
 
   const cluster = await observeForAgent({ ...context, env }, ssconf);
-  await disconnectMirrors(env, ssconf, [...nodesWithState(cluster, 'fenced')]);
+  await disconnectMirrors(env, ssconf, [...findNodesWithState(cluster, 'fenced')]);
 }
 
 /** Disconnects the local DRBD mirrors to the given Ganeti nodes, except in observe mode. */
@@ -303,8 +312,8 @@ async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly stri
   if (fenced.length === 0 || isForbiddenByMode(ssconf.clusterTags, 'control-drbd')) return;
 
   const addresses = fenced.map((node) => ssconf.secondaryIps.get(node)).filter((ip) => ip !== undefined);
-  const { disconnectFenced } = await import('../drbd/devices.ts');
-  await disconnectFenced(env, addresses);
+  const { disconnectFencedPeers } = await import('../drbd/devices.ts');
+  await disconnectFencedPeers(env, addresses);
 }
 
 /**
@@ -313,7 +322,7 @@ async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly stri
  */
 async function handleMissingNodes(
   pass: NodePass,
-  status: PassRole,
+  status: RoleInNodePass,
   cluster?: ClusterSnapshot,
 ): Promise<PartReport> {
   const { env, ssconf, trigger } = pass;
@@ -321,8 +330,8 @@ async function handleMissingNodes(
 
   const masterState = findNodeState(cluster, ssconf.masterNode);
   if (isForbiddenByMode(ssconf.clusterTags, 'fence') && masterState === 'lost') {
-    const { noteLostMaster } = await import('../report/failure-task.ts');
-    await noteLostMaster(env, pass, cluster);
+    const { recordLostMaster } = await import('../report/failure-task.ts');
+    await recordLostMaster(env, pass, cluster);
   }
 
   // Fencing is left to the monitor, except in a start without a master: the role comes next and needs the
@@ -330,14 +339,14 @@ async function handleMissingNodes(
   const mayWaitForFencing = trigger === 'monitor' || (trigger === 'start' && masterState !== 'member');
   if (!mayWaitForFencing) {
     const isAnyNodeMissing = cluster.states.some(({ state }) => state !== 'member');
-    return { reasons: [], needsRecheck: isAnyNodeMissing || readCycledBoots(env).size > 0 };
+    return { reasons: [], needsRecheck: isAnyNodeMissing || readBootIdsBeforePowerCycle(env).size > 0 };
   }
 
   const observe = (): Promise<ClusterSnapshot> => observeForAgent(pass, ssconf);
   return await watchMissingNodes({ ...pass, observe }, cluster);
 }
 
-async function runPassForRole(pass: NodePass, role: PassRolePlan): Promise<PassReport> {
+async function runPassForRole(pass: NodePass, role: LeftoverCleanupPlan): Promise<NodePassReport> {
   const { ssconf, trigger, notifiedFenced, passWaitMs } = pass;
   const observe = (): Promise<ClusterSnapshot> => observeForAgent(pass, ssconf, notifiedFenced);
   if (role.master.kind !== 'master') return await runNonMasterPass(pass, role, await observe());
@@ -353,12 +362,12 @@ async function runPassForRole(pass: NodePass, role: PassRolePlan): Promise<PassR
  */
 async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
   await publishCandidateAttribute(pass, false, undefined);
-  await publishGivenWay(pass.env, pass, undefined);
-  return await checkOwnOffline(pass);
+  await publishIdleAfterFork(pass.env, pass, undefined);
+  return await checkLocalNodeOffline(pass);
 }
 
 /** Returns the problem of a stale master, unless its offline flag already explains the stale ssconf. */
-function describeStaleMaster(status: PassRole, offline: readonly Problem[]): readonly Problem[] {
+function describeStaleMaster(status: RoleInNodePass, offline: readonly Problem[]): readonly Problem[] {
   if (status.kind !== 'stale') return [];
 
   // A fenced old master is offline when it rejoins, and `redist-conf` would not reach it.
@@ -372,12 +381,12 @@ function describeStaleMaster(status: PassRole, offline: readonly Problem[]): rea
  */
 async function updateNoVoting(
   { env, ssconf }: NodePass,
-  status: PassRole,
+  status: RoleInNodePass,
   cluster?: ClusterSnapshot,
 ): Promise<readonly Problem[]> {
   if (status.kind === 'master') {
-    const defaultsProblems = keepDefaultsBlock(env);
-    const votingProblems = await keepNoVoting(env, ssconf, cluster);
+    const defaultsProblems = ensureDefaultsBlock(env);
+    const votingProblems = await reconcileNoVoting(env, ssconf, cluster);
     return [...defaultsProblems, ...votingProblems];
   }
 
@@ -389,23 +398,24 @@ async function updateNoVoting(
  * Finds the role of this node. If it is not master, deletes outdated records of that role and stops
  * leftovers.
  */
-async function reconcileRole(pass: NodePass): Promise<PassRolePlan> {
+async function reconcileRole(pass: NodePass): Promise<LeftoverCleanupPlan> {
   const { files } = pass.env;
 
   // Delete the records before asking other nodes, because a failover to this node could write new ones
   // meanwhile.
   if (pass.ssconf.masterNode !== pass.me) {
-    for (const file of [MASTER_STEPPED_DOWN, MASTER_IP_MISSING, MASTER_TAKEN]) files.remove(file);
+    for (const file of [MASTER_STEPPED_DOWN_FILE, MASTER_IP_MISSING_FILE, MASTER_TAKEOVER_FILE])
+      files.remove(file);
   }
 
-  const plan = await observeAndDecide(pass, (facts) => decidePassRole(facts, pass));
+  const plan = await observeAndDecide(pass, (facts) => decideRoleInNodePass(facts, pass));
 
   // The role may have moved while this node was isolated or frozen. Removing the record of its start makes
   // the next monitor of the master role ask the other nodes too.
   const hasRoleMoved = plan.master.kind === 'stale' && plan.master.contradiction !== undefined;
-  if (hasRoleMoved) files.remove(MASTER_STARTED);
+  if (hasRoleMoved) files.remove(MASTER_STARTED_FILE);
 
-  for (const action of plan.actions) await applyStop(pass, plan.situation, action);
+  for (const action of plan.actions) await applyMasterStopAction(pass, plan.situation, action);
   return plan;
 }
 
@@ -415,23 +425,23 @@ async function reconcileRole(pass: NodePass): Promise<PassRolePlan> {
  */
 async function runNonMasterPass(
   pass: NodePass,
-  role: PassRolePlan,
+  role: LeftoverCleanupPlan,
   cluster: ClusterSnapshot,
-): Promise<PassReport> {
+): Promise<NodePassReport> {
   const { env, ssconf } = pass;
 
   // After a step-down, Pacemaker regards the master role as stopped, so it would not react to a loss of
   // quorum until it stops the node role, perhaps minutes later.
-  const hasSteppedDown = role.master.kind === 'switchover' && !isRoleStarting(env);
+  const hasSteppedDown = role.master.kind === 'switchover' && !isMasterRoleStarting(env);
   const hasLostQuorum = cluster.answer.kind === 'ok' && !cluster.answer.value.quorum;
   if (hasSteppedDown && hasLostQuorum) await stopMasterWithoutQuorum(pass);
 
   const fencingProblems = checkMasterFencing(ssconf, cluster);
-  const successorProblems = await checkNextMaster(env, ssconf, cluster);
+  const successorProblems = await checkMasterHasSuccessor(env, ssconf, cluster);
   const reasons = [...fencingProblems, ...successorProblems];
 
   const isMasterLost = findNodeState(cluster, ssconf.masterNode) === 'lost';
-  return { reasons, needsRecheck: isMasterLost || reasons.length > 0 || role.needsRecheck, view: cluster };
+  return { reasons, needsRecheck: isMasterLost || reasons.length > 0 || role.needsRecheck, cluster: cluster };
 }
 
 /**
@@ -441,7 +451,7 @@ async function runNonMasterPass(
 async function publishCandidateAttribute(
   { env, call }: ActionContext,
   isCandidate: boolean,
-  answer: ClusterAnswer | undefined,
+  answer: ClusterStateAnswer | undefined,
 ): Promise<void> {
   const wanted = isCandidate && !isOnRemoteNode(env) ? 'true' : 'false';
   const nodes = answer?.kind === 'ok' ? answer.value.nodes : [];

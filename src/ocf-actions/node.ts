@@ -1,17 +1,17 @@
 // The actions start, stop, notify and validate-all of `ganeti-node`.
 
-import { forgetUnchanged } from '../cluster/changes.ts';
+import { requireFullPass } from '../cluster/changes.ts';
 import { isFullMode } from '../cluster/rules/pass-settings.ts';
-import { ganetiPresence, readSelf } from '../cluster/self.ts';
+import { detectGanetiPresence, readOwnNodeInfo } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
-import { EVENT_LOG_FILE, GANETI_RUN_DIR, NODE_STARTED } from '../env/paths.ts';
+import { EVENT_LOG_FILE, GANETI_RUN_DIR, NODE_STARTED_FILE } from '../env/paths.ts';
 import { VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { isSameNode } from '../ganeti/names.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
-import { fencedByNotification, readNotification } from '../ocf/call.ts';
-import { deadlineIn } from '../ocf/deadline.ts';
+import { listNotifiedFencings, readNotification } from '../ocf/call.ts';
+import { startDeadline } from '../ocf/deadline.ts';
 import { describeNoCluster, failRunState } from '../ocf/own-node.ts';
-import { type ActionResult, actionFailure, ExitCode, notInstalled, SUCCESS } from '../ocf/result.ts';
+import { type ActionResult, actionFailure, ExitCode, failNotInstalled, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
@@ -23,13 +23,13 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
-  if (ganetiPresence(env) === 'not-installed') {
-    return notInstalled('the role was not started');
+  if (detectGanetiPresence(env) === 'not-installed') {
+    return failNotInstalled('the role was not started');
   }
 
-  const deadline = deadlineIn(env.clock, call.timeoutMs);
+  const deadline = startDeadline(env.clock, call.timeoutMs);
   if (isFullMode(readClusterTags(env.files), 'node')) {
-    const self = await readSelf(context);
+    const self = await readOwnNodeInfo(context);
     const { restartBrokenDaemons } = await import('../cluster/own-daemons.ts');
     const failed = await restartBrokenDaemons(env, self?.address, deadline);
     if (failed !== undefined) return failed;
@@ -39,7 +39,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   if (marked.kind === 'failed') return failRunState('write', marked.message);
   removeTemporaryFiles(env);
 
-  forgetUnchanged(env);
+  requireFullPass(env);
   const { runNodePass } = await import('./node-pass.ts');
   await runNodePass(context, { trigger: 'start', notifiedFenced: [], passWaitMs: 0, deadline });
   return SUCCESS;
@@ -47,7 +47,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
 
 /** Deletes temporary files (`NAME.PID.new`) of processes that were killed while writing them. */
 function removeTemporaryFiles({ files, host }: Env): void {
-  for (const file of [NODE_STARTED, EVENT_LOG_FILE]) {
+  for (const file of [NODE_STARTED_FILE, EVENT_LOG_FILE]) {
     const folder = file.slice(0, file.lastIndexOf('/'));
 
     for (const name of files.list(folder)) {
@@ -79,7 +79,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 
   if (!isNodeStarted(env)) return SUCCESS;
 
-  forgetUnchanged(env);
+  requireFullPass(env);
   const removed = markNodeStopped(env);
   if (removed.kind === 'failed') noteUnrecordedStop(env, removed.message);
   return SUCCESS;
@@ -116,8 +116,8 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
     return SUCCESS;
   }
 
-  forgetUnchanged(env);
-  const notifiedFenced = fencedByNotification(notification);
+  requireFullPass(env);
+  const notifiedFenced = listNotifiedFencings(notification);
   const { runNodePass } = await import('./node-pass.ts');
   const problems = await runNodePass(context, {
     trigger: 'notify',
@@ -138,8 +138,8 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
 export async function validateAll({ env, call }: ActionContext): Promise<ActionResult> {
   if (call.checkLevel < 10) return SUCCESS;
 
-  const presence = ganetiPresence(env);
+  const presence = detectGanetiPresence(env);
   if (presence === 'cluster') return SUCCESS;
-  if (presence === 'not-installed') return notInstalled('the role cannot run here');
+  if (presence === 'not-installed') return failNotInstalled('the role cannot run here');
   return { code: ExitCode.args, reason: describeNoCluster('the role cannot run here') };
 }

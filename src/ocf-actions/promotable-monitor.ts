@@ -1,7 +1,7 @@
 // The monitor of `ganeti-master-promotable`. It runs often, so it loads other modules only when needed.
 
 import { identifyMaster } from '../cluster/self.ts';
-import { QUEUE_DRAINED, SWITCHOVER_BEGUN } from '../env/paths.ts';
+import { QUEUE_DRAINED_FILE, SWITCHOVER_BEGUN_FILE } from '../env/paths.ts';
 import { publishPromotedScore, updatePromotionScore } from '../master/score.ts';
 import { type ActionResult, ExitCode } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
@@ -45,11 +45,11 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
 
 async function answerUnpromoted(context: ActionContext, hasOtherMaster: boolean): Promise<ActionResult> {
   if (hasDrainRecord(context)) {
-    const { endDrain } = await import('../master/queue-drain.ts');
-    await endDrain(context, hasOtherMaster);
+    const { endDrainAfterSwitchover } = await import('../master/queue-drain.ts');
+    await endDrainAfterSwitchover(context, hasOtherMaster);
   }
 
-  if (context.env.files.stat(SWITCHOVER_BEGUN).kind === 'file') {
+  if (context.env.files.stat(SWITCHOVER_BEGUN_FILE).kind === 'file') {
     const { undrainIfOverdue } = await import('../master/planned-move.ts');
     await undrainIfOverdue(context);
   }
@@ -115,5 +115,5 @@ async function undrainThenAnswer(context: ActionContext, found: ActionResult): P
 }
 
 function hasDrainRecord({ env }: ActionContext): boolean {
-  return env.files.stat(QUEUE_DRAINED).kind === 'file';
+  return env.files.stat(QUEUE_DRAINED_FILE).kind === 'file';
 }

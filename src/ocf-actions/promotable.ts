@@ -1,16 +1,16 @@
 // The actions start, stop, promote and demote of `ganeti-master-promotable`.
 
-import { ganetiPresence, identifyMaster } from '../cluster/self.ts';
-import { stackOf } from '../env/format.ts';
-import { DRAIN_FLAG } from '../ganeti/jobs.ts';
+import { detectGanetiPresence, identifyMaster } from '../cluster/self.ts';
+import { errorStackOf } from '../env/format.ts';
+import { DRAIN_FLAG_FILE } from '../ganeti/jobs.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import { observeAndDecide } from '../master/observe.ts';
 import {
-  afterFailedPromote,
+  deleteSwitchoverRecord,
   drainAndAwaitJobs,
-  forgetSwitchover,
   hasBegunSwitchover,
   recordSwitchover,
+  undrainAfterFailedPromote,
   undrainIfOverdue,
 } from '../master/planned-move.ts';
 import {
@@ -21,7 +21,7 @@ import {
   undrainQueue,
   writeDrainRecord,
 } from '../master/queue-drain.ts';
-import { describeUnidentified } from '../master/rules/start.ts';
+import { describeUnknownIdentity } from '../master/rules/start.ts';
 import { decideRole } from '../master/rules/status.ts';
 import {
   publishPromotedScore,
@@ -29,10 +29,16 @@ import {
   refreshPromotionScore,
   removeOwnScore,
 } from '../master/score.ts';
-import { boundedEnv, deadlineIn } from '../ocf/deadline.ts';
+import { limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import { failRunState } from '../ocf/own-node.ts';
-import { type ActionResult, actionFailure, failureFor, notInstalled, SUCCESS } from '../ocf/result.ts';
+import {
+  type ActionResult,
+  actionFailure,
+  failNotInstalled,
+  SUCCESS,
+  toActionFailure,
+} from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
@@ -54,12 +60,12 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, simulations } = context;
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
-  if (ganetiPresence(env) === 'not-installed') {
-    return notInstalled('the resource was not started');
+  if (detectGanetiPresence(env) === 'not-installed') {
+    return failNotInstalled('the resource was not started');
   }
 
   const role = await observeAndDecide(context, (facts) => decideRole(facts, true));
-  if (!('me' in role)) return failureFor(describeUnidentified(role, 'the resource was not started'));
+  if (!('me' in role)) return toActionFailure(describeUnknownIdentity(role, 'the resource was not started'));
 
   // A stale old master is not recorded as stepped down, because ganeti-node must keep reporting it as stale.
   if (role.kind === 'other') {
@@ -102,7 +108,7 @@ const STOP_UNDRAIN_TIMEOUT_MS = 3_000;
  */
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call } = context;
-  const deadline = deadlineIn(env.clock, call.timeoutMs);
+  const deadline = startDeadline(env.clock, call.timeoutMs);
 
   const mayHaveScore = isPromotableStarted(env) || readPublishedScore(env) !== undefined;
   const [result] = await Promise.all([
@@ -115,7 +121,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   if (inactive.kind === 'failed') noteUnrecordedStop(env, inactive.message);
 
   if (readDrainRecord(env)?.leaving === false) {
-    await undrainOrWarn({ ...context, env: boundedEnv(env, deadline) }, STOP_UNDRAIN_TIMEOUT_MS);
+    await undrainOrWarn({ ...context, env: limitEnvToDeadline(env, deadline) }, STOP_UNDRAIN_TIMEOUT_MS);
   }
   return result;
 }
@@ -152,11 +158,11 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
   if (owner === 'ours') await undrainOrWarn(context, UNDRAIN_TIMEOUT_MS);
 
   if (result.code !== 0) {
-    await afterFailedPromote(context);
+    await undrainAfterFailedPromote(context);
     return result;
   }
 
-  forgetSwitchover(env);
+  deleteSwitchoverRecord(env);
   await restoreAdminDrain(context, adminDrains);
   warnIfFailed(env, markPromotableStarted(env), 'GNH008 run state not written: ');
   await publishPromotedScore(context);
@@ -169,7 +175,7 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
  * finds this record and undrains the queue.
  */
 function recordUnfinishedFailover({ env }: ActionContext): void {
-  if (env.files.stat(DRAIN_FLAG).kind !== 'file') return;
+  if (env.files.stat(DRAIN_FLAG_FILE).kind !== 'file') return;
   if (readDrainRecord(env) !== undefined) return;
 
   const marked = writeDrainRecord(env, { why: 'failover', leaving: false });
@@ -186,7 +192,7 @@ const RESERVE_MS = 20_000;
  */
 export async function demote(context: ActionContext): Promise<ActionResult> {
   const { env, call } = context;
-  const deadline = deadlineIn(env.clock, call.timeoutMs, RESERVE_MS);
+  const deadline = startDeadline(env.clock, call.timeoutMs, RESERVE_MS);
 
   let result: ActionResult | undefined;
   try {
@@ -210,6 +216,6 @@ async function runOptionalStep({ env }: ActionContext, step: () => Promise<unkno
   try {
     await step();
   } catch (error) {
-    env.log('error', `GNH011 internal error in demote: ${stackOf(error)}`);
+    env.log('error', `GNH011 internal error in demote: ${errorStackOf(error)}`);
   }
 }

@@ -5,7 +5,7 @@ import type { Env } from '../env/env.ts';
 import type { OcfCall } from '../ocf/call.ts';
 import { type ActionResult, ExitCode, isFailure } from '../ocf/result.ts';
 import { Reason } from '../problems/codes.ts';
-import { noteProblem, publishProblems, withdrawProblems } from '../state/problems.ts';
+import { publishOneTimeProblem, publishProblems, withdrawProblems } from '../state/problems.ts';
 
 const PUBLISHED_ACTIONS = ['start', 'stop', 'monitor', 'promote', 'demote'];
 
@@ -20,7 +20,7 @@ const MIN_VALID_MS = 90_000;
 type ResultPublisher = (env: Env, call: OcfCall, result: ActionResult) => void;
 
 /** Returns the function that publishes the results of a resource's actions, other than probes. */
-export function publishAs(resource: 'ganeti-node' | 'ganeti-master'): ResultPublisher {
+export function createResultPublisher(resource: 'ganeti-node' | 'ganeti-master'): ResultPublisher {
   const problemSource = `own-${resource}` as const;
   const failureSource = `own-${resource}-failed` as const;
 
@@ -49,5 +49,8 @@ export function publishAs(resource: 'ganeti-node' | 'ganeti-master'): ResultPubl
 
 /** Reports that a role has stopped, but that the stop could not be written to the run state. */
 export function noteUnrecordedStop(env: Env, message: string): void {
-  noteProblem(env, { code: Reason.runStateUnwritable, text: `stopped, but not recorded: ${message}.` });
+  publishOneTimeProblem(env, {
+    code: Reason.runStateUnwritable,
+    text: `stopped, but not recorded: ${message}.`,
+  });
 }

@@ -1,6 +1,6 @@
 // The deadline of an action, and an `Env` in which commands and network calls end by then.
 
-import type { Clock, Env, Net, NetResult, Stream } from '../env/env.ts';
+import type { Clock, Env, Net, NetResult, SocketStream } from '../env/env.ts';
 
 /**
  * The time that is left for an action. The deadline is earlier than Pacemaker's timeout, at which the agent
@@ -9,17 +9,17 @@ import type { Clock, Env, Net, NetResult, Stream } from '../env/env.ts';
  */
 export interface Deadline {
   /** Returns the milliseconds that are left, or 0 after the deadline. */
-  left(): number;
+  remainingMs(): number;
   /** Returns the smaller of `ms` and the time left, as the timeout of one step. */
   cap(ms: number): number;
 }
 
 /** Starts a deadline that ends `marginMs` before Pacemaker's timeout, but leaves at least half of the timeout. */
-export function deadlineIn(clock: Clock, timeoutMs: number, marginMs = 2_000): Deadline {
+export function startDeadline(clock: Clock, timeoutMs: number, marginMs = 2_000): Deadline {
   const endMs = clock.monotonic() + Math.max(timeoutMs - marginMs, timeoutMs / 2);
   const left = (): number => Math.max(0, endMs - clock.monotonic());
 
-  return { left, cap: (ms) => Math.min(ms, left()) };
+  return { remainingMs: left, cap: (ms) => Math.min(ms, left()) };
 }
 
 /**
@@ -27,12 +27,12 @@ export function deadlineIn(clock: Clock, timeoutMs: number, marginMs = 2_000): D
  * single steps are not enough: together they can exceed Pacemaker's timeout, and Pacemaker kills the agent. `sleep`
  * is not shortened, because a loop that waits for the deadline would then use all CPU time.
  */
-export function boundedEnv(env: Env, deadline: Deadline): Env {
+export function limitEnvToDeadline(env: Env, deadline: Deadline): Env {
   return {
     ...env,
     net: boundedNet(env.net, deadline),
     run: async (command) => {
-      if (deadline.left() <= 0) return { kind: 'timed-out', stdout: '', stderr: '', durationMs: 0 };
+      if (deadline.remainingMs() <= 0) return { kind: 'timed-out', stdout: '', stderr: '', durationMs: 0 };
       return await env.run({ ...command, timeoutMs: deadline.cap(command.timeoutMs) });
     },
   };
@@ -43,7 +43,7 @@ function boundedNet(net: Net, deadline: Deadline): Net {
     timeoutMs: number,
     step: (ms: number) => Promise<NetResult<T>>,
   ): Promise<NetResult<T>> {
-    if (deadline.left() <= 0) return TIME_IS_OVER;
+    if (deadline.remainingMs() <= 0) return TIME_IS_OVER;
     return await step(deadline.cap(timeoutMs));
   }
 
@@ -60,12 +60,13 @@ function boundedNet(net: Net, deadline: Deadline): Net {
     httpGet: (url, timeoutMs) => beforeDeadline(timeoutMs, (ms) => net.httpGet(url, ms)),
     httpsPost: (post) => beforeDeadline(post.timeoutMs, (ms) => net.httpsPost({ ...post, timeoutMs: ms })),
     askUdp: async (question) => {
-      if (deadline.left() > 0) await net.askUdp({ ...question, timeoutMs: deadline.cap(question.timeoutMs) });
+      if (deadline.remainingMs() > 0)
+        await net.askUdp({ ...question, timeoutMs: deadline.cap(question.timeoutMs) });
     },
   };
 }
 
-function boundedStream(stream: Stream, deadline: Deadline): Stream {
+function boundedStream(stream: SocketStream, deadline: Deadline): SocketStream {
   return {
     write: (text) => stream.write(text),
     close: () => stream.close(),
@@ -78,10 +79,10 @@ function boundedStream(stream: Stream, deadline: Deadline): Stream {
  * The error code of a network call that was never started, because the deadline had passed.
  * This error says nothing about whether the other node is up.
  */
-export const NOT_BEGUN = 'ECANCELED';
+export const DEADLINE_PASSED_CODE = 'ECANCELED';
 
 const TIME_IS_OVER: NetResult<never> = {
   kind: 'failed',
-  code: NOT_BEGUN,
+  code: DEADLINE_PASSED_CODE,
   message: "not started: no time is left, see the operation's timeout",
 };

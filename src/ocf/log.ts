@@ -31,7 +31,7 @@ interface BufferedLog {
  * error on a terminal or without `HA_LOGFACILITY`. `HA_LOGFILE` gets a copy. Debug lines are dropped unless
  * `HA_debug` is above 0, or the resource has `debug=true`.
  */
-export function bufferedLog(stderr: StandardError): BufferedLog {
+export function createBufferedLog(stderr: StandardError): BufferedLog {
   const lines: BufferedLine[] = [];
 
   return {

@@ -55,7 +55,7 @@ export interface ActionDescription {
  * `unique` are from OCF 1.0, and the DTD of ocf-tester needs them. `<version>` is the version of OCF, not ours: pcs
  * 0.11 accepts only 1.0 and 1.1.
  */
-export function metadataXml(agent: AgentDescription): string {
+export function formatMetadataXml(agent: AgentDescription): string {
   return [
     '<?xml version="1.0"?>',
     '<!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd">',

@@ -59,7 +59,7 @@ export function actionFailure(
 }
 
 /** Returns a generic failure with the problem as its exit reason. */
-export function failureFor(reason: Problem): ActionResult {
+export function toActionFailure(reason: Problem): ActionResult {
   return { code: ExitCode.generic, reason };
 }
 
@@ -92,7 +92,7 @@ export function isReasonTooLong(reason: Problem): boolean {
 }
 
 /** Returns the line for standard error that Pacemaker shows as the exit reason, shortened if necessary. */
-export function exitReasonLine(reason: Problem): string {
+export function formatExitReason(reason: Problem): string {
   const text = isReasonTooLong(reason) ? shortenReason(reason) : formatProblem(reason);
   return `ocf-exit-reason:${text}`;
 }
@@ -134,7 +134,7 @@ function truncate(text: string, bytes: number): string {
  *
  * @param consequence What was not done, for example `the role was not started`.
  */
-export function notInstalled(consequence: string): ActionResult {
+export function failNotInstalled(consequence: string): ActionResult {
   return actionFailure(
     Reason.ganetiNotInstalled,
     `Ganeti is not installed on this node; ${consequence}.`,

@@ -2,7 +2,7 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { messageOf, stackOf } from '../env/format.ts';
+import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
@@ -11,7 +11,7 @@ import {
   type ActionResult,
   actionFailure,
   ExitCode,
-  exitReasonLine,
+  formatExitReason,
   isFailure,
   isReasonTooLong,
   SUCCESS,
@@ -150,11 +150,11 @@ async function stopAfterError(
 }
 
 function reportInternalError(env: Env, call: OcfCall, error: unknown): ActionResult {
-  env.log('error', `${Reason.internalError} internal error in ${call.action}: ${stackOf(error)}`);
+  env.log('error', `${Reason.internalError} internal error in ${call.action}: ${errorStackOf(error)}`);
 
   return actionFailure(
     Reason.internalError,
-    `Internal error in ${call.action} (${messageOf(error)}); it was not completed.`,
+    `Internal error in ${call.action} (${errorMessageOf(error)}); it was not completed.`,
   );
 }
 
@@ -162,7 +162,7 @@ function toOutput(env: Env, { code, reason }: ActionResult): AgentOutput {
   if (reason === undefined) return { code, stdout: '', stderr: '' };
 
   if (isReasonTooLong(reason)) env.log('warning', formatProblem(reason));
-  return { code, stdout: '', stderr: `${exitReasonLine(reason)}\n` };
+  return { code, stdout: '', stderr: `${formatExitReason(reason)}\n` };
 }
 
 function formatUsage(agent: Agent): string {

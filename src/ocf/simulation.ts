@@ -1,14 +1,14 @@
 // Reads the files in simulate.d, with which an administrator simulates a fault.
 
 import type { Env, StatResult } from '../env/env.ts';
-import { isoSeconds } from '../env/format.ts';
-import { SIMULATE_DIR } from '../env/paths.ts';
+import { formatIsoSeconds } from '../env/format.ts';
+import { SIMULATED_FAULTS_DIR } from '../env/paths.ts';
 
 /**
  * The faults that can be simulated. Proof that a node is dead is deliberately missing, because the agents
  * would then act on a running node.
  */
-export const CONDITIONS = [
+export const SIMULATED_CONDITIONS = [
   'monitor-fails',
   'start-fails',
   'stop-fails',
@@ -20,7 +20,7 @@ export const CONDITIONS = [
   'fencing-unproven',
 ] as const;
 
-type SimulatedCondition = (typeof CONDITIONS)[number];
+type SimulatedCondition = (typeof SIMULATED_CONDITIONS)[number];
 
 /** The simulation files that are active for one agent on this host. */
 export interface Simulations {
@@ -51,17 +51,17 @@ export function readSimulations(env: Env, agentName: string): Simulations {
   const refused: string[] = [];
 
   try {
-    const names = env.files.list(SIMULATE_DIR);
+    const names = env.files.list(SIMULATED_FAULTS_DIR);
     if (names.length === 0) return NO_SIMULATIONS;
 
-    const folder = env.files.lstat(SIMULATE_DIR);
+    const folder = env.files.lstat(SIMULATED_FAULTS_DIR);
     for (const name of names) {
       const file = readSimulationFile(env, agentName, name, folder);
       if (file.kind === 'refused') refused.push(file.message);
       if (file.kind === 'active') texts.set(file.condition, file.text);
     }
   } catch (error) {
-    refused.push(`${SIMULATE_DIR} could not be read: ${String(error)}`);
+    refused.push(`${SIMULATED_FAULTS_DIR} could not be read: ${String(error)}`);
   }
 
   return { active: (condition) => texts.get(condition), refused };
@@ -69,7 +69,7 @@ export function readSimulations(env: Env, agentName: string): Simulations {
 
 /** Returns a sentence for each simulation that is active on this host, for any agent. */
 export function listAllSimulations(env: Env): readonly string[] {
-  const texts = AGENTS.flatMap((agent) => CONDITIONS.map(readSimulations(env, agent).active));
+  const texts = AGENTS.flatMap((agent) => SIMULATED_CONDITIONS.map(readSimulations(env, agent).active));
   return [...new Set(texts)].filter((text) => text !== undefined);
 }
 
@@ -88,11 +88,13 @@ function readSimulationFile(env: Env, agentName: string, name: string, folder: S
   // Editors leave hidden files behind.
   if (name.startsWith('.')) return IGNORED;
 
-  const path = `${SIMULATE_DIR}/${name}`;
+  const path = `${SIMULATED_FAULTS_DIR}/${name}`;
   const forAgent = AGENTS.find((agent) => name.startsWith(`${agent}.`));
-  const condition = CONDITIONS.find((known) => name === (forAgent ? `${forAgent}.${known}` : known));
+  const condition = SIMULATED_CONDITIONS.find(
+    (known) => name === (forAgent ? `${forAgent}.${known}` : known),
+  );
   if (condition === undefined) {
-    return refuse(`${path} is not the name of a condition; known: ${CONDITIONS.join(', ')}`);
+    return refuse(`${path} is not the name of a condition; known: ${SIMULATED_CONDITIONS.join(', ')}`);
   }
   if (forAgent !== undefined && forAgent !== agentName) return IGNORED;
 
@@ -114,7 +116,11 @@ function readSimulationFile(env: Env, agentName: string, name: string, folder: S
   const untilMs = Math.min(readExpiry(content.value, content.mtimeMs), content.mtimeMs + MAX_LIFETIME_MS);
   if (untilMs <= nowMs) return IGNORED;
 
-  return { kind: 'active', condition, text: `Fault SIMULATED by ${path} until ${isoSeconds(untilMs)}.` };
+  return {
+    kind: 'active',
+    condition,
+    text: `Fault SIMULATED by ${path} until ${formatIsoSeconds(untilMs)}.`,
+  };
 }
 
 /** Whether a file or directory belongs to root or to `uid`, and nobody else may write to it. */

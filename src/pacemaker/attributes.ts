@@ -12,7 +12,7 @@ export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
  * The attribute by which a node says that it follows the named master and runs no guest. The master cannot
  * ask a node whose noded rejects it.
  */
-export const GIVEN_WAY_ATTRIBUTE = 'ganeti-given-way-to';
+export const YIELDED_TO_MASTER_ATTRIBUTE = 'ganeti-given-way-to';
 
 /** The attribute that a node sets after `reboot` or `poweroff`. Its value identifies that shutdown. */
 export const GOING_DOWN_ATTRIBUTE = 'ganeti-going-down';
@@ -21,7 +21,7 @@ export const GOING_DOWN_ATTRIBUTE = 'ganeti-going-down';
  * The attribute that lets a node continue its shutdown. The master copies the value of `GOING_DOWN_ATTRIBUTE`
  * into it once no instance is left to migrate.
  */
-export const MAY_GO_ATTRIBUTE = 'ganeti-may-go-down';
+export const MAY_GO_DOWN_ATTRIBUTE = 'ganeti-may-go-down';
 
 /** The attribute that a node has while it cannot write its files or run the maintenance daemon. */
 export const SICK_ATTRIBUTE = 'ganeti-sick';
@@ -32,7 +32,7 @@ export const HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
 export const CRM_TIMEOUT_MS = 10_000;
 
 /** Whether the connection to a remote node is disabled. Returns false if Pacemaker does not answer. */
-export async function isConnectionDisabled(env: Env, node: string): Promise<boolean> {
+export async function isRemoteConnectionDisabled(env: Env, node: string): Promise<boolean> {
   const { value = '' } = await runTool(
     env,
     ['crm_resource', '-r', node, '--meta', '-g', 'target-role'],

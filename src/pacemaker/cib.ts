@@ -3,7 +3,7 @@
 import { failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { GANETI_NAME_ATTRIBUTE } from '../ganeti/names.ts';
-import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './tools.ts';
+import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.ts';
 
 /** The copy of Pacemaker's configuration on each member. Pacemaker rewrites it on every change. */
 export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
@@ -14,7 +14,7 @@ export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
  * Pacemaker need not be running, and an unreadable CIB counts as yes. The one-node cluster that Debian starts
  * when the package is installed does not count.
  */
-export function isInPacemaker(env: Pick<Env, 'files'>): boolean {
+export function isGanetiManagedByPacemaker(env: Pick<Env, 'files'>): boolean {
   const read = env.files.read(CIB_FILE);
   return read.kind === 'ok' ? read.value.includes('type="ganeti-') : read.kind !== 'missing';
 }
@@ -37,7 +37,7 @@ export async function readStoredConfiguration(
  * Returns the permanent node attribute `ganeti-name` by Pacemaker name, or an empty map if the CIB is
  * unreadable. The values come from the file on disk, because crm_mon prints no attributes for offline nodes.
  */
-export async function permanentGanetiNames(env: Env): Promise<ReadonlyMap<string, string>> {
+export async function readPermanentGanetiNames(env: Env): Promise<ReadonlyMap<string, string>> {
   const configuration = await readStoredConfiguration(env, `"${GANETI_NAME_ATTRIBUTE}"`);
 
   const names = new Map<string, string>();
@@ -57,7 +57,7 @@ function readGanetiName(node: XmlElement): string | undefined {
 }
 
 /** The base command line of crm_mon. It prints only the sections that a further `--include` names. */
-export const CRM_MON = ['crm_mon', '--one-shot', '--output-as=xml', '--exclude=all'] as const;
+export const CRM_MON_COMMAND = ['crm_mon', '--one-shot', '--output-as=xml', '--exclude=all'] as const;
 
 /** Where the resources of our agents run, and on which nodes they must not run. */
 export interface ResourcePlacement {
@@ -107,21 +107,22 @@ const AGENT_PREFIX = 'ocf:ganeti:';
 export const INFINITY = 1_000_000;
 
 /** Parses a score. Some versions of Pacemaker print `INFINITY`, and others its numeric value. */
-export function scoreOf(text = ''): number {
+export function parseScore(text = ''): number {
   return text.endsWith('INFINITY') ? Number(text.replace('INFINITY', String(INFINITY))) : Number(text);
 }
 
 /** Returns where our resources run and where they are banned, or undefined if Pacemaker does not answer. */
 export async function queryPlacement(env: Env, timeoutMs: number): Promise<ResourcePlacement | undefined> {
   const sections = '--include=resources,bans,failcounts,failures';
-  const { value: root } = await queryXml(env, [...CRM_MON, sections], timeoutMs);
+  const { value: root } = await queryXml(env, [...CRM_MON_COMMAND, sections], timeoutMs);
   const resources = childOf(root, 'resources');
   if (resources === undefined) return undefined;
 
   const bans: ResourceBan[] = [];
   for (const ban of childrenOf(childOf(root, 'bans'), 'ban')) {
     const { id = '', resource = '', node = '', weight } = ban.attributes;
-    if (scoreOf(weight) <= -INFINITY) bans.push({ resource, node, kind: 'banned', why: `banned by ${id}` });
+    if (parseScore(weight) <= -INFINITY)
+      bans.push({ resource, node, kind: 'banned', why: `banned by ${id}` });
   }
 
   const failures = childrenOf(childOf(root, 'failures'), 'failure');
@@ -131,22 +132,22 @@ export async function queryPlacement(env: Env, timeoutMs: number): Promise<Resou
 
   // Being stopped does not make a device broken, because it also stops briefly when it moves to another node.
   const hasFailed = (id: string): boolean => failed.some(({ resource }) => resource === id);
-  const brokenDevices = devicesIn(resources)
+  const brokenDevices = listFenceDeviceStates(resources)
     .filter(([id, state]) => state === 'disabled' || (state !== 'started' && hasFailed(id)))
     .map(([id]) => id);
 
   return { instances: readInstances(resources), bans: [...bans, ...failed], brokenDevices };
 }
 
-export type DeviceState = 'started' | 'stopped' | 'failed' | 'disabled';
+export type FenceDeviceState = 'started' | 'stopped' | 'failed' | 'disabled';
 
 /** Returns the ID and the state of each fence device in the `resources` element of crm_mon. */
-export function devicesIn(element: XmlElement): readonly (readonly [string, DeviceState])[] {
-  const devices: (readonly [string, DeviceState])[] = [];
+export function listFenceDeviceStates(element: XmlElement): readonly (readonly [string, FenceDeviceState])[] {
+  const devices: (readonly [string, FenceDeviceState])[] = [];
 
   for (const child of element.children) {
     if (child.name !== 'resource') {
-      devices.push(...devicesIn(child));
+      devices.push(...listFenceDeviceStates(child));
     } else if (child.attributes.resource_agent?.startsWith('stonith:')) {
       devices.push([child.attributes.id ?? '', readDeviceState(child)]);
     }
@@ -155,7 +156,7 @@ export function devicesIn(element: XmlElement): readonly (readonly [string, Devi
   return devices;
 }
 
-function readDeviceState({ attributes }: XmlElement): DeviceState {
+function readDeviceState({ attributes }: XmlElement): FenceDeviceState {
   if (attributes.target_role === 'Stopped') return 'disabled';
   if (attributes.failed === 'true') return 'failed';
   return attributes.role === 'Started' ? 'started' : 'stopped';
@@ -222,11 +223,11 @@ function failuresOn(nodeHistory: XmlElement): readonly ResourceBan[] {
   for (const { attributes } of nodeHistory.children) {
     const { id: resource = '', 'fail-count': count, 'migration-threshold': threshold } = attributes;
     // A threshold of 0 never moves a resource away.
-    const mayStillRun = count === undefined || threshold === '0' || scoreOf(count) < scoreOf(threshold);
+    const mayStillRun = count === undefined || threshold === '0' || parseScore(count) < parseScore(threshold);
     if (mayStillRun) continue;
 
     // A failed start sets the fail count to INFINITY at once, so the number is not the real count.
-    const countText = scoreOf(count) >= INFINITY ? '' : ` ${count} times`;
+    const countText = parseScore(count) >= INFINITY ? '' : ` ${count} times`;
     bans.push({ resource, node, kind: 'failed', why: `failed there${countText}` });
   }
 
@@ -262,24 +263,26 @@ export interface ConfiguredResource {
 }
 
 /** Finds the resources of our agents. */
-export function configuredAgents(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
-  return configuredResources(configuration).filter(
+export function listConfiguredAgents(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
+  return listConfiguredResources(configuration).filter(
     ({ settings }) => settings.attributes.provider === 'ganeti',
   );
 }
 
 /** The description of a connection that `gnt-ha setup` made. Only such a connection is removed later. */
-export const OWN_CONNECTION = 'Made by gnt-ha setup';
+export const SETUP_CONNECTION_DESCRIPTION = 'Made by gnt-ha setup';
 
 /** Finds the connections to Pacemaker Remote nodes. Each has the name of its node. */
-export function configuredConnections(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
-  return configuredResources(configuration).filter(
+export function listRemoteConnections(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
+  return listConfiguredResources(configuration).filter(
     ({ type, settings }) => type === 'remote' && settings.attributes.provider === 'pacemaker',
   );
 }
 
 /** Returns all primitive resources, including those in clones and groups, with their templates applied. */
-export function configuredResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
+export function listConfiguredResources(
+  configuration: XmlElement | undefined,
+): readonly ConfiguredResource[] {
   const resources = childOf(configuration, 'resources');
   const templates = childrenOf(resources, 'template');
 
@@ -317,7 +320,7 @@ function applyTemplate(primitive: XmlElement, templates: readonly XmlElement[]):
  * answer.
  */
 export async function isMasterConfigured(env: Env): Promise<boolean> {
-  return configuredAgents(await readStoredConfiguration(env)).some(({ type }) => isMasterAgent(type));
+  return listConfiguredAgents(await readStoredConfiguration(env)).some(({ type }) => isMasterAgent(type));
 }
 
 /**
@@ -363,9 +366,9 @@ export interface AgentConfiguration {
  *
  * @returns Undefined if there is no CIB, or no `ganeti-node` in it.
  */
-export async function roleConfiguration(env: Env): Promise<AgentConfiguration | undefined> {
+export async function readAgentConfiguration(env: Env): Promise<AgentConfiguration | undefined> {
   const configuration = await readStoredConfiguration(env);
-  const agents = configuredAgents(configuration);
+  const agents = listConfiguredAgents(configuration);
   if (!agents.some(({ type }) => isNodeAgent(type))) return undefined;
 
   const placement = await queryPlacement(env, TIMEOUT_MS);
@@ -377,8 +380,8 @@ export async function roleConfiguration(env: Env): Promise<AgentConfiguration | 
 
   const containers = findUsed(isNodeAgent)?.containers ?? [];
   return {
-    notify: containers.some((container) => isTrue(pairsOf(container, 'meta_attributes').notify)),
-    hasRemoteNodes: configuredConnections(configuration).length > 0,
+    notify: containers.some((container) => isTrue(readNvpairs(container, 'meta_attributes').notify)),
+    hasRemoteNodes: listRemoteConnections(configuration).length > 0,
     promotable: findUsed(isMasterAgent)?.type === 'ganeti-master-promotable',
   };
 }
@@ -395,7 +398,7 @@ function isMasterAgent(type: string): boolean {
  * Returns the name/value pairs in an element's sets of one kind, such as `meta_attributes`. Sets with a rule
  * are skipped, because only Pacemaker can evaluate it.
  */
-export function pairsOf(element: XmlElement | undefined, set: string): Readonly<Record<string, string>> {
+export function readNvpairs(element: XmlElement | undefined, set: string): Readonly<Record<string, string>> {
   const pairs = childrenOf(element, set)
     .filter((pairSet) => childOf(pairSet, 'rule') === undefined)
     .flatMap((pairSet) => childrenOf(pairSet, 'nvpair'));

@@ -1,7 +1,7 @@
 // Reads Pacemaker's own cluster properties from its configuration, under their old and their new names.
 
-import { pairsOf, parseSeconds } from './cib.ts';
-import { childOf, type XmlElement } from './tools.ts';
+import { parseSeconds, readNvpairs } from './cib.ts';
+import { childOf, type XmlElement } from './xml.ts';
 
 /**
  * The new names of the properties that Pacemaker 3.0.2 has renamed, by old name. Pacemaker reads an old name
@@ -30,7 +30,7 @@ export function knowsNewPropertyNames(text = ''): boolean | undefined {
 export function readClusterProperties(
   configuration: XmlElement | undefined,
 ): Readonly<Record<string, string>> {
-  const properties = { ...pairsOf(childOf(configuration, 'crm_config'), 'cluster_property_set') };
+  const properties = { ...readNvpairs(childOf(configuration, 'crm_config'), 'cluster_property_set') };
   if (knowsNewPropertyNames(properties['dc-version']) === false) return properties;
 
   for (const [oldName, newName] of NEW_PROPERTY_NAMES) {

@@ -2,16 +2,22 @@
 
 import type { Result, Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { type Item, listSettings, parseConf, readConfValue, sectionsIn } from './corosync-syntax.ts';
+import {
+  type ConfItem,
+  listSectionsNamed,
+  listSettings,
+  parseConf,
+  readConfValue,
+} from './corosync-syntax.ts';
 
-export const COROSYNC_CONF = '/etc/corosync/corosync.conf';
+export const COROSYNC_CONF_FILE = '/etc/corosync/corosync.conf';
 
 /** The first line of a corosync.conf that `gnt-ha setup` wrote. Only such a file is changed later. */
 export const SETUP_HEADER =
   '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
 
 /** Whether `gnt-ha setup` wrote this text of corosync.conf. */
-export function isOwnConf(conf: string | undefined): boolean {
+export function isWrittenBySetup(conf: string | undefined): boolean {
   return conf?.startsWith(SETUP_HEADER) === true;
 }
 
@@ -48,10 +54,10 @@ export function hasTwoNode(env: Pick<Env, 'files'>): boolean {
  * changed without a reload.
  */
 export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAnswer {
-  const file = files.read(COROSYNC_CONF);
+  const file = files.read(COROSYNC_CONF_FILE);
   if (file.kind !== 'ok') {
     const message = file.kind === 'missing' ? 'is missing' : `cannot be read (${file.message})`;
-    return { kind: 'unknown', message: `${COROSYNC_CONF} ${message}` };
+    return { kind: 'unknown', message: `${COROSYNC_CONF_FILE} ${message}` };
   }
 
   const settings = listSettings(parseConf(file.value));
@@ -76,18 +82,18 @@ export interface CorosyncNode {
   readonly id: number;
   /** The node's address on each link. A handwritten file may have host names here. */
   readonly addresses: readonly string[];
-  readonly items: readonly Item[];
+  readonly items: readonly ConfItem[];
 }
 
 /** Returns the members in corosync.conf, or none if the file cannot be read. */
 export function readCorosyncNodes({ files }: Pick<Env, 'files'>): readonly CorosyncNode[] {
-  return listEntries(files.read(COROSYNC_CONF).value ?? '');
+  return parseCorosyncNodes(files.read(COROSYNC_CONF_FILE).value ?? '');
 }
 
 /** Parses the text of corosync.conf, and returns the members in its node list. */
-export function listEntries(conf: string): readonly CorosyncNode[] {
-  return sectionsIn(parseConf(conf), 'nodelist')
-    .flatMap(({ items }) => sectionsIn(items, 'node'))
+export function parseCorosyncNodes(conf: string): readonly CorosyncNode[] {
+  return listSectionsNamed(parseConf(conf), 'nodelist')
+    .flatMap(({ items }) => listSectionsNamed(items, 'node'))
     .map(({ items }) => ({
       name: readConfValue(items, 'name') ?? '',
       id: Number(readConfValue(items, 'nodeid') ?? 0),
@@ -102,14 +108,17 @@ export function listEntries(conf: string): readonly CorosyncNode[] {
  */
 const COPIED = '# Addresses in Ganeti at the last gnt-ha setup: ';
 
-function isCopiedNote(item: Item): item is Extract<Item, { kind: 'text' }> {
+function isCopiedNote(item: ConfItem): item is Extract<ConfItem, { kind: 'text' }> {
   return item.kind === 'text' && item.text.startsWith(COPIED);
 }
 
 /**
  * Returns the items of a `node` section with an up-to-date comment that lists the node's addresses in Ganeti.
  */
-export function noteCopied(items: readonly Item[], inGaneti: readonly string[]): readonly Item[] {
+export function withGanetiAddressesComment(
+  items: readonly ConfItem[],
+  inGaneti: readonly string[],
+): readonly ConfItem[] {
   const text = COPIED + inGaneti.join(' ');
   if (items.find(isCopiedNote)?.text === text) return items;
   return [...items.filter((item) => !isCopiedNote(item)), { kind: 'text', text }];
@@ -127,7 +136,7 @@ interface OutdatedLink {
 /**
  * Returns the links that setup has copied from Ganeti, and whose address has since changed there.
  *
- * @param inGaneti The node's current addresses, from `addressesOf`.
+ * @param inGaneti The node's current addresses, from `listNodeAddresses`.
  */
 export function listOutdatedLinks(
   { items, addresses }: CorosyncNode,
@@ -145,6 +154,6 @@ export function listOutdatedLinks(
 }
 
 /** Returns the setting and the address of each link in a section `node`. */
-export function listLinks(items: readonly Item[]): ReturnType<typeof listSettings> {
+export function listLinks(items: readonly ConfItem[]): ReturnType<typeof listSettings> {
   return listSettings(items).filter(([path]) => /^ring\d_addr$/.test(path));
 }

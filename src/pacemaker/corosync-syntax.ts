@@ -1,23 +1,23 @@
 // The syntax of corosync.conf(5), as a tree that can be changed without a loss of settings or comments.
 
-export interface Section {
+export interface ConfSection {
   readonly kind: 'section';
   readonly name: string;
-  readonly items: readonly Item[];
+  readonly items: readonly ConfItem[];
 }
 
 /** One element of corosync.conf: a section, a setting, or any other line. */
-export type Item =
-  | Section
+export type ConfItem =
+  | ConfSection
   | { readonly kind: 'setting'; readonly name: string; readonly value: string }
   /** A comment, or a line that we do not understand. */
   | { readonly kind: 'text'; readonly text: string };
 
-export function section(name: string, items: readonly Item[]): Section {
+export function section(name: string, items: readonly ConfItem[]): ConfSection {
   return { kind: 'section', name, items };
 }
 
-export function setting(name: string, value: string | number): Item {
+export function setting(name: string, value: string | number): ConfItem {
   return { kind: 'setting', name, value: String(value) };
 }
 
@@ -25,9 +25,9 @@ export function setting(name: string, value: string | number): Item {
  * Parses corosync.conf without ever throwing. Empty lines and indentation are dropped, and an unclosed
  * section ends with the file.
  */
-export function parseConf(text: string): readonly Item[] {
-  const top: Item[] = [];
-  const open: Item[][] = [];
+export function parseConf(text: string): readonly ConfItem[] {
+  const top: ConfItem[] = [];
+  const open: ConfItem[][] = [];
 
   for (const untrimmed of text.split('\n')) {
     const line = untrimmed.trim();
@@ -37,7 +37,7 @@ export function parseConf(text: string): readonly Item[] {
     const [, sectionName] = /^(\w+)\s*\{$/.exec(line) ?? [];
     const [, name, value = ''] = /^([\w.]+)\s*:\s*(.*)$/.exec(line) ?? [];
     if (sectionName !== undefined) {
-      const inner: Item[] = [];
+      const inner: ConfItem[] = [];
       items.push(section(sectionName, inner));
       open.push(inner);
     } else if (line === '}') {
@@ -51,8 +51,8 @@ export function parseConf(text: string): readonly Item[] {
 }
 
 /** Formats a tree from `parseConf` as the text of corosync.conf. */
-export function formatConf(items: readonly Item[], indent = ''): string {
-  const format = (item: Item): string => {
+export function formatConf(items: readonly ConfItem[], indent = ''): string {
+  const format = (item: ConfItem): string => {
     switch (item.kind) {
       case 'section':
         return `${item.name} {\n${formatConf(item.items, `${indent}  `)}${indent}}`;
@@ -67,12 +67,14 @@ export function formatConf(items: readonly Item[], indent = ''): string {
 }
 
 /** Returns all sections with this name, such as each `node`. */
-export function sectionsIn(items: readonly Item[], name: string): readonly Section[] {
-  return items.filter((item): item is Section => item.kind === 'section' && item.name === name);
+export function listSectionsNamed(items: readonly ConfItem[], name: string): readonly ConfSection[] {
+  return items.filter((item): item is ConfSection => item.kind === 'section' && item.name === name);
 }
 
 /** Returns each setting by its path, such as `quorum.two_node`, and each section with an empty value. */
-export function listSettings(items: readonly Item[]): readonly (readonly [path: string, value: string])[] {
+export function listSettings(
+  items: readonly ConfItem[],
+): readonly (readonly [path: string, value: string])[] {
   const settings: [string, string][] = [];
 
   for (const item of items) {
@@ -88,17 +90,17 @@ export function listSettings(items: readonly Item[]): readonly (readonly [path: 
 }
 
 /** Returns the value at a path such as `totem.token`. As in Corosync, the last of several settings wins. */
-export function readConfValue(items: readonly Item[], path: string): string | undefined {
+export function readConfValue(items: readonly ConfItem[], path: string): string | undefined {
   return listSettings(items).findLast(([found]) => found === path)?.[1];
 }
 
 /** Changes the items of the last section with this name. A missing section is added. */
 export function changeSection(
-  items: readonly Item[],
+  items: readonly ConfItem[],
   name: string,
-  change: (inner: readonly Item[]) => readonly Item[],
-): readonly Item[] {
-  const old = sectionsIn(items, name).at(-1);
+  change: (inner: readonly ConfItem[]) => readonly ConfItem[],
+): readonly ConfItem[] {
+  const old = listSectionsNamed(items, name).at(-1);
   const changed = section(name, change(old?.items ?? []));
   return old === undefined ? [...items, changed] : items.map((item) => (item === old ? changed : item));
 }
@@ -108,11 +110,11 @@ export function changeSection(
  * it.
  */
 export function withSetting(
-  items: readonly Item[],
+  items: readonly ConfItem[],
   name: string,
   value: string | number | undefined,
-): readonly Item[] {
-  const isOld = (item: Item): boolean => item.kind === 'setting' && item.name === name;
+): readonly ConfItem[] {
+  const isOld = (item: ConfItem): boolean => item.kind === 'setting' && item.name === name;
   if (value === undefined) return items.filter((item) => !isOld(item));
 
   const wanted = setting(name, value);

@@ -4,9 +4,9 @@ import type { Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
 import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../ganeti/names.ts';
-import { CRM_MON, permanentGanetiNames } from './cib.ts';
-import { applyHold, type FencingAttempt, readStoredHolds } from './holds.ts';
-import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './tools.ts';
+import { CRM_MON_COMMAND, readPermanentGanetiNames } from './cib.ts';
+import { adjustAttemptForHold, type FencingAttempt, readStoredHolds } from './holds.ts';
+import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.ts';
 
 /** The state of the whole cluster, from one call of `crm_mon` on this node. */
 export interface ClusterState {
@@ -82,7 +82,10 @@ export interface FenceEvent extends FencingAttempt {
 }
 
 /** The result of `queryClusterState`. With `unavailable`, nothing is known about any node. */
-export type ClusterAnswer = Result<ClusterState, { readonly kind: 'unavailable'; readonly message: string }>;
+export type ClusterStateAnswer = Result<
+  ClusterState,
+  { readonly kind: 'unavailable'; readonly message: string }
+>;
 
 /**
  * Parses a `fence_event` element. Returns undefined if it has no target, action or known status, and so
@@ -96,7 +99,7 @@ function readFenceEvent(element: XmlElement): FenceEvent | undefined {
   const exitReason = element.attributes['exit-reason'];
   if (!target || !action || !status) return undefined;
 
-  const completedMs = completed === undefined ? undefined : parseCompleted(completed);
+  const completedMs = completed === undefined ? undefined : parseCompletionTime(completed);
   return {
     id: [target, action, origin, client, identityOfTime(completed, completedMs)].join('|'),
     target,
@@ -128,7 +131,7 @@ function identityOfTime(completed: string | undefined, completedMs: number | und
  *
  * Examples: `2024-05-01 10:20:30Z`, `2024-05-01 12:20:30 +02:00`, `2024-05-01 10:20:30.123456Z`.
  */
-export function parseCompleted(text: string): number | undefined {
+export function parseCompletionTime(text: string): number | undefined {
   const match = /^(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)(\.\d{1,3})?\d* ?(Z|[+-]\d\d:\d\d)$/.exec(text.trim());
   if (match === null) return undefined;
 
@@ -141,27 +144,31 @@ export function parseCompleted(text: string): number | undefined {
  * The arguments that make crm_mon print only the sections that we read. After `--exclude=all`, `fencing` must
  * be included by name: with `--fence-history` alone, Pacemaker 2.1.5 prints no events at all.
  */
-const ARGS = [...CRM_MON.slice(1), '--include=dc,options,nodes,attributes,fencing', '--fence-history=3'];
+const ARGS = [
+  ...CRM_MON_COMMAND.slice(1),
+  '--include=dc,options,nodes,attributes,fencing',
+  '--fence-history=3',
+];
 
 /**
  * Asks Pacemaker on this node for the state of the cluster. Returns `unavailable` after a timeout,
  * an error such as exit code 102 (not connected), or output that cannot be read.
  */
-export async function queryClusterState(env: Env, timeoutMs: number): Promise<ClusterAnswer> {
+export async function queryClusterState(env: Env, timeoutMs: number): Promise<ClusterStateAnswer> {
   // crm_mon runs in UTC, because the ID of a fencing event contains the printed time.
   const outcome = await env.run({ program: 'crm_mon', args: ARGS, timeoutMs, env: { TZ: 'UTC' } });
   if (outcome.kind !== 'exited' || outcome.code !== 0) {
     return unavailable(`crm_mon did not report the state of the cluster: ${describeOutcome(outcome)}`);
   }
 
-  const answer = await parseClusterState(outcome.stdout, await permanentGanetiNames(env));
+  const answer = await parseClusterState(outcome.stdout, await readPermanentGanetiNames(env));
   if (answer.kind !== 'ok') return answer;
 
   const state = { ...answer.value, fenceEvents: applyHolds(env, answer.value.fenceEvents) };
   return hasRemoteNodes(answer) ? await addRemoteStatus(env, state, timeoutMs) : { kind: 'ok', value: state };
 }
 
-function unavailable(message: string): ClusterAnswer {
+function unavailable(message: string): ClusterStateAnswer {
   return { kind: 'unavailable', message };
 }
 
@@ -170,14 +177,14 @@ function applyHolds(env: Env, events: readonly FenceEvent[]): readonly FenceEven
 
   const holds = readStoredHolds(env);
   const nowMs = env.clock.now();
-  return events.flatMap((event) => applyHold(event, holds.get(event.target), nowMs));
+  return events.flatMap((event) => adjustAttemptForHold(event, holds.get(event.target), nowMs));
 }
 
 /**
  * Whether the cluster has Pacemaker Remote nodes. They join and leave without a new Corosync ring, so an
  * unchanged ring then proves nothing.
  */
-export function hasRemoteNodes(answer: ClusterAnswer | undefined): boolean {
+export function hasRemoteNodes(answer: ClusterStateAnswer | undefined): boolean {
   return answer?.kind === 'ok' && answer.value.nodes.some(({ type }) => type === 'remote');
 }
 
@@ -188,7 +195,11 @@ const STATUS_ARGS = ['--query', '--xpath', '/cib/status/node_state', '--no-child
  * each new connection sets it to 0 (controld_remote_ra.c, remote_node_up). `in_ccm` is needed because crm_mon
  * shows a dead node as online while a member tries to connect.
  */
-async function addRemoteStatus(env: Env, state: ClusterState, timeoutMs: number): Promise<ClusterAnswer> {
+async function addRemoteStatus(
+  env: Env,
+  state: ClusterState,
+  timeoutMs: number,
+): Promise<ClusterStateAnswer> {
   const read = await queryXml(env, ['cibadmin', ...STATUS_ARGS], timeoutMs);
   if (read.kind === 'failed') {
     return unavailable(`the state of the remote nodes is not known: ${read.message}`);
@@ -219,7 +230,7 @@ async function addRemoteStatus(env: Env, state: ClusterState, timeoutMs: number)
 export async function parseClusterState(
   xml: string,
   ganetiNames: ReadonlyMap<string, string> = new Map(),
-): Promise<ClusterAnswer> {
+): Promise<ClusterStateAnswer> {
   const root = await parseXml(xml);
   const defect = findDefect(root);
   if (defect !== undefined) return unavailable(`crm_mon's output could not be used: ${defect}`);

@@ -20,7 +20,7 @@ const FAULT_TEXTS = {
 export type DeviceFault = keyof typeof FAULT_TEXTS;
 
 /** The record that a fence device is wrong about a node, and must not be used. */
-export interface Distrust {
+export interface DistrustedDevice {
   readonly fault: DeviceFault;
   /** Pacemaker's name of the node about which the device is wrong. */
   readonly node: string;
@@ -33,7 +33,7 @@ const PREFIX = 'ganeti-ha-distrust-';
 /**
  * Returns the id of the constraint, which holds the whole record. No host name contains two dots in a row.
  */
-export function distrustId({ fault, node, device }: Distrust): string {
+export function formatDistrustConstraintId({ fault, node, device }: DistrustedDevice): string {
   return `${PREFIX}${fault}-${node}..${device}`;
 }
 
@@ -46,12 +46,12 @@ const STORED_ID = new RegExp(
  * Returns the distrusted devices from the CIB on disk. The file is searched as text, because parsing XML is
  * too slow for a monitor.
  */
-export function readDistrust(env: Pick<Env, 'files'>): readonly Distrust[] {
+export function readDistrustedDevices(env: Pick<Env, 'files'>): readonly DistrustedDevice[] {
   const matches = [...readText(env, CIB_FILE).matchAll(STORED_ID)];
   return matches.map(([, fault, node = '', device = '']) => ({ fault: fault as DeviceFault, node, device }));
 }
 
 /** Describes the fault of a distrusted device, as a clause for the administrator. */
-export function describeDistrust({ fault, node, device }: Distrust): string {
+export function describeDistrust({ fault, node, device }: DistrustedDevice): string {
   return `the fence device ${device} ${FAULT_TEXTS[fault]} ${node}`;
 }

@@ -4,14 +4,14 @@ import type { Result, Unknown } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
-import { CRM_MON, type DeviceState, devicesIn } from './cib.ts';
+import { CRM_MON_COMMAND, type FenceDeviceState, listFenceDeviceStates } from './cib.ts';
 import type { FenceEvent } from './crm-mon.ts';
-import { childOf, childrenOf, queryXml } from './tools.ts';
+import { childOf, childrenOf, queryXml } from './xml.ts';
 
 /** The current state of the fence devices, and the versions of the nodes, as Pacemaker reports them. */
 interface FencingReport {
   /** The fence devices, and whether they run. Pacemaker stops a device that does not answer. */
-  readonly devices: ReadonlyMap<string, DeviceState>;
+  readonly devices: ReadonlyMap<string, FenceDeviceState>;
   /**
    * The feature set of each online node, by Pacemaker name. The sets differ during an upgrade, and Pacemaker
    * reports none before 2.1.5.
@@ -25,8 +25,8 @@ export type FencingAnswer = Result<FencingReport, Unknown>;
  * Asks Pacemaker for its fence devices. `stonith_admin --query DEVICE` is not used: if the device runs on
  * another node, it always reports success (2.1.5, execute_agent_action).
  */
-export async function queryFencing(env: Env, timeoutMs: number): Promise<FencingAnswer> {
-  const read = await queryXml(env, [...CRM_MON, '--include=nodes,resources'], timeoutMs);
+export async function queryFencingReport(env: Env, timeoutMs: number): Promise<FencingAnswer> {
+  const read = await queryXml(env, [...CRM_MON_COMMAND, '--include=nodes,resources'], timeoutMs);
   if (read.kind === 'failed') return { kind: 'unknown', message: read.message };
 
   const resources = childOf(read.value, 'resources');
@@ -38,7 +38,7 @@ export async function queryFencing(env: Env, timeoutMs: number): Promise<Fencing
     if (online === 'true' && /^\d/.test(featureSet)) featureSets.set(name, featureSet);
   }
 
-  return { kind: 'ok', value: { devices: new Map(devicesIn(resources)), featureSets } };
+  return { kind: 'ok', value: { devices: new Map(listFenceDeviceStates(resources)), featureSets } };
 }
 
 /**
@@ -59,21 +59,21 @@ export async function listUsableDevices(
  */
 const REQUESTERS = ['rehearsal', 'missing', 'fault', 'person', 'recover', 'powercycle'] as const;
 
-export type Requester = (typeof REQUESTERS)[number];
+export type FencingRequester = (typeof REQUESTERS)[number];
 
 /**
  * The prefix of the tag on our fencing requests. Pacemaker appends the tag to the client's name, so it
  * appears in every node's fencing history.
  */
-export const TAG_PREFIX = 'ganeti-ha-';
+export const REQUESTER_TAG_PREFIX = 'ganeti-ha-';
 
 /**
  * Returns who requested a fencing, given its client in the fencing history, such as `pacemaker-controld.108`.
  */
-export function findRequesterOf(client: string): Requester | 'pacemaker' | 'other' {
+export function findRequesterOf(client: string): FencingRequester | 'pacemaker' | 'other' {
   const parts = client.split('.');
   if (parts[0] === 'pacemaker-controld') return 'pacemaker';
-  return REQUESTERS.find((requester) => parts.includes(TAG_PREFIX + requester)) ?? 'other';
+  return REQUESTERS.find((requester) => parts.includes(REQUESTER_TAG_PREFIX + requester)) ?? 'other';
 }
 
 /** Returns the fencing that ended most recently, ignoring pending ones. */

@@ -1,7 +1,7 @@
 // Finds the monitors that Pacemaker believes to run, but has cancelled.
 
 import type { Env } from '../env/env.ts';
-import { childrenOf, parseXml, type XmlElement } from './tools.ts';
+import { childrenOf, parseXml, type XmlElement } from './xml.ts';
 
 const HISTORY_ARGS = ['--query', '--xpath', '/cib/status//lrm_resource[@provider="ganeti"]'] as const;
 

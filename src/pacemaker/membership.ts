@@ -15,7 +15,7 @@ const COROSYNC_STATE_DIR = '/var/lib/corosync';
  * Compare the text only for equality. No process is started, because Corosync writes `ringid_<nodeid>` for
  * each new ring (exec/main.c, corosync_ring_id_store).
  */
-export function ringIdentity(env: Env): string | undefined {
+export function readRingFingerprint(env: Env): string | undefined {
   const parts = ringFiles(env).map(({ name, base64, mtimeMs }) => `${name}:${base64}:${mtimeMs}`);
   return parts.length === 0 ? undefined : parts.join(' ');
 }
@@ -36,7 +36,7 @@ export function hasRingChangedWithin(env: Env, durationMs: number): boolean {
  * Each new ring adds at least 4 (totemsrp.c: `ring_id.seq = token_ring_id_seq + 4`), so the difference of two
  * values limits how often the membership can have changed in between.
  */
-export function ringSequence(env: Env): number | undefined {
+export function readRingSequence(env: Env): number | undefined {
   const [file, next] = ringFiles(env).toSorted((first, second) => second.mtimeMs - first.mtimeMs);
   if (file === undefined) return undefined;
 
@@ -55,7 +55,7 @@ export function ringSequence(env: Env): number | undefined {
  * Returns a text that changes with every change of Pacemaker's configuration, or undefined if there is no CIB
  * on disk.
  */
-export function cibIdentity(env: Env): string | undefined {
+export function readCibFingerprint(env: Env): string | undefined {
   const stat = env.files.stat(CIB_FILE);
   return stat.kind === 'file' ? `${stat.size}:${stat.mtimeMs}` : undefined;
 }
@@ -81,7 +81,7 @@ function ringFiles(env: Env): readonly RingFile[] {
  * Returns the current members of Corosync's membership by Pacemaker name, from `crm_node --list`. A node with
  * running Corosync is a member even if its Pacemaker is stopped: the host is up.
  */
-export async function corosyncMembers(env: Env, timeoutMs: number): Promise<Result<readonly string[]>> {
+export async function queryCorosyncMembers(env: Env, timeoutMs: number): Promise<Result<readonly string[]>> {
   const listed = await runTool(env, ['crm_node', '--list'], timeoutMs);
   if (listed.kind === 'failed') return listed;
 

@@ -13,7 +13,7 @@ const PREFIX = 'ganeti-ha-powercycle-';
  *
  * @param node The node's name in Ganeti.
  */
-export function powerCycleProperty(node: string): string {
+export function formatPowerCyclePropertyName(node: string): string {
   return PREFIX + node;
 }
 
@@ -21,7 +21,7 @@ export function powerCycleProperty(node: string): string {
  * Returns the boot ID that each node had when its power cycle was requested, by Ganeti name. The records come
  * from the CIB on disk, and each is deleted when its node rejoins.
  */
-export function readCycledBoots(env: Env): ReadonlyMap<string, string> {
+export function readBootIdsBeforePowerCycle(env: Env): ReadonlyMap<string, string> {
   const pairs = readText(env, CIB_FILE).matchAll(new RegExp(` name="${PREFIX}(.*?)" value="(.*?)"`, 'g'));
   return new Map([...pairs].map(([, node = '', bootId = '']) => [node, bootId]));
 }

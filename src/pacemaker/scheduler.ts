@@ -10,7 +10,7 @@ import type { PacemakerNode } from './crm-mon.ts';
 /**
  * The predicted state of the cluster after all of the scheduler's actions. Nodes have their Pacemaker names.
  */
-export interface Schedule {
+export interface SchedulerPrediction {
   readonly fenced: readonly string[];
   /**
    * The nodes that run the master role. A failed node is still among them if nothing stops the role there.
@@ -20,7 +20,7 @@ export interface Schedule {
   readonly withNodeRole: readonly string[];
 }
 
-export type ScheduleAnswer = Result<Schedule, Unknown>;
+export type SchedulerPredictionAnswer = Result<SchedulerPrediction, Unknown>;
 
 const TIMEOUT_MS = 10_000;
 
@@ -34,19 +34,19 @@ const LOCATE_AT_ONCE = 4;
  * Predicts what Pacemaker would do if the given nodes failed, by running crm_simulate(8) on a copy of the
  * live CIB. The tool does not count votes, so the caller says whether quorum remains.
  */
-export async function querySchedule(
+export async function simulateNodeFailures(
   env: Env,
   failed: readonly Pick<PacemakerNode, 'name' | 'type'>[],
   hasQuorum: boolean,
   agents: readonly AgentInstance[],
-): Promise<ScheduleAnswer> {
+): Promise<SchedulerPredictionAnswer> {
   const failures = await mapLimited(failed, LOCATE_AT_ONCE, (node) => formatFailure(env, node));
   const args = ['--live-check', '--simulate', `--quorum=${hasQuorum}`, ...failures];
 
   const ran = await runTool(env, ['crm_simulate', ...args], TIMEOUT_MS);
   if (ran.kind === 'failed') return { kind: 'unknown', message: ran.message };
 
-  const schedule = parseSchedule(ran.value, agents);
+  const schedule = parseSchedulerPrediction(ran.value, agents);
   if (schedule === undefined) return { kind: 'unknown', message: 'crm_simulate printed no result' };
   return { kind: 'ok', value: schedule };
 }
@@ -55,7 +55,10 @@ export async function querySchedule(
  * Parses the text output of crm_simulate, or returns undefined for an unknown format. The XML output is
  * unusable, because in Pacemaker 3.0.0 it ends after the first failure.
  */
-export function parseSchedule(text: string, agents: readonly AgentInstance[]): Schedule | undefined {
+export function parseSchedulerPrediction(
+  text: string,
+  agents: readonly AgentInstance[],
+): SchedulerPrediction | undefined {
   const [plan = '', revised] = text.split(/^Revised Cluster Status:$/im);
   if (revised === undefined) return undefined;
 

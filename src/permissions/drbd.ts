@@ -22,7 +22,7 @@ export function disconnectPeer(
  * Takes an unused DRBD device down before this node shuts down.
  * Ganeti names each resource after its minor (lib/storage/drbd_cmdgen.py).
  */
-export function leaveMirror(
+export function takeDeviceDown(
   env: Env,
   situation: SituationFor<'go-down'>,
   minor: number,

@@ -1,7 +1,7 @@
 // The actions that change the firewall of this host, or close its connections.
 
 import type { Failure } from '../env/attempt.ts';
-import type { Env, Outcome } from '../env/env.ts';
+import type { CommandOutcome, Env } from '../env/env.ts';
 import { type CloseResult, closeConnections } from '../ganeti/changes/connections.ts';
 import { ifAllowed } from './guard.ts';
 import type { SituationFor } from './rules/table.ts';
@@ -14,7 +14,7 @@ export function loadRuleset<Action extends 'block-dead-node' | 'block-hung-noded
   situation: NoInfer<SituationFor<Action>>,
   action: Action,
   input: string,
-): Promise<Outcome | Failure> {
+): Promise<CommandOutcome | Failure> {
   return ifAllowed(env, situation, action, () =>
     env.run({ program: 'nft', args: ['-f', '-'], input, timeoutMs: NFT_TIMEOUT_MS }),
   );

@@ -34,7 +34,7 @@ export function alwaysAllowed<Call>(_row: UnconditionalAction, call: Call): Call
 /**
  * Returns a situation with only the conditions that cluster tags show. Reads one file, and starts no process.
  */
-export function assessMode(
+export function assessSituationFromTags(
   { files, clock }: Pick<Env, 'files' | 'clock'>,
   purpose: Purpose = 'automatic',
 ): Situation<TagCondition> {

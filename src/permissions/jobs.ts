@@ -1,7 +1,7 @@
 // The actions that submit or end Ganeti jobs. A job's opcodes determine which permissions it needs.
 
 import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
-import type { Env, Outcome } from '../env/env.ts';
+import type { CommandOutcome, Env } from '../env/env.ts';
 import {
   addPausingFilter,
   cancelJob,
@@ -12,7 +12,7 @@ import {
   sendJob,
   sendJobs,
 } from '../ganeti/changes/jobs.ts';
-import type { JobOutcome, Submission } from '../ganeti/jobs.ts';
+import type { JobOutcome, JobSubmissionResult } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import { type Opcode, withoutDependencies } from '../ganeti/opcodes.ts';
 import { ifAllowed } from './guard.ts';
@@ -61,7 +61,10 @@ export interface GuardedJob {
   readonly ops: readonly Opcode[];
 }
 
-function refuseJob({ clock }: Pick<Env, 'clock'>, { situation, ops }: GuardedJob): Submission | undefined {
+function refuseJob(
+  { clock }: Pick<Env, 'clock'>,
+  { situation, ops }: GuardedJob,
+): JobSubmissionResult | undefined {
   const refusal = ops.map((op) => findOpcodeRefusal(clock.monotonic(), situation, op)).find(Boolean);
   return refusal && { kind: 'refused', text: refusal.text };
 }
@@ -78,7 +81,7 @@ export async function submitJob(
   env: Pick<Env, 'clock'>,
   situation: Situation,
   ops: readonly Opcode[],
-): Promise<Submission> {
+): Promise<JobSubmissionResult> {
   const refusal = refuseJob(env, { situation, ops });
   if (refusal !== undefined) return refusal;
 
@@ -100,13 +103,13 @@ export async function submitJobs(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
   jobs: readonly GuardedJob[],
-): Promise<readonly Submission[]> {
+): Promise<readonly JobSubmissionResult[]> {
   const refusals = jobs.map((job) => refuseJob(env, job));
   const allowed = jobs.filter((_, index) => refusals[index] === undefined).map(({ ops }) => ops);
   const answers = [...(await sendJobs(call, allowed))];
 
   // luxid's answers fill the gaps between the refusals.
-  const submissions: Submission[] = [];
+  const submissions: JobSubmissionResult[] = [];
   for (const refusal of refusals) {
     const submission = refusal ?? answers.shift();
     if (submission !== undefined) submissions.push(submission);
@@ -120,7 +123,7 @@ export function runHbal(
   situation: SituationFor<'balance'>,
   args: readonly string[],
   timeoutMs: number,
-): Promise<Outcome | Failure> {
+): Promise<CommandOutcome | Failure> {
   return ifAllowed(env, situation, 'balance', () => env.run({ program: 'hbal', args, timeoutMs }));
 }
 
@@ -206,7 +209,7 @@ export async function failDeadJob(
 }
 
 /** Runs the trial job of `gnt-ha check`. Returns undefined if that is not allowed. Throws LuxiError. */
-export async function tryQueue(
+export async function submitTrialJob(
   call: LuxiCall,
   env: Env,
   situation: SituationFor<'try-queue'>,

@@ -5,9 +5,9 @@ import type { Env } from '../env/env.ts';
 import { stopDaemon } from '../ganeti/changes/daemons.ts';
 import {
   deactivateMasterIp,
-  endStartingDaemons,
   stopLeftoverMasterDaemons,
   stopMasterDaemons,
+  stopStartingDaemons,
 } from '../ganeti/changes/master-daemons.ts';
 import type { DaemonResult } from '../ganeti/daemons.ts';
 import { ifAllowed } from './guard.ts';
@@ -34,7 +34,7 @@ export function stopMasterHere(
   const stopByParts = {
     all: () => stopMasterDaemons(env, budgetMs),
     daemons: () => stopLeftoverMasterDaemons(env, budgetMs),
-    starting: () => endStartingDaemons(env, Math.min(STOP_STARTING_TIMEOUT_MS, budgetMs / 2)),
+    starting: () => stopStartingDaemons(env, Math.min(STOP_STARTING_TIMEOUT_MS, budgetMs / 2)),
     rapi: () => stopDaemon(env, 'ganeti-rapi'),
     ip: () => deactivateMasterIp(env),
   };

@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, type Failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { endStartingDaemons, stopMasterDaemons } from '../ganeti/changes/master-daemons.ts';
+import { stopMasterDaemons, stopStartingDaemons } from '../ganeti/changes/master-daemons.ts';
 import {
   type FailoverOptions,
   type FailoverRun,
@@ -111,7 +111,7 @@ export function followMaster(
 
     // Ignore a failure: Ganeti's init script may just be slow, and with the new name it starts no master
     // daemon.
-    await endStartingDaemons(env, FOLLOW_BUDGET_MS.starting);
+    await stopStartingDaemons(env, FOLLOW_BUDGET_MS.starting);
     const stopped = await stopMasterDaemons(env, FOLLOW_BUDGET_MS.running);
     return stopped.kind === 'failed' ? stopped : written;
   });

@@ -1,17 +1,26 @@
 // The actions on a node that need no job: they go to its noded, to our hooks there, or to Pacemaker.
 
 import type { Attempt, Failure } from '../env/attempt.ts';
-import type { Env, Outcome } from '../env/env.ts';
+import type { CommandOutcome, Env } from '../env/env.ts';
 import { restartDaemon } from '../ganeti/changes/daemons.ts';
-import { finalizeTarget, killGuestOn, removeExportOn, removeVolumeOn } from '../ganeti/changes/noded.ts';
+import {
+  finalizeMigrationTarget,
+  killGuestOn,
+  removeExportOn,
+  removeVolumeOn,
+} from '../ganeti/changes/noded.ts';
 import type { Daemon, DaemonResult } from '../ganeti/daemons.ts';
 import type { GuestInstance } from '../ganeti/guest-config.ts';
-import { type GuestsOrder, type HookResult, runGuestsHook } from '../ganeti/guests-hook.ts';
+import { type GuestsChangeRequest, type GuestsHookResult, runGuestsHook } from '../ganeti/guests-hook.ts';
 import { runHookOn, toHookVars } from '../ganeti/hooks.ts';
 import type { Noded } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
-import { setConnection, setStandby, setTransientStandby } from '../pacemaker/changes/attributes.ts';
+import {
+  setRemoteConnectionEnabled,
+  setStandby,
+  setTransientStandby,
+} from '../pacemaker/changes/attributes.ts';
 import { ifAllowed } from './guard.ts';
 import type { GuardedAction, Situation, SituationFor } from './rules/table.ts';
 
@@ -24,7 +33,7 @@ export function changeStandby(
 ): Promise<Attempt> {
   return ifAllowed(env, situation, 'standby', () => {
     return change === 'connect' || change === 'disconnect'
-      ? setConnection(env, name, change === 'connect')
+      ? setRemoteConnectionEnabled(env, name, change === 'connect')
       : setStandby(env, name, change === 'standby');
   });
 }
@@ -44,7 +53,7 @@ export function runRollingCommand(
   situation: SituationFor<'run-on-node'>,
   ssconf: Ssconf,
   command: Parameters<typeof runOnNode>[2],
-): Promise<Outcome | Failure> {
+): Promise<CommandOutcome | Failure> {
   return ifAllowed(env, situation, 'run-on-node', () => runOnNode(env, ssconf, command));
 }
 
@@ -75,7 +84,9 @@ export function completeMigration(
   situation: SituationFor<'end-guest'>,
   instance: GuestInstance,
 ): Promise<Attempt> {
-  return ifAllowed(target.env, situation, 'end-guest', () => finalizeTarget(source, target, instance));
+  return ifAllowed(target.env, situation, 'end-guest', () =>
+    finalizeMigrationTarget(source, target, instance),
+  );
 }
 
 /** Removes what an aborted backup of an instance has left on a node. The last complete backup stays. */
@@ -102,15 +113,15 @@ const ACTIONS_BY_ORDER = {
   'close-transfers': 'end-guest',
   'wake-guest': 'wake-guest',
   'end-backup': 'end-job',
-} as const satisfies Record<GuestsOrder['kind'], GuardedAction>;
+} as const satisfies Record<GuestsChangeRequest['kind'], GuardedAction>;
 
 /** Sends a request that changes something to the guests hook of a node. */
-export function orderGuestsHook<Order extends GuestsOrder>(
+export function sendGuestsHookOrder<Order extends GuestsChangeRequest>(
   noded: Noded,
   situation: Situation,
   order: Order,
-): Promise<HookResult<Order['kind']>> {
-  const kind: GuestsOrder['kind'] = order.kind;
+): Promise<GuestsHookResult<Order['kind']>> {
+  const kind: GuestsChangeRequest['kind'] = order.kind;
   return ifAllowed(noded.env, situation, ACTIONS_BY_ORDER[kind], () => runGuestsHook(noded, order));
 }
 

@@ -2,17 +2,17 @@
 
 import { closeConnections } from '../ganeti/changes/connections.ts';
 import { runDrbdmeta, runDrbdsetup } from '../ganeti/changes/drbd.ts';
-import { continueQemu, endBackup } from '../ganeti/changes/guests.ts';
+import { abortBackupTransfers, resumePausedQemu } from '../ganeti/changes/guests.ts';
 import { alwaysAllowed } from './guard.ts';
 
 /**
- * The changes that the guests hook may make on a node. `orderGuestsHook` has checked the permissions on the
+ * The changes that the guests hook may make on a node. `sendGuestsHookOrder` has checked the permissions on the
  * master, and the node cannot repeat that check because it may have no Pacemaker.
  */
-export const onOrder = alwaysAllowed('obey-master', {
+export const orderedByMaster = alwaysAllowed('obey-master', {
   closeConnections,
-  continueQemu,
-  endBackup,
+  continueQemu: resumePausedQemu,
+  endBackup: abortBackupTransfers,
   runDrbdmeta,
   runDrbdsetup,
 });

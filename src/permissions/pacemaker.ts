@@ -4,14 +4,14 @@ import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import type { CommandLine } from '../env/tools.ts';
 import {
-  applyChange,
   cleanUpResources,
   enableResource,
   forgetFailCounts,
   forgetFailedStarts,
   resumeCibWrites,
+  runCibChangeCommand,
 } from '../pacemaker/changes/cleanup.ts';
-import { deleteElement } from '../pacemaker/tools.ts';
+import { buildCibDeleteCommand } from '../pacemaker/xml.ts';
 import { alwaysAllowed, ifAllowed } from './guard.ts';
 import type { SituationFor } from './rules/table.ts';
 
@@ -21,7 +21,7 @@ export function configurePacemaker(
   situation: SituationFor<'configure-pacemaker'>,
   change: CommandLine,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'configure-pacemaker', () => applyChange(env, change));
+  return ifAllowed(env, situation, 'configure-pacemaker', () => runCibChangeCommand(env, change));
 }
 
 /** Makes Pacemaker probe failed resources again, unless it is busy. Returns whether the cleanup was done. */
@@ -43,5 +43,5 @@ export const enableWaitDevice = alwaysAllowed('free-wait-device', enableResource
 export const unbanWaitDevice = alwaysAllowed(
   'free-wait-device',
   (env: Env, constraint: string): Promise<Attempt> =>
-    applyChange(env, deleteElement('rsc_location', constraint)),
+    runCibChangeCommand(env, buildCibDeleteCommand('rsc_location', constraint)),
 );

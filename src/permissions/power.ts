@@ -7,7 +7,7 @@ import type { Hypervisors } from '../ganeti/guest-config.ts';
 import type { Noded } from '../ganeti/noded.ts';
 import { confirmPowerOff, stopWaitingForSecondNode, switchPower } from '../pacemaker/changes/power.ts';
 import { ifAllowed } from './guard.ts';
-import { type FencingTarget, type SituationFrom, withTarget } from './rules/situation.ts';
+import { type FencingTarget, type SituationFrom, withFencingTarget } from './rules/situation.ts';
 import type { SituationFor } from './rules/table.ts';
 
 /**
@@ -25,7 +25,7 @@ export function cutPower(
   const automaticRequester = action === 'fence' ? 'fault' : 'missing';
   const requester = situation.purpose === 'automatic' ? automaticRequester : situation.purpose;
 
-  return ifAllowed(env, withTarget(situation, target), action, () =>
+  return ifAllowed(env, withFencingTarget(situation, target), action, () =>
     switchPower(env, target.name, 'off', requester, timeoutMs),
   );
 }
@@ -50,7 +50,7 @@ export function powerCycle(
   target: FencingTarget,
   hypervisors: Hypervisors,
 ): Promise<Attempt> {
-  return ifAllowed(noded.env, withTarget(situation, target), 'power-cycle', () =>
+  return ifAllowed(noded.env, withFencingTarget(situation, target), 'power-cycle', () =>
     powerCycleHost(noded, hypervisors),
   );
 }
@@ -61,7 +61,7 @@ export function confirmPowerCycle(
   situation: SituationFrom<'cluster' | 'overrides'>,
   target: FencingTarget,
 ): Promise<Attempt> {
-  return ifAllowed(env, withTarget(situation, target), 'power-cycle', () =>
+  return ifAllowed(env, withFencingTarget(situation, target), 'power-cycle', () =>
     confirmPowerOff(env, target.name, 'powercycle'),
   );
 }

@@ -24,7 +24,7 @@ export function drainForSwitchover(
 export const restoreDrainFlag = alwaysAllowed('restore-queue', setQueueDrained);
 
 /** Undrains the job queue on another node, where a failed switchover has left it drained. */
-export const endOwnDrainOn = alwaysAllowed('restore-queue', undrainQueueOn);
+export const undoSwitchoverDrainOn = alwaysAllowed('restore-queue', undrainQueueOn);
 
 /** Deletes the job filter that `holdJobs` has added. Throws LuxiError. */
 export const releaseHeldJobs = alwaysAllowed('restore-queue', deleteFilter);

@@ -4,10 +4,10 @@
 export {
   deleteAttributeOf,
   setAttributeOf,
-  setAttributeOfAny,
+  setMemberOrRemoteAttribute,
   setNodeAttribute,
-  setNodeMark,
   setPromotionScore,
+  setTimestampedAttribute,
 } from '../pacemaker/changes/attributes.ts';
 export { deleteDistrust, storeDistrust } from '../pacemaker/changes/distrust.ts';
 export {

@@ -7,13 +7,13 @@ import { readProperties } from '../pacemaker/cib.ts';
 import {
   formatOverride,
   LIFTED_LIMIT_MS,
-  liftedLimitProperty,
   type Override,
   type Overrides,
   type Pause,
   parseLiftedLimit,
   parsePause,
-  pauseProperty,
+  toLiftedLimitPropertyName,
+  toPausePropertyName,
 } from './rules/overrides.ts';
 
 const READ_TIMEOUT_MS = 5_000;
@@ -37,7 +37,7 @@ export function toOverrides(properties: Readonly<Record<string, string>>): Overr
     kind: 'ok',
     value: {
       pauses: pauses.filter((pause) => pause !== undefined),
-      releases: limits.filter((limit) => limit !== undefined),
+      liftedLimits: limits.filter((limit) => limit !== undefined),
     },
   };
 }
@@ -49,16 +49,16 @@ export const WRITE_TIMEOUT_MS = 10_000;
  * Stores a pause. Its times must come from the master's clock, because the master decides when it expires.
  */
 export async function writePause(env: Env, pause: Override & Pick<Pause, 'id'>): Promise<Attempt> {
-  return await setProperty(env, pauseProperty(pause.id), formatOverride(pause), WRITE_TIMEOUT_MS);
+  return await setProperty(env, toPausePropertyName(pause.id), formatOverride(pause), WRITE_TIMEOUT_MS);
 }
 
 export async function endPause(env: Env, id: string): Promise<Attempt> {
-  return await deleteProperty(env, pauseProperty(id), WRITE_TIMEOUT_MS);
+  return await deleteProperty(env, toPausePropertyName(id), WRITE_TIMEOUT_MS);
 }
 
 /** Lifts the offline limit for one node for `LIFTED_LIMIT_MS`, on behalf of the administrator `who`. */
 export async function writeLiftedLimit(env: Env, node: string, who: string): Promise<Attempt> {
   const sinceMs = env.clock.now();
   const value = formatOverride({ untilMs: sinceMs + LIFTED_LIMIT_MS, sinceMs, who, why: '' });
-  return await setProperty(env, liftedLimitProperty(node), value, WRITE_TIMEOUT_MS);
+  return await setProperty(env, toLiftedLimitPropertyName(node), value, WRITE_TIMEOUT_MS);
 }

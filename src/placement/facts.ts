@@ -2,7 +2,7 @@
 
 import type { NodeResources } from '../ganeti/capacity.ts';
 import type { ConfiguredInstance } from '../ganeti/instances.ts';
-import type { Survey } from '../ganeti/needs.ts';
+import type { RequirementsSurvey } from '../ganeti/requirements.ts';
 
 /**
  * The placement rules that may be broken if nothing else fits, the most important first. A live migration
@@ -32,7 +32,7 @@ export interface BrokenRule {
 }
 
 /** The properties of an instance that matter for its placement. */
-export interface Resident extends Pick<ConfiguredInstance, 'name' | 'adminState'> {
+export interface PlacedInstance extends Pick<ConfiguredInstance, 'name' | 'adminState'> {
   /** The primary node, or the target of an unfinished job that moves the instance. */
   readonly primary: string;
   readonly secondary: string | undefined;
@@ -77,17 +77,17 @@ export interface NodeLoad {
 }
 
 /** The distribution of all instances over the nodes. The keys of both maps are names. */
-export interface Layout {
+export interface ClusterLayout {
   readonly clusterTags: readonly string[];
   readonly nodes: ReadonlyMap<string, NodeLoad>;
-  readonly residents: ReadonlyMap<string, Resident>;
+  readonly instances: ReadonlyMap<string, PlacedInstance>;
 }
 
 /** The node that `hail` chooses for each instance. An instance that it cannot place is missing. */
-export type Advice = ReadonlyMap<string, string>;
+export type HailAdvice = ReadonlyMap<string, string>;
 
 /** A node that can take instances. */
-export interface Target {
+export interface TargetNode {
   readonly name: string;
   /** The UUID of the node's group. */
   readonly group: string;
@@ -104,18 +104,18 @@ export interface Target {
 /** The input of the placement rules, apart from the requests. */
 export interface PlacementFacts {
   /** The nodes that can take instances, sorted by name. */
-  readonly targets: readonly Target[];
+  readonly targets: readonly TargetNode[];
   /** The input of the soft rules. If it is missing, only free memory and disk space count. */
-  readonly layout?: Layout | undefined;
-  readonly advice?: Advice | undefined;
+  readonly layout?: ClusterLayout | undefined;
+  readonly advice?: HailAdvice | undefined;
   /**
    * The bridges, files and storage that the nodes have. If it is missing, every node can run every instance.
    */
-  readonly survey?: Survey | undefined;
+  readonly survey?: RequirementsSurvey | undefined;
 }
 
 /** The free resources that an instance needs on one node, in MiB. Ganeti refuses its job without them. */
-export interface Need {
+export interface ResourceNeed {
   readonly memory: number;
   readonly disk: number;
   /** The only possible node, or undefined for any node of the group. */
@@ -130,7 +130,7 @@ export interface PlacementRequest {
   /** The UUID of the instance's node group, which it never leaves. */
   readonly group: string;
   /** The resources that the instance needs, with one entry for each node. */
-  readonly needs: readonly Need[];
+  readonly needs: readonly ResourceNeed[];
   /** How the instance gets to the node of its first need. With `none` it only starts, or gets new disks. */
   readonly move: 'live' | 'cold' | 'none';
   /**
@@ -143,7 +143,7 @@ export interface PlacementRequest {
 }
 
 /** The place that was found for an instance. */
-export interface Fit {
+export interface FoundPlacement {
   readonly kind: 'fits';
   /** The chosen node, or undefined if Ganeti's allocator has to choose among nodes that have not reported. */
   readonly node: string | undefined;
@@ -161,7 +161,7 @@ export interface Fit {
 
 /** The place for an instance, or the reason why there is none. */
 export type Placement =
-  | Fit
+  | FoundPlacement
   | {
       readonly kind: 'no-place';
       readonly because: string;

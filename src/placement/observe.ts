@@ -1,18 +1,18 @@
 // Asks luxid what is on the nodes, and `hail` where instances should go.
 
-import type { Env, Outcome } from '../env/env.ts';
+import type { CommandOutcome, Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
 import {
   type NodeResources,
   queryInstancePolicies,
   queryInstanceSpecs,
-  queryNodeReports,
+  queryNodeResources,
 } from '../ganeti/capacity.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import type { Advice, Layout, PlacementFacts, PlacementRequest } from './facts.ts';
-import { formatQuestion, parseAdvice } from './rules/hail.ts';
+import type { ClusterLayout, HailAdvice, PlacementFacts, PlacementRequest } from './facts.ts';
+import { formatHailInput, parseHailAdvice } from './rules/hail.ts';
 import { buildLayout, type LayoutSources } from './rules/layout.ts';
 
 /**
@@ -27,9 +27,9 @@ export async function observeLayout(
   call: LuxiCall,
   { cluster, jobs }: Pick<LayoutSources, 'cluster' | 'jobs'>,
   { nodes, moving }: { readonly nodes: readonly string[]; readonly moving: readonly string[] },
-): Promise<{ readonly reports: ReadonlyMap<string, NodeResources>; readonly layout: Layout }> {
+): Promise<{ readonly reports: ReadonlyMap<string, NodeResources>; readonly layout: ClusterLayout }> {
   const [reports, policies, specs] = await Promise.all([
-    queryNodeReports(call, nodes),
+    queryNodeResources(call, nodes),
     queryInstancePolicies(call),
     queryInstanceSpecs(call, moving),
   ]);
@@ -46,7 +46,7 @@ const HAIL_TIMEOUT_MS = 1_000;
 
 /** The result of `askHail`. Both fields are missing if `hail` was not asked. */
 export interface HailAnswer {
-  readonly advice?: Advice | undefined;
+  readonly advice?: HailAdvice | undefined;
   /** The problem to report if `hail` was asked and gave no advice. */
   readonly problem?: Problem | undefined;
 }
@@ -63,16 +63,17 @@ export async function askHail(
   facts: PlacementFacts,
   requests: readonly PlacementRequest[],
 ): Promise<HailAnswer> {
-  const input = formatQuestion(facts, requests);
+  const input = formatHailInput(facts, requests);
   if (input === undefined) return {};
 
-  let outcome: Outcome = { kind: 'not-found', program: 'hail' };
+  let outcome: CommandOutcome = { kind: 'not-found', program: 'hail' };
   for (const directory of HAIL_DIRS) {
     outcome = await env.run({ program: 'hail', directory, args: ['-'], input, timeoutMs: HAIL_TIMEOUT_MS });
     if (outcome.kind !== 'not-found') break;
   }
 
-  const advice = outcome.kind === 'exited' && outcome.code === 0 ? parseAdvice(outcome.stdout) : undefined;
+  const advice =
+    outcome.kind === 'exited' && outcome.code === 0 ? parseHailAdvice(outcome.stdout) : undefined;
   if (advice !== undefined) return { advice };
 
   const output = outcome.kind === 'exited' ? outcome.stdout.trim().replaceAll(/\s+/g, ' ').slice(-200) : '';

@@ -1,7 +1,7 @@
 // The type in which every part of ganeti-ha reports a problem.
 
 import { Reason, type ReasonCode } from './codes.ts';
-import { REMEDIES } from './remedies.ts';
+import { DEFAULT_REMEDIES } from './remedies.ts';
 import { formatRemedy, formatWithRemedy, mapRemedy, type Remedy } from './remedy.ts';
 
 /**
@@ -12,7 +12,7 @@ export interface Problem {
   readonly code: ReasonCode;
   /** A one-line description of what is wrong. */
   readonly text: string;
-  /** What to do, if that differs from the default of the code. Read the remedy with `remedyOf`. */
+  /** What to do, if that differs from the default of the code. Read the remedy with `getRemedy`. */
   readonly remedy?: Remedy | undefined;
   /** A key for what has caused the problem. Problems with the same code and cause are shown as one. */
   readonly cause?: string | undefined;
@@ -35,11 +35,18 @@ export interface Problem {
 }
 
 /** Returns the problem's own remedy, or else the default of its code with the subjects filled in. */
-export function remedyOf({ code, remedy, node, instances, job, isSimulated }: Omit<Problem, 'text'>): Remedy {
+export function getRemedy({
+  code,
+  remedy,
+  node,
+  instances,
+  job,
+  isSimulated,
+}: Omit<Problem, 'text'>): Remedy {
   if (remedy !== undefined) return remedy;
-  if (isSimulated === true) return REMEDIES[Reason.simulated];
+  if (isSimulated === true) return DEFAULT_REMEDIES[Reason.simulated];
 
-  return fillPlaceholders(REMEDIES[code], { NODE: node, INSTANCE: instances?.[0], JOB: job });
+  return fillPlaceholders(DEFAULT_REMEDIES[code], { NODE: node, INSTANCE: instances?.[0], JOB: job });
 }
 
 /** Replaces the placeholders NODE, INSTANCE and JOB in a remedy. A placeholder without a value stays. */
@@ -53,8 +60,8 @@ export function fillPlaceholders(
 }
 
 /** Formats a problem for the terminal, without its code. Each command of the remedy has a line of its own. */
-export function describeProblem(problem: Problem): string {
-  return formatWithRemedy(toOneLine(problem.text), remedyOf(problem));
+export function formatProblemForTerminal(problem: Problem): string {
+  return formatWithRemedy(toOneLine(problem.text), getRemedy(problem));
 }
 
 /** Formats a problem as one line for a log: the code, what is wrong, and what to do. */
@@ -62,7 +69,7 @@ export function formatProblem(problem: Problem): string {
   const { code, text, isSimulated, furtherCodes = [] } = problem;
   const label = isSimulated === true ? `SIMULATED ${code}` : code;
   const clause = text.trim().replace(/\.$/, '');
-  const remedy = formatRemedy(remedyOf(problem));
+  const remedy = formatRemedy(getRemedy(problem));
 
   return toOneLine(`${label} ${clause}${formatFurtherCodes(furtherCodes)}. ${remedy}`);
 }

@@ -2,7 +2,7 @@
 
 import type { ReasonCode } from './codes.ts';
 import { AGENT_REASONS } from './meanings/agents.ts';
-import type { Origin, ReasonMeaning, Severity, Trait } from './meanings/meaning.ts';
+import type { ReasonMeaning, ReasonOrigin, ReasonTrait, Severity } from './meanings/meaning.ts';
 import { NODE_REASONS } from './meanings/nodes.ts';
 import { REPAIR_REASONS } from './meanings/repairs.ts';
 
@@ -22,8 +22,8 @@ export function isReasonCode(text: string): text is ReasonCode {
 }
 
 /** Returns a predicate for problems whose code has any of the given traits, origins or severities. */
-export function is(
-  ...wanted: readonly (Trait | Origin | Severity)[]
+export function matchReason(
+  ...wanted: readonly (ReasonTrait | ReasonOrigin | Severity)[]
 ): (problem: { readonly code: ReasonCode }) => boolean {
   return ({ code }) => {
     const meaning = REASONS[code];

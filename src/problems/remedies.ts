@@ -3,8 +3,8 @@
 import type { ReasonCode } from './codes.ts';
 import { advise, type Remedy, THE_MASTER } from './remedy.ts';
 
-/** The default remedy of each code. `remedyOf` replaces NODE, INSTANCE and JOB with the problem's subject. */
-export const REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
+/** The default remedy of each code. `getRemedy` replaces NODE, INSTANCE and JOB with the problem's subject. */
+export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH001: advise('Remove this operation from the resource in Pacemaker.'),
   GNH002: advise('Fix the parameter, then run', 'gnt-ha resume'),
   GNH003: advise('Run the agent as root.'),

@@ -1,22 +1,22 @@
 // The task of the maintenance daemon that ends or postpones the jobs which block a recovery of guests.
 
 import type { Env } from '../env/env.ts';
-import { opcodeSource, queryJobs, UNFINISHED } from '../ganeti/job.ts';
+import { findOpcodeSource, queryJobs, UNFINISHED_JOBS } from '../ganeti/job.ts';
 import { findJobProcess, isAgentSource, listRunningOpcodes, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { OpenJob } from '../ganeti/open-jobs.ts';
 import { queryLocks } from '../ganeti/queries.ts';
-import { findHookOf, listRunningHooks } from '../ganeti/running-hooks.ts';
+import { findHookOfOpcode, listRunningHooks } from '../ganeti/running-hooks.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { endJob, holdJobs, postponeJob } from '../permissions/jobs.ts';
-import { orderGuestsHook, removeIncompleteBackup } from '../permissions/nodes.ts';
+import { removeIncompleteBackup, sendGuestsHookOrder } from '../permissions/nodes.ts';
 import { releaseHeldJobs } from '../permissions/queue.ts';
-import { forAnyRecovery, type Situation } from '../permissions/rules/table.ts';
+import { type Situation, withAnyFencedNode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
-import { noteProblem } from '../state/problems.ts';
+import { publishOneTimeProblem } from '../state/problems.ts';
 import type { LastRun, PassOutcome, Task } from '../state/task.ts';
 import { logEvents } from './log.ts';
 import type { RepairPassReport } from './pass.ts';
@@ -24,18 +24,18 @@ import {
   canUseOtherTarget,
   describeBlockingJob,
   describeSlowHook,
-  EXPORT,
+  EXPORT_OPCODE,
   findOfflinedNode,
   findRecovery,
   hasOnlyHooksLeft,
   isRecoveryStalled,
-  listObstacles,
+  listBlockingJobs,
   NO_RECOVERY,
   planUnblocking,
   type QueueFacts,
 } from './rules/blocking-jobs.ts';
-import { isMakingProgress } from './rules/order.ts';
-import { leaveOfflineHooks } from './slow-hooks.ts';
+import { isRecoveryProgressing } from './rules/order.ts';
+import { killOfflineJobInPostHooks } from './slow-hooks.ts';
 
 const INTERVAL_MS = 2_000;
 
@@ -118,7 +118,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
 
   /** Whether guests are coming back now, while further ones still wait. */
   get isMakingProgress(): boolean {
-    return isMakingProgress(this.#pass?.facts.jobs ?? [], this.#env.clock.now());
+    return isRecoveryProgressing(this.#pass?.facts.jobs ?? [], this.#env.clock.now());
   }
 
   follow(outcome: PassOutcome<RepairPassReport>): void {
@@ -126,7 +126,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const pass = outcome.value;
 
     // Adopt a job filter that an earlier daemon has left behind.
-    const hasFilter = pass.observation.access?.config.filters.includes(FILTER_ID);
+    const hasFilter = pass.instancesSnapshot.access?.config.filters.includes(FILTER_ID);
     if (hasFilter) this.#heldSinceMs ??= this.#env.clock.monotonic();
 
     const { facts, plan, submitted } = pass;
@@ -161,7 +161,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const isRecovering = this.hasRecoveryJobs || this.#recovery.stranded.length > 0;
     const isQueueShared =
       isRecovering &&
-      pass.observation.jobs.some((job) => !job.tagsOnly && this.#isUnrelated(job.id, job.source));
+      pass.instancesSnapshot.jobs.some((job) => !job.tagsOnly && this.#isUnrelated(job.id, job.source));
     const hasWorkLeft =
       this.#heldSinceMs !== undefined || this.#endingBackups.size > 0 || this.#blockingSinceMs.size > 0;
     return isQueueShared || hasWorkLeft;
@@ -187,15 +187,15 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   async #unblockRecovery(call: LuxiCall, pass: RepairPassReport): Promise<void> {
-    const [jobs, locks] = await Promise.all([queryJobs(call, UNFINISHED), queryLocks(call)]);
-    const { maxRunningJobs: slots, tags: clusterTags } = pass.observation.cluster;
+    const [jobs, locks] = await Promise.all([queryJobs(call, UNFINISHED_JOBS), queryLocks(call)]);
+    const { maxRunningJobs: slots, tags: clusterTags } = pass.instancesSnapshot.cluster;
     const queue = { jobs, locks, slots, clusterTags, stranded: this.#recovery.stranded };
     const recovery = jobs.filter(({ id }) => this.#recovery.jobs.has(id));
-    const context = { ...pass, call, queue, recovery, situation: forAnyRecovery(pass.facts.situation) };
+    const context = { ...pass, call, queue, recovery, situation: withAnyFencedNode(pass.facts.situation) };
 
     // Hold new backups first, because a script submits its next backup as soon as one has ended.
     const { end, cancel } = planUnblocking(recovery, queue);
-    const hasBackup = [...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT));
+    const hasBackup = [...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT_OPCODE));
     if (hasBackup && this.#heldSinceMs === undefined) await this.#holdBackups(context);
     for (const job of cancel) await this.#removeWaitingJob(job, context);
     for (const job of end) await this.#endBackup(job, context);
@@ -220,7 +220,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const nowNs = Math.round(clock.now()) * 1_000_000;
     const reason = [['gnt-ha', 'backups wait for the end of a recovery', nowNs]];
 
-    const result = await holdJobs(call, this.#env, situation, { id: FILTER_ID, opId: EXPORT, reason });
+    const result = await holdJobs(call, this.#env, situation, { id: FILTER_ID, opId: EXPORT_OPCODE, reason });
     if (result.kind !== 'done') return false;
 
     this.#heldSinceMs ??= clock.monotonic();
@@ -273,7 +273,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
    */
   async #removeWaitingJob(job: OpenJob, context: RunContext): Promise<void> {
     let text: string;
-    if (job.ops[0]?.OP_ID === EXPORT) {
+    if (job.ops[0]?.OP_ID === EXPORT_OPCODE) {
       const newId = await postponeJob(context.call, this.#env, context.situation, job);
       if (newId === undefined) return;
       text = `its backup had not begun. It follows the recovery, as job ${newId}`;
@@ -296,7 +296,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     this.#endingBackups.set(job.id, job);
 
     if (target !== undefined) {
-      await orderGuestsHook(target, context.situation, { kind: 'end-backup', instance });
+      await sendGuestsHookOrder(target, context.situation, { kind: 'end-backup', instance });
     }
     if (isSourceDead) await this.#endJob(job.id, 'kill', context);
   }
@@ -323,12 +323,14 @@ export class BlockingJobTask implements Task<RepairPassReport> {
 
       // Another running export may be about to use the directory of the incomplete one.
       const { instance, target } = locateJob(job, context);
-      const mayBeInUse = queue.jobs.some((other) => other.id !== id && other.running?.OP_ID === EXPORT);
+      const mayBeInUse = queue.jobs.some(
+        (other) => other.id !== id && other.running?.OP_ID === EXPORT_OPCODE,
+      );
       if (target !== undefined && !mayBeInUse) await removeIncompleteBackup(target, situation, instance);
 
       const text = 'its backup was ended, because it held up a recovery. The older backup is kept';
       this.#logGaveWay(instance, id, text);
-      noteProblem(this.#env, {
+      publishOneTimeProblem(this.#env, {
         code: Reason.jobAborted,
         topic: instance,
         job: id,
@@ -345,8 +347,10 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const { queue, recovery, facts } = context;
     const nowMs = this.#env.clock.monotonic();
     const blocked = recovery.flatMap((job) =>
-      listObstacles(job.id, queue)
-        .filter(({ id, running }) => running !== undefined && this.#isUnrelated(id, opcodeSource(running)))
+      listBlockingJobs(job.id, queue)
+        .filter(
+          ({ id, running }) => running !== undefined && this.#isUnrelated(id, findOpcodeSource(running)),
+        )
         .map((obstacle) => ({ job, obstacle, instances: this.#recovery.jobs.get(job.id) ?? [] })),
     );
 
@@ -396,19 +400,19 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   async #handleSlowHooks({ call, queue, recovery, facts }: RunContext): Promise<readonly Problem[]> {
     const hooks = listRunningHooks(this.#env);
     const waits = recovery.flatMap((job) =>
-      [job, ...listObstacles(job.id, queue)].map((cause) => ({ cause, job })),
+      [job, ...listBlockingJobs(job.id, queue)].map((cause) => ({ cause, job })),
     );
 
     const problems: Problem[] = [];
     for (const [cause, waiting] of Map.groupBy(waits, (wait) => wait.cause)) {
       const { id } = cause;
-      const hook = findHookOf(hooks, cause.running);
+      const hook = findHookOfOpcode(hooks, cause.running);
       if (hook === undefined || hook.ageMs < HOOKS_MS || this.#killedJobs.has(id)) continue;
 
       const instances = waiting.flatMap(({ job }) => this.#recovery.jobs.get(job.id) ?? []);
       const node = findOfflinedNode(cause, hook, facts);
       if (node) {
-        const isKilled = await leaveOfflineHooks(
+        const isKilled = await killOfflineJobInPostHooks(
           call,
           this.#env,
           facts.situation,
@@ -436,7 +440,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     if (!isKilled) return;
 
     this.#killedJobs.add(job.id);
-    const hook = findHookOf(listRunningHooks(this.#env), job.running);
+    const hook = findHookOfOpcode(listRunningHooks(this.#env), job.running);
     const detail = hook ? `: ${hook.path}` : '';
     const text = `it runs again, so the job of its failover was ended to let the next one begin. Its hooks go on${detail}`;
     this.#logGaveWay(locateJob(job, context).instance, job.id, text);
@@ -456,7 +460,7 @@ interface JobLocation {
 
 /** Returns the full name of a job's instance, and what is known about its source and target nodes. */
 function locateJob(job: OpenJob, context: RunContext): JobLocation {
-  const { cluster, instances, access, answers } = context.observation;
+  const { cluster, instances, access, answers } = context.instancesSnapshot;
   const op = job.running ?? job.ops[0];
 
   const givenName = String(op?.instance_name);

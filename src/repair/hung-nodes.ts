@@ -2,8 +2,8 @@
 
 import { hasVanished } from '../cluster/rules/node-state.ts';
 import type { Env } from '../env/env.ts';
-import { callNoded, isFromNoded, noteRefusedCalls } from '../ganeti/noded.ts';
-import { HUNG_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
+import { callNoded, isFromNoded, recordFirewalledAddresses } from '../ganeti/noded.ts';
+import { HUNG_NODED_BLOCK_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import { isAllowed, type Situation } from '../permissions/rules/table.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
@@ -47,7 +47,7 @@ export class HungNodeTask implements Task<RepairSnapshot> {
     if (outcome.kind !== 'ok') return;
     const pass = outcome.value;
 
-    const { answers, access } = pass.observation;
+    const { answers, access } = pass.instancesSnapshot;
     this.#pass = pass;
     this.#silent = pass.living
       .filter((node) => answers.get(node)?.kind === 'no-reply')
@@ -81,7 +81,7 @@ export class HungNodeTask implements Task<RepairSnapshot> {
 
     if (subject === 'refusal' && this.#pass !== undefined) {
       this.#hung = [];
-      this.#refusedUntilMs = env.clock.monotonic() + HUNG_SECONDS * 1_000 + LOAD_MS;
+      this.#refusedUntilMs = env.clock.monotonic() + HUNG_NODED_BLOCK_SECONDS * 1_000 + LOAD_MS;
       return await refuseCalls(env, this.#pass.facts.situation, hung);
     }
 
@@ -103,7 +103,7 @@ export class HungNodeTask implements Task<RepairSnapshot> {
     const hasFailedNode = [...facts.nodes.values()].some(
       ({ name, state }) => state === 'unknown' && hasVanished(membership.states.get(name)?.state),
     );
-    return hasFailedNode && hasRingChangedWithin(this.#env, HUNG_SECONDS * 1_000);
+    return hasFailedNode && hasRingChangedWithin(this.#env, HUNG_NODED_BLOCK_SECONDS * 1_000);
   }
 }
 
@@ -122,9 +122,9 @@ async function findHung(env: Env, addresses: readonly string[]): Promise<readonl
 async function refuseCalls(env: Env, situation: Situation, addresses: readonly string[]): Promise<boolean> {
   const result = await refuseNodedCalls(env, situation, addresses);
   const isBlocked = result.kind === 'blocked';
-  if (isBlocked) noteRefusedCalls(env, addresses, HUNG_SECONDS * 1_000);
+  if (isBlocked) recordFirewalledAddresses(env, addresses, HUNG_NODED_BLOCK_SECONDS * 1_000);
 
-  const text = isBlocked ? `calls to it are refused for ${HUNG_SECONDS} s` : result.reason;
+  const text = isBlocked ? `calls to it are refused for ${HUNG_NODED_BLOCK_SECONDS} s` : result.reason;
   env.log('warning', `noded at ${addresses.join(', ')} hangs during a recovery: ${text}`);
   return isBlocked;
 }

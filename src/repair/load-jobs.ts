@@ -5,17 +5,17 @@ import {
   type InstanceJob,
   listJobSummaries,
   queryInstanceJobsById,
-  STEP_OPCODES,
+  REPAIR_STEP_OPCODES,
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { isStalled } from '../ganeti/shared-jobs.ts';
+import { isJobPartStalled } from '../ganeti/shared-jobs.ts';
 import { createNameExpander, type InstancesSnapshot } from '../instances/observe.ts';
-import { groupByInstance, isStandingBy } from '../instances/rules/jobs.ts';
+import { groupByInstance, isUnrelatedWaitingJob } from '../instances/rules/jobs.ts';
 import { isReconcileSource } from '../instances/rules/reconnect.ts';
 import type { RepairJob, StepKind } from './facts.ts';
-import { type Deferral, findDeferral, wasWritten } from './rules/deferred.ts';
+import { type DeferredTags, findDeferredTags, wereDeferredTagsWritten } from './rules/deferred.ts';
 import { readChosenNode, readRepairId } from './rules/jobs.ts';
-import { findRecentStart } from './rules/restart.ts';
+import { findRecentStartRepairId } from './rules/restart.ts';
 import { applyTagChange, readRepairTagState } from './tags.ts';
 
 /** Adds to a job what its reason trail and its opcodes say about a repair. */
@@ -27,7 +27,7 @@ export function toRepairJob(job: InstanceJob): RepairJob {
     node: readChosenNode(job.reasons),
     isReconciling: isReconcileSource(source),
     step: opcodes.map((id) => STEP_BY_OPCODE[id]).find((step) => step !== undefined),
-    isStandingBy: isStandingBy(job),
+    isStandingBy: isUnrelatedWaitingJob(job),
   };
 }
 
@@ -75,7 +75,7 @@ export async function loadJobs(
   const listIdsWith = (wanted: readonly string[]): readonly number[] =>
     summaries.filter(({ opcodes }) => opcodes.some((opcode) => wanted.includes(opcode))).map(({ id }) => id);
 
-  const stepJobs = await load(listIdsWith(STEP_OPCODES));
+  const stepJobs = await load(listIdsWith(REPAIR_STEP_OPCODES));
   const stepsByInstance = groupByInstance(stepJobs.jobs);
   const dueTags = await loadDueTags(load, snapshot, stepsByInstance, listIdsWith(['OP_TAGS_SET']));
 
@@ -86,7 +86,7 @@ export async function loadJobs(
     const records = readRepairTagState(dueTags.get(name) ?? tags);
     const { active, later } = records;
     const isDownAgain =
-      instances.get(name)?.state.kind === 'down' && findRecentStart(records, askedMs) !== undefined;
+      instances.get(name)?.state.kind === 'down' && findRecentStartRepairId(records, askedMs) !== undefined;
     if (active !== undefined || isDownAgain) repairJobs.push(...(stepsByInstance.get(name) ?? []));
 
     for (const pending of [active, ...later]) {
@@ -115,7 +115,7 @@ function createJobLoader(
   return async (ids) => {
     const answer = await queryInstanceJobsById(call, ids);
     const jobs = answer.jobs
-      .filter((job) => !isStalled(job, askedMs))
+      .filter((job) => !isJobPartStalled(job, askedMs))
       .map((job) => hideRecentEnd(job, askedMs, clock.now()))
       .map((job) => toRepairJob(expandNames(job)));
     return { jobs, gone: answer.gone };
@@ -132,16 +132,18 @@ async function loadDueTags(
   stepsByInstance: ReadonlyMap<string, readonly RepairJob[]>,
   tagJobIds: readonly number[],
 ): Promise<LoadedJobs['dueTags']> {
-  const deferrals: (Deferral & { name: string; tags: readonly string[] })[] = [];
+  const deferrals: (DeferredTags & { name: string; tags: readonly string[] })[] = [];
   for (const { name, tags } of cluster.instances) {
-    const deferral = findDeferral(tags, stepsByInstance.get(name) ?? []);
+    const deferral = findDeferredTags(tags, stepsByInstance.get(name) ?? []);
     if (deferral !== undefined) deferrals.push({ ...deferral, name, tags });
   }
 
   const laterTagJobs = await load(tagJobIds.filter((id) => deferrals.some(({ job }) => id > job)));
   const writers = groupByInstance(laterTagJobs.jobs);
 
-  const unwritten = deferrals.filter((deferral) => !wasWritten(deferral, writers.get(deferral.name) ?? []));
+  const unwritten = deferrals.filter(
+    (deferral) => !wereDeferredTagsWritten(deferral, writers.get(deferral.name) ?? []),
+  );
   return new Map(unwritten.map(({ name, tags, change }) => [name, applyTagChange(tags, change)]));
 }
 

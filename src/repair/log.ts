@@ -1,21 +1,21 @@
 // Writes to the event log what a repair pass has done, and which repairs are blocked.
 
 import type { Env } from '../env/env.ts';
-import { describeBroken } from '../placement/rules/broken.ts';
+import { describeBrokenRules } from '../placement/rules/broken.ts';
 import { Reason } from '../problems/codes.ts';
 import {
   appendEvents,
-  describeUnwrittenLog,
+  describeLogWriteFailure,
   type LogEntry,
   type LogEvent,
   readEntriesSince,
 } from '../state/event-log.ts';
-import { noteProblem } from '../state/problems.ts';
+import { publishOneTimeProblem } from '../state/problems.ts';
 import type { BlockReason, InstancePlan, RepairPlan, RepairType, WaitReason } from './facts.ts';
-import { isBlockedByObservation } from './rules/observed.ts';
+import { isBlockedByGuestState } from './rules/observed.ts';
 import { describeCause, findHoldup, isRepairRequested, isWaitingForSlowRetry } from './rules/problems.ts';
-import type { PassAttempt } from './submit.ts';
-import { readTag } from './tags.ts';
+import type { SubmissionResult } from './submit.ts';
+import { parseRepairTag } from './tags.ts';
 
 /** The time after which a repair that is still blocked for the same reason is logged again. */
 const LOG_AGAIN_MS = 6 * 3_600_000;
@@ -36,7 +36,7 @@ export function logPass(
   env: Env,
   trigger: string,
   plan: RepairPlan,
-  results: readonly PassAttempt[],
+  results: readonly SubmissionResult[],
   canceled: readonly LogEvent[] = [],
 ): void {
   const submitted = listSubmittedPlans(plan, results);
@@ -55,14 +55,14 @@ export function logPass(
   for (const event of jobEvents) {
     if (event.event !== 'repair-submitted' || event.broken === undefined) continue;
     const text = `${event.instance}: nothing fits better, although ${event.broken}`;
-    noteProblem(env, { code: Reason.placementRuleBroken, instances: [event.instance], text });
+    publishOneTimeProblem(env, { code: Reason.placementRuleBroken, instances: [event.instance], text });
   }
 }
 
 /** Appends events to the event log, and reports a problem if that fails. */
 export function logEvents(env: Env, trigger: string, events: readonly LogEvent[]): void {
   const written = appendEvents(env, trigger, events);
-  if (written.kind === 'failed') noteProblem(env, describeUnwrittenLog(written.message));
+  if (written.kind === 'failed') publishOneTimeProblem(env, describeLogWriteFailure(written.message));
 }
 
 /** The plan for an instance whose job was submitted, or may have been. */
@@ -73,7 +73,10 @@ interface SubmittedPlan extends InstancePlan {
   readonly job: number | undefined;
 }
 
-function listSubmittedPlans(plan: RepairPlan, results: readonly PassAttempt[]): readonly SubmittedPlan[] {
+function listSubmittedPlans(
+  plan: RepairPlan,
+  results: readonly SubmissionResult[],
+): readonly SubmittedPlan[] {
   const notRejected = results.filter((result) => 'job' in result || !result.known);
   const byName = new Map(notRejected.map((result) => [result.on.name, result]));
 
@@ -100,7 +103,7 @@ function listStartedEvents(submitted: readonly SubmittedPlan[]): readonly LogEve
     const change = action.kind === 'tag' ? action : tags;
     if (diagnosis.kind !== 'broken' || change === undefined) continue;
 
-    const pending = change.set.map(readTag).find((tag) => tag?.kind === 'pending')?.pending;
+    const pending = change.set.map(parseRepairTag).find((tag) => tag?.kind === 'pending')?.pending;
     if (pending?.jobs.length === 0) {
       messages.push({ instance, category: pending.type, text: diagnosis.because + caveat });
     }
@@ -116,7 +119,7 @@ function toJobEvent({ instance, action, ended, because, caveat, job }: Submitted
 
   const { step, pending, broken } = action;
   const event = { event: 'repair-submitted', instance, step, job, repair: pending.id } as const;
-  return broken ? { ...event, broken: describeBroken(broken) } : event;
+  return broken ? { ...event, broken: describeBrokenRules(broken) } : event;
 }
 
 type BlockedEvent = Extract<LogEvent, { event: 'repair-blocked' }>;
@@ -130,7 +133,7 @@ function listBlockedEvents({ instances }: RepairPlan): readonly BlockedEvent[] {
 
     // A node in an unknown state is soon fenced, or answers again. What the nodes report about a guest
     // becomes a problem of its own if it lasts.
-    if (rule === 'node-unknown' || isBlockedByObservation(plan.diagnosis)) continue;
+    if (rule === 'node-unknown' || isBlockedByGuestState(plan.diagnosis)) continue;
 
     const isShort = SHORT_WAITS.includes(rule) && !isWaitingForSlowRetry(plan);
     if (!isShort) messages.push({ instance: plan.instance, category: rule, text: describeCause(plan) });

@@ -1,16 +1,16 @@
 // Lets DRBD promote the outdated copies that a repair plan uses with the administrator's consent.
 
 import type { Env } from '../env/env.ts';
-import { giveUpWrites } from '../instances/records.ts';
+import { giveUpWrites } from '../instances/drbd-records.ts';
 import { describeBadCopy } from '../instances/rules/mirror.ts';
-import { causedBy } from '../permissions/rules/table.ts';
+import { withFailedNodes } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
-import { noteProblem } from '../state/problems.ts';
+import { publishOneTimeProblem } from '../state/problems.ts';
 import type { InstancePlan } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
-import { findAcceptedCopy } from './rules/departure.ts';
-import { adviseReturn } from './rules/observed.ts';
+import { findOldCopyUsedByStep } from './rules/departure.ts';
+import { adviseNodeReturn } from './rules/observed.ts';
 
 /**
  * Gives up the writes that the planned steps would lose by using an outdated copy.
@@ -27,7 +27,7 @@ export async function acceptOldCopies(
 
   for (const instancePlan of plan.instances) {
     const { action, subject } = instancePlan;
-    const oldCopy = action.kind === 'repair' ? findAcceptedCopy(action.step, subject) : undefined;
+    const oldCopy = action.kind === 'repair' ? findOldCopyUsedByStep(action.step, subject) : undefined;
     if (oldCopy === undefined) {
       kept.push(instancePlan);
       continue;
@@ -36,16 +36,16 @@ export async function acceptOldCopies(
     const { name, primary, secondary = '', mayUseOldCopy } = subject;
     if (mayUseOldCopy !== true) continue;
 
-    const situation = causedBy(facts.situation, primary, secondary);
+    const situation = withFailedNodes(facts.situation, primary, secondary);
     const nodeAhead = oldCopy.node === primary ? secondary : primary;
-    const attempt = await giveUpWrites(snapshot.observation, situation, name, oldCopy, nodeAhead);
+    const attempt = await giveUpWrites(snapshot.instancesSnapshot, situation, name, oldCopy, nodeAhead);
     if (attempt.kind === 'failed') {
       const text = `${name}: its old copy was not accepted: ${attempt.message}`;
-      noteProblem(env, {
+      publishOneTimeProblem(env, {
         code: Reason.repairNotSubmitted,
         topic: name,
         text,
-        remedy: adviseReturn(nodeAhead),
+        remedy: adviseNodeReturn(nodeAhead),
       });
       continue;
     }

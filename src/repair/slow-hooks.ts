@@ -1,18 +1,18 @@
 // Keeps the post hooks of an offline job from delaying the failovers of its node.
 
 import type { Env } from '../env/env.ts';
-import { opcodeSource } from '../ganeti/job.ts';
+import { findOpcodeSource } from '../ganeti/job.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { withoutDependencies } from '../ganeti/opcodes.ts';
 import { listDependencies, type OpenJob } from '../ganeti/open-jobs.ts';
 import type { RunningHook } from '../ganeti/running-hooks.ts';
 import { endJob, submitJob } from '../permissions/jobs.ts';
-import { causedBy, type Situation } from '../permissions/rules/table.ts';
+import { type Situation, withFailedNodes } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import { advise } from '../problems/remedy.ts';
 import type { LogEvent } from '../state/event-log.ts';
-import { noteProblem } from '../state/problems.ts';
+import { publishOneTimeProblem } from '../state/problems.ts';
 import { logEvents } from './log.ts';
 
 /** A job that has marked a node offline, and the post hook for which it still waits. */
@@ -31,14 +31,14 @@ interface JobInHooks {
  * @returns Whether the job was killed.
  * @throws LuxiError
  */
-export async function leaveOfflineHooks(
+export async function killOfflineJobInPostHooks(
   call: LuxiCall,
   env: Env,
   situation: Situation,
   { id, node, hook }: JobInHooks,
   unfinishedJobs: readonly OpenJob[],
 ): Promise<boolean> {
-  const nodeSituation = causedBy(situation, node);
+  const nodeSituation = withFailedNodes(situation, node);
   const { done } = await endJob(call, env, nodeSituation, id, 'kill');
   if (!done) return false;
 
@@ -48,11 +48,11 @@ export async function leaveOfflineHooks(
   const log = (event: LogEvent): void => logEvents(env, 'maintd', [event]);
   log({ event: 'job-ended', node, job: id, what: 'offline', outcome: 'success', text });
   const remedy = advise('Make that hook faster.');
-  noteProblem(env, { code: Reason.jobAborted, topic: `job-${id}`, job: id, text, remedy });
+  publishOneTimeProblem(env, { code: Reason.jobAborted, topic: `job-${id}`, job: id, text, remedy });
 
   const dependentAgentJobs = unfinishedJobs
     .filter((job) => listDependencies(job).includes(id))
-    .filter((job) => job.ops.every((op) => isAgentSource(opcodeSource(op))));
+    .filter((job) => job.ops.every((op) => isAgentSource(findOpcodeSource(op))));
   for (const job of dependentAgentJobs) {
     const resubmitted = await submitJob(call, env, nodeSituation, withoutDependencies(job.ops));
     const isPowerOff = job.ops[0]?.OP_ID === 'OP_OOB_COMMAND';

@@ -8,11 +8,11 @@ import {
   startIfUp,
 } from '../ganeti/conditions.ts';
 import {
-  type Destination,
   failover,
   ignoringInstancePolicy,
   type JobReason,
   limitMemory,
+  type MoveDestination,
   migrate,
   move,
   type Opcode,
@@ -21,11 +21,11 @@ import {
   replaceSecondary,
   withReasonElement,
 } from '../ganeti/opcodes.ts';
-import { breaksPolicy } from '../placement/rules/broken.ts';
+import { breaksInstancePolicy } from '../placement/rules/broken.ts';
 import type { RepairAction, RepairFacts, RepairInstance, RepairLimits } from './facts.ts';
-import { storageOf } from './rules/diagnose.ts';
-import { isUrgent } from './rules/jobs.ts';
-import { permits } from './rules/policy.ts';
+import { getStorageKind } from './rules/diagnose.ts';
+import { isUrgentStep } from './rules/jobs.ts';
+import { permitsRepairType } from './rules/policy.ts';
 
 interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits'> {
   readonly why: JobReason;
@@ -47,7 +47,7 @@ export function buildStepOpcodes(
   const why = { ...context.why, text: `${step} of ${instance.name}: ${context.why.text}` };
 
   // All failovers and starts are submitted at once, so Ganeti has to enforce their limits.
-  if (isUrgent(step)) why.limits = buildRateLimits(findChosenNode(action, instance), context.limits);
+  if (isUrgentStep(step)) why.limits = buildRateLimits(findChosenNode(action, instance), context.limits);
 
   const target = action.target ?? instance.secondary;
   let ops =
@@ -55,7 +55,7 @@ export function buildStepOpcodes(
       ? failOverInSteps(instance.name, target, why)
       : buildPlainOpcodes(action, instance, context.iallocator, why);
 
-  if (breaksPolicy(action.broken)) ops = ignoringInstancePolicy(ops);
+  if (breaksInstancePolicy(action.broken)) ops = ignoringInstancePolicy(ops);
   if (memoryLimit !== undefined) ops = [...ops, limitMemory(instance.name, memoryLimit, why)];
   return ops;
 }
@@ -86,9 +86,10 @@ function buildPlainOpcodes(
 ): readonly Opcode[] {
   const { step, start, target, mirror, retry } = action;
   const { name, adminState, primary } = instance;
-  const otherNode: Exclude<Destination, { kind: 'secondary' }> =
+  const otherNode: Exclude<MoveDestination, { kind: 'secondary' }> =
     target === undefined ? { kind: 'allocated', by: iallocator } : { kind: 'node', name: target };
-  const destination: Destination = storageOf(instance) === 'shared' ? otherNode : { kind: 'secondary' };
+  const destination: MoveDestination =
+    getStorageKind(instance) === 'shared' ? otherNode : { kind: 'secondary' };
 
   switch (step) {
     case 'start':
@@ -116,13 +117,15 @@ function buildPlainOpcodes(
 function buildMigration(
   { pending }: RepairAction,
   { name, adminState, observed }: RepairInstance,
-  destination: Destination,
+  destination: MoveDestination,
   why: JobReason,
 ): readonly Opcode[] {
   // Ganeti migrates only running instances. A failover moves one that is down, and starts it if it should
   // run.
   if (adminState !== 'up' || observed.state.kind === 'down') return [failover(name, destination, why)];
 
-  const ops = [migrate(name, destination, { allowFailover: permits(pending.type, 'failover') }, why)];
+  const ops = [
+    migrate(name, destination, { allowFailover: permitsRepairType(pending.type, 'failover') }, why),
+  ];
   return observed.state.kind === 'paused' ? withReasonElement(ops, PAUSED_REASON) : ops;
 }

@@ -13,29 +13,29 @@ import {
 } from '../ganeti/opcodes.ts';
 import { type GuardedJob, submitJobs } from '../permissions/jobs.ts';
 import type { Situation } from '../permissions/rules/table.ts';
-import { openEvacuations } from '../state/incident-tags.ts';
+import { listOpenEvacuations } from '../state/incident-tags.ts';
 import type {
-  NotSubmitted,
+  FailedSubmission,
   PolicySource,
   RepairAction,
   RepairFacts,
   RepairInstance,
   RepairPlan,
-  Submitted,
+  SubmittedRepairJob,
   TagChange,
 } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
-import { canDefer, formatDeferred, includeDeferred } from './rules/deferred.ts';
-import { addRecords } from './rules/departure.ts';
-import { formatChosenNode, formatJobSource, isUrgent } from './rules/jobs.ts';
-import { isRecovering, orderUrgentSteps, type PriorityClass, shareJobs } from './rules/order.ts';
-import { situationOfStep } from './rules/permission.ts';
+import { canDeferTags, formatDeferredTags, includeDeferredTags } from './rules/deferred.ts';
+import { addDepartureTags } from './rules/departure.ts';
+import { formatChosenNode, formatJobSource, isUrgentStep } from './rules/jobs.ts';
+import { groupIntoSharedJobs, isRecovering, orderUrgentSteps, type PriorityClass } from './rules/order.ts';
+import { narrowSituationToStep } from './rules/permission.ts';
 import { buildStepOpcodes, findChosenNode } from './step-opcodes.ts';
 
 /** A job that is to be submitted, or one instance's part of a shared job. */
 export interface JobRequest {
   /** The object that the job changes, and its repair step. */
-  readonly of: Omit<Submitted, 'job'>;
+  readonly of: Omit<SubmittedRepairJob, 'job'>;
   readonly situation: Situation;
   /** The identity of a shared job. Requests with the same value become one job, and need equal situations. */
   readonly shares?: object;
@@ -49,7 +49,7 @@ export interface JobRequest {
 }
 
 /** The result of one `JobRequest`: the ID of its job, or why there is none. */
-export type PassAttempt = Submitted | NotSubmitted;
+export type SubmissionResult = SubmittedRepairJob | FailedSubmission;
 
 interface SubmitOptions {
   /** The administrator's text for the reason trail. */
@@ -66,7 +66,7 @@ interface PlanSubmission extends SubmitOptions {
   readonly env: Pick<Env, 'clock'>;
   readonly facts: RepairFacts;
   /** The results so far, to which `submitInBatches` appends. */
-  readonly results: PassAttempt[];
+  readonly results: SubmissionResult[];
 }
 
 /** The most tag jobs that one pass submits. More would delay the repairs themselves. */
@@ -89,12 +89,12 @@ export async function submitPlan(
   env: Pick<Env, 'clock'>,
   { facts, plan, tagging }: Pick<RepairSnapshot, 'facts' | 'plan' | 'tagging'>,
   options: SubmitOptions,
-): Promise<readonly PassAttempt[]> {
+): Promise<readonly SubmissionResult[]> {
   const { isUnattended = false } = options;
-  const results: PassAttempt[] = [];
+  const results: SubmissionResult[] = [];
   const submission = { ...options, call, env, facts, results };
   const steps = listPlannedSteps(facts, plan, isUnattended);
-  const urgentSteps = steps.filter(({ action }) => isUrgent(action.step));
+  const urgentSteps = steps.filter(({ action }) => isUrgentStep(action.step));
 
   const stepsOfUpInstances = urgentSteps.filter(({ instance }) => instance.adminState === 'up');
   const hasSubmittedUp = await submitUrgent(submission, stepsOfUpInstances);
@@ -108,7 +108,7 @@ export async function submitPlan(
   const hasSubmittedStopped = await submitUrgent(submission, stepsOfStoppedInstances);
   if (!hasSubmittedStopped) return results;
 
-  const earlierJobs = facts.jobs.filter(({ status, step }) => status === 'unfinished' && isUrgent(step));
+  const earlierJobs = facts.jobs.filter(({ status, step }) => status === 'unfinished' && isUrgentStep(step));
   const urgentJobIds = [...earlierJobs.map(({ id }) => id), ...listJobIds(results)];
 
   const tagRequests = requestTagJobs(submission, plan, tagging).slice(0, MAX_TAG_JOBS);
@@ -116,7 +116,7 @@ export async function submitPlan(
   if (!hasLuxidAnswered) return results;
 
   const otherRequests = steps
-    .filter(({ action }) => !isUrgent(action.step))
+    .filter(({ action }) => !isUrgentStep(action.step))
     .map((step) => requestStepJob(submission, step, urgentJobIds));
   await submitInBatches(submission, otherRequests);
   return results;
@@ -177,7 +177,7 @@ async function submitFollowers(
   };
 
   // Instances can share a job if they write no tags, leave the same node and need the same permission.
-  const jobs = shareJobs([...leaders.keys()], facts.limits, (step) => {
+  const jobs = groupIntoSharedJobs([...leaders.keys()], facts.limits, (step) => {
     const { writesTags, situation } = requestFollower(step);
     return writesTags ? undefined : JSON.stringify([step.instance.primary, situation]);
   });
@@ -209,7 +209,7 @@ async function submitInBatches(
 
   for (let first = 0; first < jobs.length; first += JOBS_PER_CALL) {
     const batch = jobs.slice(first, first + JOBS_PER_CALL).flat();
-    const results = await submitAll(call, env, batch, failing);
+    const results = await submitJobRequests(call, env, batch, failing);
     submission.results.push(...results);
 
     const hasLuxidAnswered = results.every((result) => 'job' in result || result.known);
@@ -232,14 +232,14 @@ interface BuiltJob extends GuardedJob {
  *
  * @returns One result for each request. If luxid does not answer, the jobs are returned as unconfirmed.
  */
-export async function submitAll(
+export async function submitJobRequests(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
   requests: readonly JobRequest[],
   failing?: SubmitOptions['failing'],
-): Promise<readonly PassAttempt[]> {
+): Promise<readonly SubmissionResult[]> {
   const jobs = new Map<object, BuiltJob>();
-  const refused: PassAttempt[] = [];
+  const refused: SubmissionResult[] = [];
 
   for (const request of requests) {
     const subject = request.of;
@@ -268,7 +268,7 @@ async function submitBuiltJobs(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
   jobs: readonly BuiltJob[],
-): Promise<readonly PassAttempt[]> {
+): Promise<readonly SubmissionResult[]> {
   try {
     const answers = await submitJobs(call, env, jobs);
     return jobs.flatMap(({ subjects }, index) => {
@@ -284,13 +284,13 @@ async function submitBuiltJobs(
     if (!isRejected || jobs.length === 1) {
       const subjects = jobs.flatMap((job) => job.subjects);
       return subjects.map(
-        (subject): NotSubmitted => ({ ...subject, text: error.message, known: isRejected }),
+        (subject): FailedSubmission => ({ ...subject, text: error.message, known: isRejected }),
       );
     }
   }
 
   // luxid rejects a whole call for one bad job. Submit the jobs one by one, so that it accepts the good ones.
-  const results: PassAttempt[] = [];
+  const results: SubmissionResult[] = [];
   for (const job of jobs) {
     const resultsOfJob = await submitBuiltJobs(call, env, [job]);
     results.push(...resultsOfJob);
@@ -299,7 +299,7 @@ async function submitBuiltJobs(
 }
 
 /** Returns the IDs of the jobs that luxid has accepted, each once. */
-function listJobIds(results: readonly PassAttempt[]): readonly number[] {
+function listJobIds(results: readonly SubmissionResult[]): readonly number[] {
   const ids = results.filter((result) => 'job' in result).map(({ job }) => job);
   return [...new Set(ids)];
 }
@@ -357,9 +357,9 @@ function listPlannedSteps(
   for (const { subject: instance, action, because, tags } of plan.instances) {
     if (action.kind !== 'repair') continue;
 
-    const changeWithRecords = addRecords(tags ?? NO_CHANGE, action.step, instance, nodes);
-    const change = includeDeferred(changeWithRecords, instance);
-    if (mayDefer && isUrgent(action.step) && canDefer(change, instance)) {
+    const changeWithRecords = addDepartureTags(tags ?? NO_CHANGE, action.step, instance, nodes);
+    const change = includeDeferredTags(changeWithRecords, instance);
+    if (mayDefer && isUrgentStep(action.step) && canDeferTags(change, instance)) {
       steps.push({ instance, action, because, tags: NO_CHANGE, deferred: change });
     } else {
       steps.push({ instance, action, because, tags: change, deferred: NO_CHANGE });
@@ -387,7 +387,7 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
   const offlineJobIds = nodes.map(({ offlineBy }) => offlineBy).filter((id) => id !== undefined);
 
   // Ganeti's design requires each job to name the incidents that make the instance leave its node.
-  const incidentIds = nodes.flatMap((node) => openEvacuations(node.tags)).map(({ uuid }) => uuid);
+  const incidentIds = nodes.flatMap((node) => listOpenEvacuations(node.tags)).map(({ uuid }) => uuid);
 
   const buildOpcodes = (): readonly Opcode[] => {
     const ops = [
@@ -395,7 +395,7 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
       ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps }),
     ];
 
-    const reasons = [...incidentIds, ...formatDeferred(deferred)];
+    const reasons = [...incidentIds, ...formatDeferredTags(deferred)];
     const chosenNode = findChosenNode(action, instance);
     if (chosenNode !== undefined) reasons.push(formatChosenNode(chosenNode));
 
@@ -404,7 +404,7 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
 
   return {
     of: { on, step: action.step },
-    situation: situationOfStep(instance, action.step, action.pending, facts),
+    situation: narrowSituationToStep(instance, action.step, action.pending, facts),
     writesTags: tags.set.length + tags.remove.length > 0,
     ops: buildOpcodes,
   };
@@ -422,7 +422,7 @@ function requestTagJobs(
 
   for (const { instance: name, subject, action, because } of plan.instances) {
     if (action.kind !== 'tag') continue;
-    const change = includeDeferred(action, subject);
+    const change = includeDeferredTags(action, subject);
     requests.push(requestTagJob(submission, { object: 'instance', name }, change, because));
   }
 

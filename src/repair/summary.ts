@@ -1,31 +1,31 @@
 // Sums up a repair pass for the monitor and the daemon: counts, problems, and the next pass.
 
 import type { Result } from '../env/attempt.ts';
-import { isAbsent } from '../instances/rules/health.ts';
+import { isGuestAbsent } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import { is } from '../problems/reasons.ts';
-import { addTimes } from '../state/problems.ts';
+import { matchReason } from '../problems/reasons.ts';
+import { addFirstSeenTimes } from '../state/problems.ts';
 import {
+  findWaitDeadlineMs,
   isOverdue,
-  limitOf,
   type RepairCounts,
   type RepairState,
   type WaitingInstance,
 } from '../state/repair-state.ts';
-import type { InstancePlan, NotSubmitted, RepairFacts, RepairInstance, RepairPlan } from './facts.ts';
+import type { FailedSubmission, InstancePlan, RepairFacts, RepairInstance, RepairPlan } from './facts.ts';
 import type { PassRefusal, RepairPassReport } from './pass.ts';
-import { isOpenRepairJob, isUrgent } from './rules/jobs.ts';
-import { isBlockedByObservation } from './rules/observed.ts';
+import { isOpenRepairJob, isUrgentStep } from './rules/jobs.ts';
+import { isBlockedByGuestState } from './rules/observed.ts';
 import {
-  CODES,
+  CODE_BY_HOLDUP,
+  findGuestFaultCode,
   findHoldup,
-  findObservedCode,
   groupByCause,
   isRepairRequested,
   isWaitingForSlowRetry,
   listInstanceProblems,
-  MAX_LISTED,
+  MAX_LISTED_ENTRIES,
 } from './rules/problems.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
@@ -36,8 +36,8 @@ function countProblems({ instances }: RepairPlan): RepairCounts {
     pending: instances.filter(isPending).length,
     failed: count('failed'),
     suspended: count('suspended'),
-    blocked: blocked.filter(({ diagnosis }) => !isBlockedByObservation(diagnosis)).length,
-    'not-healthy': blocked.filter(findObservedCode).length,
+    blocked: blocked.filter(({ diagnosis }) => !isBlockedByGuestState(diagnosis)).length,
+    'not-healthy': blocked.filter(findGuestFaultCode).length,
     'not-allowed': count('not-allowed'),
     unclear: count('unclear'),
   };
@@ -56,7 +56,7 @@ function listOldCopies({ instances }: RepairFacts): RepairState['behind'] {
     if (sinceMs !== undefined) behind.push({ instance: name, sinceMs });
   }
 
-  return behind.toSorted((left, right) => left.sinceMs - right.sinceMs).slice(0, MAX_LISTED);
+  return behind.toSorted((left, right) => left.sinceMs - right.sinceMs).slice(0, MAX_LISTED_ENTRIES);
 }
 
 /** The reason codes that a repair pass reports, the most urgent first. */
@@ -90,32 +90,32 @@ function collectReasons(
     // A rejected job is reported by itself, and already explains why its guest is absent.
     const hasRejectedJob = failures.some(({ on, known }) => known && on.name === instance);
     if (hasRejectedJob) {
-      return listInstanceProblems(instancePlan, facts).filter((problem) => !is('absence')(problem));
+      return listInstanceProblems(instancePlan, facts).filter((problem) => !matchReason('absence')(problem));
     }
 
     // An instance that may not be repaired has nothing to wait for, so it is reported at once.
     const wait = waits.find((waiting) => waiting.instance === instance);
     const isLeftAlone =
-      ['not-allowed', 'suspended'].includes(state) && findObservedCode(instancePlan) === undefined;
+      ['not-allowed', 'suspended'].includes(state) && findGuestFaultCode(instancePlan) === undefined;
     const isLate = wait !== undefined && (isLeftAlone || isOverdue(wait, nowMs));
     return listInstanceProblems(instancePlan, facts, isLate ? wait.sinceMs : undefined);
   });
 
   const problems = groupByCause([
-    ...failures.map(describeNotSubmitted),
+    ...failures.map(describeFailedSubmission),
     ...ofInstances.toSorted((left, right) => (left.sinceMs ?? nowMs) - (right.sinceMs ?? nowMs)),
     ...plan.warnings.slice(0, MAX_WARNINGS),
     ...facts.instances.filter(isRuntimeFileMissing).map(describeMissingRuntime),
   ]);
   const byCode = Map.groupBy(problems, ({ code }) => code);
-  return CODES_BY_URGENCY.flatMap((code) => byCode.get(code)?.slice(0, MAX_LISTED) ?? []);
+  return CODES_BY_URGENCY.flatMap((code) => byCode.get(code)?.slice(0, MAX_LISTED_ENTRIES) ?? []);
 }
 
 /** The most warnings about tags that become problems. `gnt-ha status --all` lists all of them. */
 const MAX_WARNINGS = 3;
 
 /** Returns the problem for a job that luxid has rejected or not confirmed. */
-export function describeNotSubmitted({ on: { name }, text, known }: NotSubmitted): Problem {
+export function describeFailedSubmission({ on: { name }, text, known }: FailedSubmission): Problem {
   const what = known ? `its job was not submitted (${text})` : 'luxid did not confirm its job in time';
   const cause = known ? 'refused' : 'unconfirmed';
   return { code: Reason.repairNotSubmitted, cause, instances: [name], text: `${name}: ${what}` };
@@ -146,7 +146,7 @@ function listWaits(
 
   const waits: WaitingInstance[] = [];
   for (const { name: instance, adminState, observed } of facts.instances) {
-    const wait = { instance, sinceMs: nowMs, isAbsent: adminState === 'up' && isAbsent(observed.state) };
+    const wait = { instance, sinceMs: nowMs, isAbsent: adminState === 'up' && isGuestAbsent(observed.state) };
     if (!wait.isAbsent && !pending.has(instance)) continue;
 
     // A wait begins anew if the clock was set back, because it would otherwise become overdue far too late.
@@ -157,7 +157,7 @@ function listWaits(
 
   const byUrgency = (left: WaitingInstance, right: WaitingInstance): number =>
     Number(right.isAbsent) - Number(left.isAbsent) || left.sinceMs - right.sinceMs;
-  return waits.toSorted(byUrgency).slice(0, MAX_LISTED);
+  return waits.toSorted(byUrgency).slice(0, MAX_LISTED_ENTRIES);
 }
 
 /** The time between passes while repairs are open. A failed job changes nothing that the daemon notices. */
@@ -180,7 +180,7 @@ const RESOURCES_INTERVAL_MS = 60_000;
 const MAX_INTERVAL_MS = 300_000;
 
 /** Returns the milliseconds after which the next pass is due even if nothing changes. */
-export function nextPassIn(
+export function computeNextPassDelayMs(
   state: Pick<RepairState, 'open' | 'waits' | 'atMs'>,
   pass: RepairPassReport | undefined,
 ): number {
@@ -189,7 +189,9 @@ export function nextPassIn(
   }
 
   // Only a pass turns a wait into a problem, so one must run when a wait becomes overdue.
-  const untilOverdueMs = state.waits.map((wait) => limitOf(wait) - state.atMs).filter((ms) => ms > 0);
+  const untilOverdueMs = state.waits
+    .map((wait) => findWaitDeadlineMs(wait) - state.atMs)
+    .filter((ms) => ms > 0);
   const intervalsMs = new Set(pass?.plan.instances.map(chooseIntervalMs));
   return Math.min(MAX_INTERVAL_MS, ...intervalsMs, ...untilOverdueMs);
 }
@@ -197,7 +199,7 @@ export function nextPassIn(
 /** Returns how soon one instance needs another pass. */
 function chooseIntervalMs({ action, diagnosis }: InstancePlan): number {
   const wait = action.kind === 'wait' ? action.wait : undefined;
-  if (isBlockedByObservation(diagnosis) || wait === 'stopped' || wait === 'retry-later') {
+  if (isBlockedByGuestState(diagnosis) || wait === 'stopped' || wait === 'retry-later') {
     return PAUSED_INTERVAL_MS;
   }
   return wait === 'no-resources' || wait === 'node-return' ? RESOURCES_INTERVAL_MS : MAX_INTERVAL_MS;
@@ -208,12 +210,12 @@ export function hasWaitingFailovers({ facts, plan, submitted }: RepairPassReport
   const submittedNames = new Set(submitted.map(({ on }) => on.name));
   const hasUnsubmittedStep = plan.instances.some(
     ({ instance, action }) =>
-      action.kind === 'repair' && isUrgent(action.step) && action.start && !submittedNames.has(instance),
+      action.kind === 'repair' && isUrgentStep(action.step) && action.start && !submittedNames.has(instance),
   );
   if (hasUnsubmittedStep) return false;
 
   const openJobs = [...facts.jobs.filter(isOpenRepairJob), ...submitted];
-  return openJobs.filter(({ step }) => isUrgent(step)).length > facts.limits.cluster;
+  return openJobs.filter(({ step }) => isUrgentStep(step)).length > facts.limits.cluster;
 }
 
 /** What is known about the faults of the nodes after a pass. */
@@ -241,7 +243,7 @@ export function summarizePass(
     atMs,
     incidents,
     open: open || faults.isOpen === true || incidents.some(({ status }) => status === 'pending'),
-    reasons: addTimes([...reasons, ...faults.reasons], last.reasons, atMs),
+    reasons: addFirstSeenTimes([...reasons, ...faults.reasons], last.reasons, atMs),
   };
 }
 
@@ -269,7 +271,7 @@ function keepResults(last: RepairState, { kind: _, ...refusal }: PassRefusal): P
     refusal.code === Reason.notMaster ? { code: Reason.repairsUnknown, text } : refusal;
 
   const { counts, behind, waits } = last;
-  const kept = last.reasons.filter((reason) => !is('of-passes')(reason));
+  const kept = last.reasons.filter((reason) => !matchReason('of-passes')(reason));
   return { open: true, counts, ...(behind && { behind }), waits, reasons: [problem, ...kept] };
 }
 
@@ -281,7 +283,7 @@ export function isRepairProgressing(plan: InstancePlan): boolean {
 /** Whether the instance waits for a job, or for something else that ends soon. */
 function isWaitShort(plan: InstancePlan): boolean {
   if (isWaitingForSlowRetry(plan)) return false;
-  if (plan.action.kind === 'wait' && CODES[plan.action.wait] === undefined) return true;
+  if (plan.action.kind === 'wait' && CODE_BY_HOLDUP[plan.action.wait] === undefined) return true;
 
   // A node in an unknown state is soon fenced, or answers again.
   const holdup = findHoldup(plan);

@@ -10,18 +10,18 @@ import {
   type RepairFacts,
   type RepairLimits,
   type RepairType,
-  type Sharing,
+  type RepairWait,
+  type StorageDeclaration,
   type TagChange,
-  type Wait,
 } from './facts.ts';
 
 /**
  * The tag, on an instance, group or cluster, that lets a guest run on an outdated copy rather than stay down.
  */
-export const PREFER_AVAILABILITY = SETTINGS['repairs.prefer-availability'].tag;
+export const PREFER_AVAILABILITY_TAG = SETTINGS['repairs.prefer-availability'].tag;
 
 /** Reads how many repairs may run at once. 0 is a valid limit. */
-export function limitsFromTags(clusterTags: readonly string[]): RepairLimits {
+export function readRepairLimits(clusterTags: readonly string[]): RepairLimits {
   return {
     cluster: readSetting(clusterTags, 'repairs.max-parallel'),
     node: readSetting(clusterTags, 'repairs.max-parallel-per-node'),
@@ -38,7 +38,7 @@ const FREE_SLOTS = 2;
  * Reduces the limit so that some job slots stay free. Failovers and all other steps are counted separately,
  * so each group gets half of the slots.
  */
-export function keepFreeSlots({ cluster, node }: RepairLimits, maxRunningJobs: number): RepairLimits {
+export function capLimitsToJobSlots({ cluster, node }: RepairLimits, maxRunningJobs: number): RepairLimits {
   const slotsPerGroup = Math.max(1, Math.floor((maxRunningJobs - FREE_SLOTS) / 2));
   return { cluster: Math.min(cluster, slotsPerGroup), node };
 }
@@ -47,9 +47,9 @@ export function keepFreeSlots({ cluster, node }: RepairLimits, maxRunningJobs: n
 export const AUTOREPAIR_PREFIX = SETTINGS['repairs.policy'].tag;
 
 /** The outcomes in a `result` tag. `enoperm` means that the policy did not allow the repair. */
-export const OUTCOMES = ['success', 'failure', 'enoperm'] as const;
+export const REPAIR_OUTCOMES = ['success', 'failure', 'enoperm'] as const;
 
-export type RepairOutcome = (typeof OUTCOMES)[number];
+export type RepairOutcome = (typeof REPAIR_OUTCOMES)[number];
 
 /** A parsed `result` tag. */
 interface ResultTag extends Omit<PendingRepair, 'since'> {
@@ -90,7 +90,7 @@ const SECONDS = /^\d{1,11}$/;
 const JOBS = /^(?:\d{1,12}(?:\+\d{1,12})*)?$/;
 
 /** Parses a tag with the autorepair prefix, and returns undefined for any other tag. */
-export function readTag(tag: string): RepairTag | undefined {
+export function parseRepairTag(tag: string): RepairTag | undefined {
   if (!tag.startsWith(AUTOREPAIR_PREFIX)) return undefined;
 
   const [word = '', ...fields] = tag.slice(AUTOREPAIR_PREFIX.length).split(':');
@@ -142,18 +142,18 @@ function readRecord(tag: string, kind: keyof typeof RECORD_FORMS, fields: readon
   const record = { type, id, jobs: jobs === '' ? [] : jobs.split('+').map(Number), tag };
   if (kind === 'pending') return { kind, pending: { ...record, since: Number(seconds) } };
 
-  const outcome = OUTCOMES.find((known) => known === result);
-  if (outcome === undefined) return unclear(`its result is none of ${OUTCOMES.join(', ')}`);
+  const outcome = REPAIR_OUTCOMES.find((known) => known === result);
+  if (outcome === undefined) return unclear(`its result is none of ${REPAIR_OUTCOMES.join(', ')}`);
   return { kind, result: { ...record, at: Number(seconds), outcome } };
 }
 
 const START_TAG_PREFIX = 'ocf:repair:start:';
 
-export function formatPending({ type, id, since, jobs }: Omit<PendingRepair, 'tag'>): string {
+export function formatPendingTag({ type, id, since, jobs }: Omit<PendingRepair, 'tag'>): string {
   return appendJobs(`${AUTOREPAIR_PREFIX}pending:${type}:${id}:${since}:`, jobs);
 }
 
-export function formatResult({ type, id, at, outcome, jobs }: Omit<ResultTag, 'tag'>): string {
+export function formatResultTag({ type, id, at, outcome, jobs }: Omit<ResultTag, 'tag'>): string {
   return appendJobs(`${AUTOREPAIR_PREFIX}result:${type}:${id}:${at}:${outcome}:`, jobs);
 }
 
@@ -195,7 +195,7 @@ function mergeTwo(left: PendingRepair, right: PendingRepair): PendingRepair {
   // If one of the tags is complete, it stays as it is.
   const complete = [left, right].find((copy) => copy.since === since && copy.jobs.length === jobs.length);
   const { type, id } = left;
-  return complete ?? { type, id, since, jobs, tag: formatPending({ type, id, since, jobs }) };
+  return complete ?? { type, id, since, jobs, tag: formatPendingTag({ type, id, since, jobs }) };
 }
 
 /** Finds `pending` tags with the same ID but different types, which leave open which type was meant. */
@@ -240,7 +240,7 @@ export function applyTagChange(tags: readonly string[], { set, remove }: TagChan
 }
 
 /** Returns the change that turns the tags `before` into the tags `after`. */
-export function compareTags(before: readonly string[], after: readonly string[]): TagChange {
+export function diffTags(before: readonly string[], after: readonly string[]): TagChange {
   return {
     set: after.filter((tag) => !before.includes(tag)),
     remove: before.filter((tag) => !after.includes(tag)),
@@ -281,7 +281,7 @@ const MAX_PENDING_TAGS = 8;
 /** Reads the repair state from the tags of one instance. */
 export function readRepairTagState(tags: readonly string[]): RepairTagState {
   // Ganeti does not order tags. Sorting makes every pass see the same order.
-  const parsed = tags.toSorted().map(readTag);
+  const parsed = tags.toSorted().map(parseRepairTag);
   const unclear: UnclearTag[] = parsed
     .filter((tag) => tag?.kind === 'unclear')
     .filter(({ about }) => about === 'record');
@@ -348,14 +348,14 @@ export class RunningRepairs {
   }
 
   /** Returns a wait if one of the limits is 0, which forbids even a failover. */
-  forbidden(): Wait | undefined {
+  findZeroLimit(): RepairWait | undefined {
     const { cluster, node } = this.#limits;
     if (cluster > 0 && node > 0) return undefined;
     return { wait: cluster > 0 ? 'limit-node' : 'limit-cluster', because: 'a tag sets the limit to 0' };
   }
 
   /** Returns a wait if one more repair on these nodes would exceed a limit. */
-  full(nodes: readonly string[]): Wait | undefined {
+  findExceededLimit(nodes: readonly string[]): RepairWait | undefined {
     const { cluster, node } = this.#limits;
     if (this.#count >= cluster) {
       return { wait: 'limit-cluster', because: `repairs.max-parallel allows ${cluster} at a time` };
@@ -370,7 +370,7 @@ export class RunningRepairs {
 }
 
 /** The cluster itself, as an object that carries tags. */
-export const CLUSTER: PolicySource = { object: 'cluster', name: 'cluster' };
+export const CLUSTER_POLICY_SOURCE: PolicySource = { object: 'cluster', name: 'cluster' };
 
 /** The objects whose tags affect repairs. */
 export type TagFacts = Pick<RepairFacts, 'clusterTags' | 'groups' | 'instances'>;
@@ -383,7 +383,7 @@ interface TaggedObject {
 /** Returns the cluster, the node groups and the instances, in this order, as far as they have tags. */
 export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts): readonly TaggedObject[] {
   const objects: readonly TaggedObject[] = [
-    { on: CLUSTER, tags: clusterTags },
+    { on: CLUSTER_POLICY_SOURCE, tags: clusterTags },
     ...[...groups.values()].map(({ name, tags }) => ({ on: { object: 'group', name }, tags }) as const),
     ...instances.map(({ name, tags }) => ({ on: { object: 'instance', name }, tags }) as const),
   ];
@@ -391,7 +391,7 @@ export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts):
 }
 
 /** The prefix of the tag that sets the priority of an instance's repairs. */
-export const PRIORITY = SETTINGS['repairs.priority'].tag;
+export const PRIORITY_TAG_PREFIX = SETTINGS['repairs.priority'].tag;
 
 /** Returns the number in a priority tag, or undefined unless that is a whole number from 0 to 100. */
 export function readPriority(tag: string): number | undefined {
@@ -399,13 +399,16 @@ export function readPriority(tag: string): number | undefined {
 }
 
 /** The tag with which an administrator accepts that an instance would not survive the failure of its node. */
-export const UNPROTECTED = 'ocf:repair:unprotected';
+export const UNPROTECTED_TAG = 'ocf:repair:unprotected';
 
 /** The prefix of the cluster tags that end in `PROVIDER:shared` or `PROVIDER:local`. */
 const STORAGE_TAG = SETTINGS['repairs.storage'].tag;
 
 /** Reads whether these storage providers are declared as shared. If two tags contradict, `local` wins. */
-export function readSharing(clusterTags: readonly string[], providers: readonly string[]): Sharing {
+export function readStorageDeclaration(
+  clusterTags: readonly string[],
+  providers: readonly string[],
+): StorageDeclaration {
   const isDeclared = (provider: string, scope: string): boolean =>
     clusterTags.includes(`${STORAGE_TAG}${provider}:${scope}`);
   if (providers.some((provider) => isDeclared(provider, 'local'))) return { isDeclaredLocal: true };

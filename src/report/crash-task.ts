@@ -1,7 +1,7 @@
 // The maintenance daemon's task that records guest crashes in the logbook and in the event log.
 
 import type { Env } from '../env/env.ts';
-import { SEEN_GUESTS } from '../env/paths.ts';
+import { RUNNING_GUESTS_FILE } from '../env/paths.ts';
 import { queryInstanceJobs } from '../ganeti/instances.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { createNameExpander } from '../instances/observe.ts';
@@ -11,15 +11,15 @@ import { logEvents } from '../repair/log.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { readStateFile } from '../state/state-file.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
-import type { OwnLogbook } from './logbook.ts';
+import type { LocalLogbook } from './logbook.ts';
 import {
   type Crash,
   type EndedGuest,
   findCrash,
   findRepeatedCrashes,
-  followGuests,
-  noteCrashes,
-  type SeenGuest,
+  type LastSeenGuest,
+  trackGuestProcesses,
+  updateCrashRecords,
 } from './rules/crashes.ts';
 
 const LUXI_TIMEOUT_MS = 30_000;
@@ -35,17 +35,17 @@ export class CrashTask implements Task<RepairSnapshot> {
   readonly name = 'crashes';
   problems: readonly Problem[] = [];
   readonly #env: Env;
-  readonly #logbook: OwnLogbook;
+  readonly #logbook: LocalLogbook;
   /** The passes that are yet to be processed. None is skipped, so a restart is recorded after its crash. */
   readonly #passes: RepairSnapshot[] = [];
-  #seen: ReadonlyMap<string, SeenGuest>;
+  #seen: ReadonlyMap<string, LastSeenGuest>;
 
-  constructor(env: Env, logbook: OwnLogbook) {
+  constructor(env: Env, logbook: LocalLogbook) {
     this.#env = env;
     this.#logbook = logbook;
 
     // Scenario: `a-crash-while-the-daemon-restarts-is-told`.
-    const stored = readStateFile<{ guests: [string, SeenGuest][] }>(env, SEEN_GUESTS, {
+    const stored = readStateFile<{ guests: [string, LastSeenGuest][] }>(env, RUNNING_GUESTS_FILE, {
       guests: Array.isArray,
     });
     this.#seen = new Map(stored?.guests.filter(([, { seenMs }]) => env.clock.now() - seenMs < SEEN_VALID_MS));
@@ -69,16 +69,16 @@ export class CrashTask implements Task<RepairSnapshot> {
   }
 
   async #recordCrashes(pass: RepairSnapshot): Promise<void> {
-    const { seen, ended } = followGuests(this.#seen, pass);
+    const { seen, ended } = trackGuestProcesses(this.#seen, pass);
     this.#seen = seen;
-    this.#env.files.write(SEEN_GUESTS, JSON.stringify({ guests: [...seen] }));
+    this.#env.files.write(RUNNING_GUESTS_FILE, JSON.stringify({ guests: [...seen] }));
 
     const crashed = ended.length === 0 ? [] : await this.#selectCrashes(ended, pass);
-    const running = new Map([...seen].filter(([, { seenMs }]) => seenMs === pass.observation.askedMs));
+    const running = new Map([...seen].filter(([, { seenMs }]) => seenMs === pass.instancesSnapshot.askedMs));
     const { content } = this.#logbook;
     this.#logbook.replace({
       ...content,
-      crashes: noteCrashes(content.crashes, crashed, running, pass.facts.nowMs),
+      crashes: updateCrashRecords(content.crashes, crashed, running, pass.facts.nowMs),
     });
 
     // The new line in the event log also starts the pass that reports a repeated crash.
@@ -87,13 +87,13 @@ export class CrashTask implements Task<RepairSnapshot> {
 
   async #selectCrashes(
     ended: readonly EndedGuest[],
-    { observation, facts }: RepairSnapshot,
+    { instancesSnapshot, facts }: RepairSnapshot,
   ): Promise<readonly Crash[]> {
     const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, queryInstanceJobs);
     // Without the job list, a crash cannot be distinguished from a restart by an administrator.
     if (answer.kind !== 'ok') return [];
 
-    const jobs = answer.value.map(createNameExpander(observation.cluster));
+    const jobs = answer.value.map(createNameExpander(instancesSnapshot.cluster));
     return ended.map((guest) => findCrash(guest, jobs, facts.nowMs)).filter((crash) => crash !== undefined);
   }
 }

@@ -2,29 +2,29 @@
 // candidates.
 
 import { isDeepStrictEqual } from 'node:util';
-import { predictHold } from '../cluster/hold-fencing.ts';
+import { predictFencingTime } from '../cluster/hold-fencing.ts';
 import { observeForCommand } from '../cluster/observe.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { GANETI_RUN_DIR, NODE_STARTED } from '../env/paths.ts';
+import { GANETI_RUN_DIR, NODE_STARTED_FILE } from '../env/paths.ts';
 import { queryInstanceJobsById } from '../ganeti/instances.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import type { Self } from '../master/rules/role.ts';
-import { readStopRounds } from '../nodes/old-masters.ts';
-import { findRequester } from '../nodes/rules/missing.ts';
-import { isInPacemaker } from '../pacemaker/cib.ts';
-import { queryDetectionTime } from '../pacemaker/detection.ts';
+import type { OwnNodeIdentity } from '../master/rules/role.ts';
+import { readOldMasterStopSchedule } from '../nodes/old-masters.ts';
+import { findFencingRequester } from '../nodes/rules/missing.ts';
+import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
+import { queryDetectionTime } from '../pacemaker/failure-detection.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
 import { isForbiddenByMode } from '../permissions/rules/table.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
-import { askForReasons } from './fencing-reason.ts';
-import { OwnLogbook } from './logbook.ts';
-import type { FailedNode, FailureRecord, Withheld } from './records.ts';
-import { type FailureFacts, followFailures, RECENT_MS } from './rules/follow.ts';
+import { queryFencingReasons } from './fencing-reason.ts';
+import { LocalLogbook } from './logbook.ts';
+import type { FailedNode, FailureRecord, WithheldFencing } from './records.ts';
+import { type FailureFacts, RECENT_FAILURE_MS, updateFailureRecords } from './rules/track-failures.ts';
 
 const LUXI_TIMEOUT_MS = 3_000;
 
@@ -35,15 +35,15 @@ const RETRY_MS = 10_000;
  * candidate writes the record for all candidates, and cron sends the notification.
  * Scenario: `a-dead-master-is-recovered-from-another-node`.
  */
-export async function noteLostMaster(
+export async function recordLostMaster(
   env: Env,
-  { me, ssconf }: Self,
+  { me, ssconf }: OwnNodeIdentity,
   cluster: ClusterSnapshot,
 ): Promise<void> {
-  if (findRequester(ssconf, cluster) !== me) return;
+  if (findFencingRequester(ssconf, cluster) !== me) return;
 
-  const logbook = new OwnLogbook(env);
-  await new FailureTask(env, logbook).note(undefined, env.clock.now());
+  const logbook = new LocalLogbook(env);
+  await new FailureTask(env, logbook).updateRecords(undefined, env.clock.now());
 
   const others = ssconf.masterCandidates.filter(
     (node) => node !== me && findNodeState(cluster, node) === 'member',
@@ -62,14 +62,14 @@ export class FailureTask implements Task<RepairSnapshot> {
   /** Ganeti's ssconf at the last update. */
   ssconf: Ssconf | undefined;
   readonly #env: Env;
-  readonly #logbook: OwnLogbook;
+  readonly #logbook: LocalLogbook;
   /**
    * The passes that are yet to be processed. None is skipped: the next may not show what ran on a dead node.
    */
   readonly #passes: { readonly pass: RepairSnapshot | 'off' | undefined; readonly nowMs: number }[] = [];
   readonly #jobEnds = new Map<number, number>();
 
-  constructor(env: Env, logbook: OwnLogbook) {
+  constructor(env: Env, logbook: LocalLogbook) {
     this.#env = env;
     this.#logbook = logbook;
   }
@@ -84,7 +84,7 @@ export class FailureTask implements Task<RepairSnapshot> {
   }
 
   async run(): Promise<boolean> {
-    for (const { pass, nowMs } of this.#passes.splice(0)) await this.note(pass, nowMs);
+    for (const { pass, nowMs } of this.#passes.splice(0)) await this.updateRecords(pass, nowMs);
     return this.cluster !== undefined;
   }
 
@@ -95,14 +95,14 @@ export class FailureTask implements Task<RepairSnapshot> {
    *   result.
    * @param nowMs When the pass ended.
    */
-  async note(pass: RepairSnapshot | 'off' | undefined, nowMs: number): Promise<void> {
+  async updateRecords(pass: RepairSnapshot | 'off' | undefined, nowMs: number): Promise<void> {
     const env = this.#env;
     const read = readSsconf(env.files);
     if (read.kind !== 'ok') return;
 
     const ssconf = typeof pass === 'object' ? withNodesOf(pass, read.value) : read.value;
-    let cluster = typeof pass === 'object' ? pass.membership.view : undefined;
-    if (cluster === undefined && isInPacemaker(env)) {
+    let cluster = typeof pass === 'object' ? pass.membership.cluster : undefined;
+    if (cluster === undefined && isGanetiManagedByPacemaker(env)) {
       cluster = await observeForCommand(env, ssconf.nodeList);
     }
     this.cluster = cluster;
@@ -112,25 +112,30 @@ export class FailureTask implements Task<RepairSnapshot> {
     // A pass may wait long for a node that has just died. Newer facts would not fit what it saw.
     // Scenario: `a-pass-from-before-a-death-does-not-end-its-report`.
     const observedMs = env.clock.now() - (env.clock.monotonic() - cluster.observedMs);
-    const entries = readEntriesSince(env, nowMs - RECENT_MS).filter(({ at }) => at <= observedMs);
+    const entries = readEntriesSince(env, nowMs - RECENT_FAILURE_MS).filter(({ at }) => at <= observedMs);
     const ringMs = readRingTime(env);
     await this.#loadJobEnds(entries, ssconf);
     const taken = readTakenRole(env, ssconf);
     const facts = { nowMs, ssconf, cluster, entries, ringMs, taken, jobEnds: this.#jobEnds, pass };
 
     const before = this.#logbook.content.failures;
-    let failures = followFailures(before, facts);
+    let failures = updateFailureRecords(before, facts);
 
     // Details that take time to fetch are needed only for a new failure or a new fencing request.
     const changed = listChangedNodes(before, failures);
     if (changed.length > 0) {
       const [time, reasons, withheld] = await Promise.all([
         queryDetectionTime(env),
-        askForReasons(env, changed, cluster, ssconf),
+        queryFencingReasons(env, changed, cluster, ssconf),
         predictFencings(env, changed, cluster, ssconf),
       ]);
       const detectionMs = time.kind === 'ok' ? time.value.detectionMs : undefined;
-      failures = followFailures(this.#logbook.content.failures, { ...facts, detectionMs, reasons, withheld });
+      failures = updateFailureRecords(this.#logbook.content.failures, {
+        ...facts,
+        detectionMs,
+        reasons,
+        withheld,
+      });
     }
 
     this.#logbook.replace({ ...this.#logbook.content, failures });
@@ -159,7 +164,7 @@ export class FailureTask implements Task<RepairSnapshot> {
 type CopyVersion = readonly [changes: number, ring: number | undefined];
 
 /** Sends the logbook to the other master candidates whenever the logbook or the membership changes. */
-export class LogbookTask implements Task {
+export class LogbookSyncTask implements Task {
   readonly name = 'logbook';
   /**
    * A counter that increases when a candidate supplies a missed failure, whose record only a new pass can
@@ -167,12 +172,12 @@ export class LogbookTask implements Task {
    */
   changes = 0;
   readonly #env: Env;
-  readonly #logbook: OwnLogbook;
+  readonly #logbook: LocalLogbook;
   readonly #failures: FailureTask;
   /** The version that each candidate has received, and the earliest time of the next attempt. */
   readonly #copies = new Map<string, { version?: CopyVersion; dueMs: number }>();
 
-  constructor(env: Env, logbook: OwnLogbook, failures: FailureTask) {
+  constructor(env: Env, logbook: LocalLogbook, failures: FailureTask) {
     this.#env = env;
     this.#logbook = logbook;
     this.#failures = failures;
@@ -229,12 +234,12 @@ async function predictFencings(
   failed: readonly FailedNode[],
   cluster: ClusterSnapshot,
   ssconf: Ssconf,
-): Promise<ReadonlyMap<string, Withheld>> {
+): Promise<ReadonlyMap<string, WithheldFencing>> {
   const isWithheld = isForbiddenByMode(ssconf.clusterTags, 'fence');
   const lost = failed.filter(({ node }) => isWithheld && findNodeState(cluster, node) === 'lost');
 
   const predictions = lost.map(async ({ node, noticedMs }) => {
-    const hold = await predictHold(env, ssconf, findNode(cluster, node), noticedMs);
+    const hold = await predictFencingTime(env, ssconf, findNode(cluster, node), noticedMs);
     return [node, { ...hold, wasMaster: node === ssconf.masterNode }] as const;
   });
   return new Map(await Promise.all(predictions));
@@ -259,7 +264,7 @@ function listChangedNodes(
  */
 function readRingTime(env: Env): number | undefined {
   const ringMs = Math.round(env.clock.now() - readRingAgeMs(env));
-  const started = env.files.stat(NODE_STARTED);
+  const started = env.files.stat(NODE_STARTED_FILE);
   return started.kind === 'file' && started.mtimeMs < ringMs ? ringMs : undefined;
 }
 
@@ -268,7 +273,7 @@ function readRingTime(env: Env): number | undefined {
  * has fully started, and the instances may be running by then.
  */
 function readTakenRole(env: Env, { masterNode }: Ssconf): FailureFacts['taken'] {
-  const from = readStopRounds(env)?.takenFrom;
+  const from = readOldMasterStopSchedule(env)?.takenFrom;
   const luxid = env.files.stat(`${GANETI_RUN_DIR}/ganeti-luxid.pid`);
   return from !== undefined && luxid.kind === 'file'
     ? { from, to: masterNode, atMs: Math.round(luxid.mtimeMs) }
@@ -276,7 +281,9 @@ function readTakenRole(env: Env, { masterNode }: Ssconf): FailureFacts['taken'] 
 }
 
 /** Returns ssconf with the nodes that were offline when the pass began, on which the pass based its plan. */
-function withNodesOf({ observation }: RepairSnapshot, ssconf: Ssconf): Ssconf {
-  const offlineNodes = observation.cluster.nodes.filter(({ offline }) => offline).map(({ name }) => name);
+function withNodesOf({ instancesSnapshot }: RepairSnapshot, ssconf: Ssconf): Ssconf {
+  const offlineNodes = instancesSnapshot.cluster.nodes
+    .filter(({ offline }) => offline)
+    .map(({ name }) => name);
   return { ...ssconf, offlineNodes };
 }

@@ -10,7 +10,7 @@ import { readRingAgeMs } from '../pacemaker/membership.ts';
 import type { FailedNode } from './records.ts';
 
 /** The name of the hook that reports why a node was fenced, below `/etc/ganeti/hooks`. */
-export const FENCED_HOOK = 'maintd-fenced';
+export const FENCING_REASON_HOOK = 'maintd-fenced';
 
 /** The timeout of the hook. The value is short, because the first notification waits for the answer. */
 const TIMEOUT_MS = 5_000;
@@ -26,7 +26,7 @@ const FENCING_MS = 600_000;
  * The reason appears only in the log of the node whose scheduler decided. The fencing history has none, and
  * fencing erases the failed actions of its target (Pacemaker 2.1.5 and 3.0.0).
  */
-export async function askForReasons(
+export async function queryFencingReasons(
   env: Env,
   failed: readonly FailedNode[],
   cluster: ClusterSnapshot,
@@ -47,7 +47,7 @@ export async function askForReasons(
     if (address === undefined || name === undefined) return;
 
     const vars = { GANETI_MAINTD_REQUEST: name, GANETI_MAINTD_MAX_AGE: String(maxAgeSeconds) };
-    const answer = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, FENCED_HOOK, vars);
+    const answer = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, FENCING_REASON_HOOK, vars);
     if (answer.kind === 'failed') {
       env.log('warning', `${origin} did not say why ${node} is fenced: ${answer.message}`);
     } else if (answer.value) {

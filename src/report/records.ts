@@ -106,12 +106,19 @@ const CRASH = v.object({
   isTold: v.boolean(),
 });
 
-export const MESSAGE_EVENTS = ['failed', 'recovered', 'restarted', 'attention', 'resolved', 'test'] as const;
+export const NOTIFICATION_EVENTS = [
+  'failed',
+  'recovered',
+  'restarted',
+  'attention',
+  'resolved',
+  'test',
+] as const;
 
 const MESSAGE = v.object({
   id: v.string(),
   atMs: TIME,
-  event: v.picklist(MESSAGE_EVENTS),
+  event: v.picklist(NOTIFICATION_EVENTS),
   severity: v.picklist(HEALTH_STATES),
   /** What to do about the most severe problem in the message. */
   remedy: v.nullable(v.string()),
@@ -151,10 +158,10 @@ const LOGBOOK = v.object({
 export type FailedNode = v.InferOutput<typeof FAILED_NODE>;
 
 /** A fencing that did not happen because the cluster was in observe mode. */
-export type Withheld = v.InferOutput<typeof WITHHELD>;
+export type WithheldFencing = v.InferOutput<typeof WITHHELD>;
 
 /** An instance whose primary node has failed, with the place and time at which it ran again. */
-export type HitInstance = v.InferOutput<typeof HIT_INSTANCE>;
+export type AffectedInstance = v.InferOutput<typeof HIT_INSTANCE>;
 
 /** One failure and its recovery. Nodes that fail before the recovery has ended belong to the same record. */
 export type FailureRecord = v.InferOutput<typeof FAILURE>;
@@ -163,7 +170,7 @@ export type FailureRecord = v.InferOutput<typeof FAILURE>;
 export type CrashRecord = v.InferOutput<typeof CRASH>;
 
 /** A notification, with the state of its delivery. */
-export type Message = v.InferOutput<typeof MESSAGE>;
+export type NotificationRecord = v.InferOutput<typeof MESSAGE>;
 
 /**
  * The history of failures, crashes and notifications that the candidates share. Each list has the newest

@@ -1,18 +1,23 @@
 // Builds the XML that `gnt-ha setup` adds to Pacemaker's configuration, and compares it with the current CIB.
 
-import { isWaitDevice, listFenceResources, WAIT_AGENT, waitDeviceId } from '../fencing/devices.ts';
+import {
+  FENCE_WAIT_AGENT,
+  formatWaitDeviceId,
+  isWaitDevice,
+  listFenceResources,
+} from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
-import { configuredAgents, isTrue, OWN_CONNECTION, pairsOf } from '../pacemaker/cib.ts';
+import { isTrue, listConfiguredAgents, readNvpairs, SETUP_CONNECTION_DESCRIPTION } from '../pacemaker/cib.ts';
 import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
-import { childOf, childrenOf, type XmlElement } from '../pacemaker/tools.ts';
+import { childOf, childrenOf, type XmlElement } from '../pacemaker/xml.ts';
 
 /**
  * Pacemaker's configuration for our two agents. The ids match those that the documented `pcs` commands
  * create, so it does not matter which tool configured the agents. docs/how-to/pcs-crmsh.md explains the
  * settings.
  */
-export const ROLE_CONFIGURATION = `<configuration>
+export const AGENT_RESOURCES_XML = `<configuration>
   <crm_config>
     <cluster_property_set id="cib-bootstrap-options">
       <nvpair id="cib-bootstrap-options-stonith-action" name="stonith-action" value="off"/>
@@ -73,15 +78,18 @@ export const ROLE_CONFIGURATION = `<configuration>
 `;
 
 /**
- * Returns `ROLE_CONFIGURATION` without the cluster properties that are already set, because other resources
+ * Returns `AGENT_RESOURCES_XML` without the cluster properties that are already set, because other resources
  * may depend on them. `conflicts` has a message for each such property whose value differs from ours.
  */
-export function keepProperties(present: XmlElement | undefined): { xml: string; conflicts: string[] } {
+export function buildAgentResourcesXml(present: XmlElement | undefined): {
+  xml: string;
+  conflicts: string[];
+} {
   const properties = readClusterProperties(present);
   const conflicts: string[] = [];
 
   const property = /^ *<nvpair id="cib-bootstrap-options-.*" name="(.*)" value="(.*)"\/>\n/gm;
-  const xml = ROLE_CONFIGURATION.replace(property, (line: string, name: string, wanted: string) => {
+  const xml = AGENT_RESOURCES_XML.replace(property, (line: string, name: string, wanted: string) => {
     const value = properties[name];
     if (value === undefined) return line;
 
@@ -98,7 +106,7 @@ export function keepProperties(present: XmlElement | undefined): { xml: string; 
  * A constraint that keeps the master role off remote nodes. The role is not even probed there, so a dead
  * remote node does not delay its start.
  */
-export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
+export const MASTER_ON_MEMBERS_ONLY_XML = `<configuration>
   <constraints>
     <rsc_location id="location-ganeti-master-members" rsc="ganeti-master" resource-discovery="never">
       <rule id="location-ganeti-master-members-rule" score="-INFINITY">
@@ -117,7 +125,7 @@ export const MEMBERS_ONLY_CONFIGURATION = `<configuration>
  * `notify` timeout and `cluster-delay` have passed, which takes two minutes. Waiting for the next monitor is
  * faster.
  */
-export const NO_NOTIFY_CONFIGURATION = formatResourcesXml(
+export const DISABLE_CLONE_NOTIFY_XML = formatResourcesXml(
   `    <clone id="ganeti-node-clone">\n${formatAttributesXml('ganeti-node-clone', { notify: 'false' }, 'meta')}    </clone>\n`,
 );
 
@@ -127,14 +135,14 @@ export const NO_NOTIFY_CONFIGURATION = formatResourcesXml(
  * The master role cannot start while Pacemaker tries to connect to a dead node. Attempts are therefore short
  * and rare, and `on-fail=stop` keeps the other members from repeating them.
  */
-export function remoteConfiguration(
+export function buildRemoteNodesXml(
   nodes: readonly { readonly name: string; readonly address: string }[],
 ): string {
   const connections = nodes.map(({ name, address }) => {
     const options = formatAttributesXml(name, { server: address, reconnect_interval: '120s' });
     const meta = formatAttributesXml(name, { 'resource-stickiness': '1' }, 'meta');
 
-    return `    <primitive id="${name}" class="ocf" provider="pacemaker" type="remote" description="${OWN_CONNECTION}">
+    return `    <primitive id="${name}" class="ocf" provider="pacemaker" type="remote" description="${SETUP_CONNECTION_DESCRIPTION}">
 ${options}${meta}      <operations>
         <op id="${name}-monitor-interval-10s" name="monitor" interval="10s" timeout="20s"/>
         <op id="${name}-start-interval-0s" name="start" interval="0s" timeout="15s" on-fail="stop"/>
@@ -149,8 +157,8 @@ ${options}${meta}      <operations>
 /**
  * Returns the ids of resources that run our agents under a custom id. Setup must not add duplicates of them.
  */
-export function findOtherAgents(configuration: XmlElement | undefined): readonly string[] {
-  return configuredAgents(configuration)
+export function listCustomAgentIds(configuration: XmlElement | undefined): readonly string[] {
+  return listConfiguredAgents(configuration)
     .map(({ id }) => id)
     .filter((id) => !/^ganeti-(?:node|master)$/.test(id));
 }
@@ -178,17 +186,17 @@ function listTopDevices(configuration: XmlElement | undefined): readonly XmlElem
 }
 
 /** Returns the resource id that setup gives to a fence device. */
-export function deviceId({ node, cord }: Pick<FenceDevice, 'node' | 'cord'>): string {
+export function toFenceDeviceId({ node, cord }: Pick<FenceDevice, 'node' | 'cord'>): string {
   return cord === undefined ? `fence-${node}` : `fence2-${node}-${cord}`;
 }
 
 /**
- * Reads the fence devices of one level that setup has created with `fencingConfiguration`.
+ * Reads the fence devices of one level that setup has created with `buildFenceDevicesXml`.
  *
  * @param isOffIncluded Whether to list the devices while fencing is disabled. By default the list is then
  *   empty, so that no hook enables fencing again.
  */
-export function readOwnDevices(
+export function readManagedFenceDevices(
   configuration: XmlElement | undefined,
   level: 'first' | 'second' = 'first',
   isOffIncluded = false,
@@ -198,11 +206,11 @@ export function readOwnDevices(
   const devices: FenceDevice[] = [];
   for (const element of listTopDevices(configuration)) {
     const { id = '', type: agent = '' } = element.attributes;
-    const { pcmk_host_list: node = '', ...options } = pairsOf(element, 'instance_attributes');
+    const { pcmk_host_list: node = '', ...options } = readNvpairs(element, 'instance_attributes');
     const cord = Number(id.split('-').at(-1));
     const device = level === 'second' ? { node, agent, options, cord } : { node, agent, options };
 
-    if (id === deviceId(device)) devices.push(device);
+    if (id === toFenceDeviceId(device)) devices.push(device);
   }
 
   return devices;
@@ -240,19 +248,19 @@ function formatParametersXml(id: string, parameters: FenceDevice['options']): st
 }
 
 /** Returns the XML that sets parameters of an existing resource. */
-export function parameterConfiguration(id: string, parameters: FenceDevice['options']): string {
+export function buildParametersXml(id: string, parameters: FenceDevice['options']): string {
   return formatResourcesXml(formatParametersXml(id, parameters));
 }
 
 /** Returns the XML for the fence devices. The XML disables fencing if there is no device and no watchdog. */
-export function fencingConfiguration(devices: readonly FenceDevice[], hasWatchdog = false): string {
+export function buildFenceDevicesXml(devices: readonly FenceDevice[], hasWatchdog = false): string {
   const properties = formatPropertiesXml({ 'stonith-enabled': String(hasWatchdog || devices.length > 0) });
   return formatResourcesXml(devices.map(formatDeviceXml).join(''), properties);
 }
 
 function formatDeviceXml(device: FenceDevice): string {
   const { node, agent, options } = device;
-  const id = deviceId(device);
+  const id = toFenceDeviceId(device);
   const parameters = formatAttributesXml(id, { pcmk_host_list: node, ...options });
 
   return `    <primitive id="${id}" class="stonith" type="${escapeXml(agent)}">
@@ -272,7 +280,7 @@ function formatRetryXml(id: string): string {
 }
 
 /** A fencing level of a node. Pacemaker tries the levels in the order of their index. */
-export interface Level {
+export interface PlannedFencingLevel {
   readonly node: string;
   readonly index: number;
   /** The resource ids of the level's devices. */
@@ -280,13 +288,13 @@ export interface Level {
 }
 
 /** Options to add to an existing fence device. */
-export interface AddedOptions {
+export interface ExtraDeviceOptions {
   readonly id: string;
   readonly options: FenceDevice['options'];
 }
 
 /** Returns the id that setup gives to a fencing level. */
-export function levelId({ node, index }: Pick<Level, 'node' | 'index'>): string {
+export function toFencingLevelId({ node, index }: Pick<PlannedFencingLevel, 'node' | 'index'>): string {
   return `gnt-ha-level-${node}-${index}`;
 }
 
@@ -295,7 +303,7 @@ export function levelId({ node, index }: Pick<Level, 'node' | 'index'>): string 
  * Retries are disabled, because the fencer would repeat each refused request.
  */
 function formatWaitDeviceXml(index: number): string {
-  const id = waitDeviceId(index);
+  const id = formatWaitDeviceId(index);
   const options = {
     level: String(index),
     pcmk_host_check: 'none',
@@ -304,18 +312,18 @@ function formatWaitDeviceXml(index: number): string {
     pcmk_off_timeout: '60s',
   };
 
-  return `    <primitive id="${id}" class="stonith" type="${WAIT_AGENT}">\n${formatAttributesXml(id, options)}${formatRetryXml(id)}    </primitive>\n`;
+  return `    <primitive id="${id}" class="stonith" type="${FENCE_WAIT_AGENT}">\n${formatAttributesXml(id, options)}${formatRetryXml(id)}    </primitive>\n`;
 }
 
-function formatLevelXml(level: Level): string {
+function formatLevelXml(level: PlannedFencingLevel): string {
   const { node, index, devices } = level;
-  return `    <fencing-level id="${levelId(level)}" target="${node}" index="${index}" devices="${devices.join()}"/>\n`;
+  return `    <fencing-level id="${toFencingLevelId(level)}" target="${node}" index="${index}" devices="${devices.join()}"/>\n`;
 }
 
 /** Returns the XML for the fencing levels, with the wait devices, options and properties that they need. */
-export function levelsConfiguration(
-  levels: readonly Level[],
-  added: readonly AddedOptions[],
+export function buildFencingLevelsXml(
+  levels: readonly PlannedFencingLevel[],
+  added: readonly ExtraDeviceOptions[],
   properties: Readonly<Record<string, string>>,
 ): string {
   const changedDevices = added

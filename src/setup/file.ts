@@ -1,11 +1,16 @@
 // Parses and edits the configuration file. Load this module with `await import()`: the YAML library is large.
 
 import { type Document, isCollection, isMap, isNode, isScalar, isSeq, parseDocument } from 'yaml';
-import { describeValues, isValidValue } from '../cluster/rules/setting-tags.ts';
-import { type Edits, type Entries, type Mistake, mistake } from './rules/entries.ts';
+import { describeValidValues, isValidValue } from '../cluster/rules/setting-tags.ts';
 import {
-  DEVICES,
+  type ConfigEdits,
+  type ConfigEntries,
+  type ConfigMistake,
+  toConfigMistake,
+} from './rules/entries.ts';
+import {
   explainUnknownKey,
+  FENCE_DEVICES_KEY,
   KEY_RULES,
   type KeyRule,
   MAX_DEVICES,
@@ -18,7 +23,7 @@ const AS_TEXT = { schema: 'failsafe', prettyErrors: false } as const;
 const DUPLICATE = 'this key appears earlier in the file. Merge the two entries';
 
 /** Parses the configuration file, and validates its syntax, keys and values against the schema. */
-export function parseFile(text: string): Pick<FileReader, 'entries' | 'mistakes' | 'lines'> {
+export function parseConfigFile(text: string): Pick<FileReader, 'entries' | 'mistakes' | 'lines'> {
   const document = parseDocument(text, AS_TEXT);
   const reader = new FileReader(text);
 
@@ -27,7 +32,7 @@ export function parseFile(text: string): Pick<FileReader, 'entries' | 'mistakes'
   if (error === undefined) {
     reader.readGroup('', document.contents);
   } else {
-    reader.mistakes.push(mistake(error.code === 'DUPLICATE_KEY' ? DUPLICATE : error.message, ''));
+    reader.mistakes.push(toConfigMistake(error.code === 'DUPLICATE_KEY' ? DUPLICATE : error.message, ''));
   }
 
   return reader;
@@ -43,9 +48,9 @@ interface YamlChild {
 
 class FileReader {
   /** The parsed values. They are incomplete if the file has mistakes. */
-  readonly entries: Entries & { devices: object[] } = { devices: [] };
+  readonly entries: ConfigEntries & { devices: object[] } = { devices: [] };
   /** The validation errors. No message quotes a value, because the value might be a secret. */
-  readonly mistakes: Mistake[] = [];
+  readonly mistakes: ConfigMistake[] = [];
   /**
    * The line number of each full key, from 1. The empty key stands for the whole file or its syntax error.
    */
@@ -67,8 +72,8 @@ class FileReader {
       const keyError = name.includes('.') ? 'must be indented below its group' : explainUnknownKey(key);
 
       if (keyError !== undefined) {
-        this.mistakes.push(mistake(keyError, key));
-      } else if (key === DEVICES) {
+        this.mistakes.push(toConfigMistake(keyError, key));
+      } else if (key === FENCE_DEVICES_KEY) {
         this.#readDevices(node);
       } else if (rule === undefined) {
         this.readGroup(key, node);
@@ -81,9 +86,9 @@ class FileReader {
   }
 
   #readDevices(list: unknown): void {
-    const items = this.#listChildren(DEVICES, list, '- agent: AGENT');
+    const items = this.#listChildren(FENCE_DEVICES_KEY, list, '- agent: AGENT');
     if (items.length > MAX_DEVICES) {
-      this.mistakes.push(mistake(`can list at most ${MAX_DEVICES} devices`, DEVICES));
+      this.mistakes.push(toConfigMistake(`can list at most ${MAX_DEVICES} devices`, FENCE_DEVICES_KEY));
     }
 
     for (const { key, node } of items) {
@@ -109,7 +114,7 @@ class FileReader {
     const text = 'pattern' in rule ? written : normalizeBoolean(written);
 
     if (/\p{Cc}/u.test(text) || !isValidValue(rule, text)) {
-      this.mistakes.push(mistake(`must be ${describeValues(rule)}`, key));
+      this.mistakes.push(toConfigMistake(`must be ${describeValidValues(rule)}`, key));
     }
     return text;
   }
@@ -136,7 +141,7 @@ class FileReader {
 
     const isEmpty = collection === null || (isScalar(collection) && !collection.value);
     if (!isEmpty) {
-      this.mistakes.push(mistake(`must contain lines of the form "${form}"`, parent));
+      this.mistakes.push(toConfigMistake(`must contain lines of the form "${form}"`, parent));
     }
     return [];
   }
@@ -153,7 +158,7 @@ function normalizeBoolean(text: string): string {
  * Applies edits to the text of a valid configuration file, and keeps its comments and the order of its keys.
  * If no value changes, the text is returned as it is.
  */
-export function editFile(text: string, edits: Edits): string {
+export function editConfigFile(text: string, edits: ConfigEdits): string {
   const document: Document = parseDocument(text, AS_TEXT);
   const before = JSON.stringify(document);
 
@@ -179,13 +184,13 @@ function extendList(document: Document, path: readonly string[], items: readonly
   }
 }
 
-function setKey(document: Document, path: readonly string[], value: Edits[string]): void {
+function setKey(document: Document, path: readonly string[], value: ConfigEdits[string]): void {
   // Create the parent groups that are missing or empty.
   for (const group of path.map((_, length) => path.slice(0, length))) {
     const old = document.getIn(group, true);
     if (isCollection(old) && old.items.length > 0) continue;
 
-    const created = document.createNode(group.join('.') === DEVICES ? [{}] : {});
+    const created = document.createNode(group.join('.') === FENCE_DEVICES_KEY ? [{}] : {});
     // The parser attaches the comments below a group without keys to the group's empty value.
     if (isNode(old)) created.commentBefore = joinComments(old.commentBefore, old.comment);
     document.setIn(group, created);

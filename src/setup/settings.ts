@@ -3,34 +3,39 @@
 
 import { type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { hashContent, hashText } from '../env/hash.ts';
-import { EXAMPLE_FILE, SETUP_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
-import { COPY_PATH, isEdited, type SetupRecord } from '../state/setup-record.ts';
-import { readCopiesOf } from './observe.ts';
-import { type Copies, chooseNewest, planRecord, type SharedFile } from './rules/copies.ts';
-import { DEVICE_FILES, listPasswordFiles, readOptionsFile } from './rules/devices.ts';
-import { planForgetting } from './rules/differences.ts';
+import { hashText, hashTrimmedText } from '../env/hash.ts';
+import { SETUP_EXAMPLE_FILE, SETUP_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
+import { COPIED_FILE_PATTERN, isSetupFileEdited, type SetupRecord } from '../state/setup-record.ts';
+import { readSharedFilesFrom } from './observe.ts';
+import { DEVICE_SECRET_FILES, listBmcPasswordFiles, parseOptionsFile } from './rules/devices.ts';
+import { planRemovedNodeEdits } from './rules/differences.ts';
 import {
-  type Edits,
-  type Entries,
+  type ConfigEdits,
+  type ConfigEntries,
+  type ConfigMistake,
   findDeviceMistake,
-  findKey,
-  type Mistake,
-  mistake,
-  respellKey,
+  findKeyForNode,
+  normalizeNodeNameInKey,
+  toConfigMistake,
 } from './rules/entries.ts';
 import type { SetupFacts } from './rules/facts.ts';
-import { isTarget } from './rules/receivers.ts';
-import { deviceKey } from './rules/schema.ts';
-import { listWantedTags, planAdoption } from './rules/tags.ts';
+import { isNotificationTarget } from './rules/receivers.ts';
+import { toDeviceKey } from './rules/schema.ts';
+import {
+  chooseNodeWithNewestFiles,
+  planSetupRecord,
+  type SharedFile,
+  type SharedFiles,
+} from './rules/shared-files.ts';
+import { listWantedTags, planImportFromTags } from './rules/tags.ts';
 
 /** The settings that one run of setup applies. */
 export interface SetupSettings {
   readonly kind: 'settings';
   /** The values of the configuration file, after the command-line options have been applied. */
-  readonly entries: Entries;
+  readonly entries: ConfigEntries;
   /** The files to distribute to the nodes: the configuration file and the secrets. */
-  readonly copies: Copies;
+  readonly copies: SharedFiles;
   /**
    * The setup record of this run. Is undefined only when a hook runs in a cluster without a configuration
    * file.
@@ -43,7 +48,7 @@ export interface SetupSettings {
   /** The keys that a first setup has taken from cluster tags. */
   readonly adopted: readonly string[];
   /** Formats an error, prefixed with the line and the key that caused it. */
-  explain(found: Mistake): string;
+  explain(found: ConfigMistake): string;
 }
 
 /** The files of the last setup, by path, and its record. */
@@ -52,7 +57,7 @@ interface StoredSetup {
   readonly record: SetupRecord | undefined;
 }
 
-const NEW_FILE = `# The configuration file of ganeti-ha. All settings: ${EXAMPLE_FILE}
+const NEW_FILE = `# The configuration file of ganeti-ha. All settings: ${SETUP_EXAMPLE_FILE}
 # Edit it on the Ganeti master, then run: gnt-ha setup
 `;
 
@@ -66,28 +71,28 @@ const NEW_FILE = `# The configuration file of ganeti-ha. All settings: ${EXAMPLE
 export async function loadSettings(
   env: Env,
   facts: SetupFacts,
-  options: Edits,
+  options: ConfigEdits,
   isForHook: boolean,
 ): Promise<SetupSettings | (Failure & { readonly isUsageError?: boolean })> {
   const result = await readStored(env, facts, isForHook);
   if (result.kind === 'failed') return result;
   const stored = result.value;
 
-  const { parseFile, editFile } = await import('./file.ts');
+  const { parseConfigFile, editConfigFile } = await import('./file.ts');
   const text = stored.texts.get(SETUP_FILE) ?? NEW_FILE;
   const previous = stored.record;
-  const before = parseFile(text);
+  const before = parseConfigFile(text);
   if (before.mistakes.length > 0) {
     return failure(before.mistakes.map(explainWith(before.lines, {})).join('\n'));
   }
 
   const nodes = facts.nodes.map(({ name }) => name);
   const { given, urls } = prepareEdits(options, before.entries, nodes);
-  const adoption = isForHook || previous !== undefined ? {} : planAdoption(before.entries, facts.tags);
-  const implicitEdits = isForHook ? planForgetting(before.entries, facts) : adoption;
-  const edited = editFile(text, { ...implicitEdits, ...given });
+  const adoption = isForHook || previous !== undefined ? {} : planImportFromTags(before.entries, facts.tags);
+  const implicitEdits = isForHook ? planRemovedNodeEdits(before.entries, facts) : adoption;
+  const edited = editConfigFile(text, { ...implicitEdits, ...given });
 
-  const { entries, mistakes } = parseFile(edited);
+  const { entries, mistakes } = parseConfigFile(edited);
   const explain = explainWith(before.lines, given);
   const error = mistakes[0] ?? findDeviceMistake(entries, nodes);
   if (error !== undefined) return { ...failure(explain(error)), isUsageError: isGiven(given, error.key) };
@@ -103,33 +108,33 @@ export async function loadSettings(
   const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.value]);
   const optionNames = listOptionNames(copies, [before.entries, entries]);
   const tags = listWantedTags(entries, facts.tags);
-  const record = planRecord(previous, copies, { optionNames, tags }, run);
+  const record = planSetupRecord(previous, copies, { optionNames, tags }, run);
   return { ...common, copies, record, changed: listChanged(stored, copies) };
 }
 
 /** Reads the files of the last setup from the node that has the newest ones. */
 async function readStored(env: Env, facts: SetupFacts, isForHook: boolean): Promise<Result<StoredSetup>> {
-  const newest = chooseNewest(facts);
+  const newest = chooseNodeWithNewestFiles(facts);
   if (newest.kind === 'failed') return newest;
 
-  const read = await readCopiesOf(env, facts, newest.value);
+  const read = await readSharedFilesFrom(env, facts, newest.value);
   if (read.kind === 'failed') return read;
 
   const texts = new Map(read.value);
   const { copies, record } = newest.value.report ?? {};
-  if (isForHook && isEdited(copies?.[SETUP_FILE], record)) texts.delete(SETUP_FILE);
+  if (isForHook && isSetupFileEdited(copies?.[SETUP_FILE], record)) texts.delete(SETUP_FILE);
 
   return { kind: 'ok', value: { texts, record } };
 }
 
 /** Whether the command line sets this key, or the list that the key is an item of. */
-function isGiven(given: Edits, key = ''): boolean {
+function isGiven(given: ConfigEdits, key = ''): boolean {
   const listKey = key.replace(/\.\d+$/, '');
   const givenKeys = Object.keys(given).map((edited) => edited.replace('+', ''));
   return givenKeys.includes(key) || givenKeys.includes(listKey);
 }
 
-function explainWith(lines: ReadonlyMap<string, number>, given: Edits): SetupSettings['explain'] {
+function explainWith(lines: ReadonlyMap<string, number>, given: ConfigEdits): SetupSettings['explain'] {
   return ({ message, key }) => {
     const line = key === undefined || isGiven(given, key) ? undefined : lines.get(key);
     return [line && `${SETUP_FILE}, line ${line}`, key, message].filter(Boolean).join(': ');
@@ -142,7 +147,7 @@ const RECEIVERS = 'notifications.receivers';
 const IN_FILE = 'file:';
 
 interface PreparedEdits {
-  readonly given: Edits;
+  readonly given: ConfigEdits;
   /** The webhook URLs from the command line, by the path of the file that will store each. */
   readonly urls: ReadonlyMap<string, string>;
 }
@@ -150,10 +155,10 @@ interface PreparedEdits {
 /**
  * Spells node names as the configuration file does, and replaces each secret webhook URL with a file's path.
  */
-function prepareEdits(options: Edits, entries: Entries, nodes: readonly string[]): PreparedEdits {
+function prepareEdits(options: ConfigEdits, entries: ConfigEntries, nodes: readonly string[]): PreparedEdits {
   const urls = new Map<string, string>();
   const hide = (target: string): string => {
-    if (!isTarget(target) || target.startsWith('mailto:')) return target;
+    if (!isNotificationTarget(target) || target.startsWith('mailto:')) return target;
 
     const host = URL.parse(target)?.hostname.replaceAll(/[^\w.-]/g, '');
     const path = `${WEBHOOK_FILE_PREFIX}${host}-${hashText(target).slice(0, 8)}`;
@@ -161,9 +166,9 @@ function prepareEdits(options: Edits, entries: Entries, nodes: readonly string[]
     return `${IN_FILE}${path}`;
   };
 
-  const given: Edits = Object.fromEntries(
+  const given: ConfigEdits = Object.fromEntries(
     Object.entries(options).map(([key, value]) => [
-      respellKey(key, entries, nodes),
+      normalizeNodeNameInKey(key, entries, nodes),
       key.startsWith(RECEIVERS) && typeof value === 'object' ? value.map(hide) : value,
     ]),
   );
@@ -172,19 +177,19 @@ function prepareEdits(options: Edits, entries: Entries, nodes: readonly string[]
 
 /** Returns the path at which the nodes store their copy of a file with a webhook URL. */
 function findWebhookCopy(source: string): string {
-  const isOwn = source.startsWith(WEBHOOK_FILE_PREFIX) && COPY_PATH.test(source);
+  const isOwn = source.startsWith(WEBHOOK_FILE_PREFIX) && COPIED_FILE_PATTERN.test(source);
   return isOwn ? source : `${WEBHOOK_FILE_PREFIX}${hashText(source).slice(0, 8)}`;
 }
 
 /** Lists the mail addresses and URLs that get notifications. */
-export function listTargets({ entries, copies }: SetupSettings): readonly string[] {
+export function listNotificationTargets({ entries, copies }: SetupSettings): readonly string[] {
   const read = (target: string): string =>
     copies.get(findWebhookCopy(target.slice(IN_FILE.length)))?.content.trim() ?? '';
   return (entries[RECEIVERS] ?? []).map((target) => (target.startsWith(IN_FILE) ? read(target) : target));
 }
 
 function toCopy(source: string, content: string): SharedFile {
-  return { source, content, hash: hashContent(content) };
+  return { source, content, hash: hashTrimmedText(content) };
 }
 
 /**
@@ -195,7 +200,7 @@ function toCopy(source: string, content: string): SharedFile {
 function keepCopies(
   { texts, record }: StoredSetup,
   edited: string | undefined,
-  run: Parameters<typeof planRecord>[3],
+  run: Parameters<typeof planSetupRecord>[3],
 ): Pick<SetupSettings, 'copies' | 'record' | 'changed'> {
   const kept = [...texts].filter(([path]) => record === undefined || path in record.copies);
   const copies = new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));
@@ -205,14 +210,14 @@ function keepCopies(
   const described = Object.entries({ ...record.copies, [SETUP_FILE]: file });
   return {
     copies: copies.set(SETUP_FILE, file),
-    record: planRecord(record, described, record, run),
+    record: planSetupRecord(record, described, record, run),
     changed: [],
   };
 }
 
 interface SetupInput {
-  readonly entries: Entries;
-  readonly given: Edits;
+  readonly entries: ConfigEntries;
+  readonly given: ConfigEdits;
   /** The names of all nodes in Ganeti. */
   readonly nodes: readonly string[];
 }
@@ -234,15 +239,15 @@ function listSources({ entries, nodes }: SetupInput): readonly SecretSource[] {
     if (source !== undefined && path !== undefined) sources.push({ key, source, path });
   };
 
-  for (const [index, { password, options }] of DEVICE_FILES.entries()) {
-    add(deviceKey(index, 'password-file'), devices[index]?.['password-file'], password);
-    add(deviceKey(index, 'options-file'), devices[index]?.['options-file'], options);
+  for (const [index, { password, options }] of DEVICE_SECRET_FILES.entries()) {
+    add(toDeviceKey(index, 'password-file'), devices[index]?.['password-file'], password);
+    add(toDeviceKey(index, 'options-file'), devices[index]?.['options-file'], options);
   }
 
   const addresses = devices[0]?.nodes ?? {};
   for (const [node, source] of Object.entries(devices[0]?.['node-password-files'] ?? {})) {
-    const [path] = listPasswordFiles(addresses[findKey(addresses, node, nodes) ?? '']);
-    add(deviceKey(0, 'node-password-files', node), source, path);
+    const [path] = listBmcPasswordFiles(addresses[findKeyForNode(addresses, node, nodes) ?? '']);
+    add(toDeviceKey(0, 'node-password-files', node), source, path);
   }
 
   for (const [index, target] of (entries[RECEIVERS] ?? []).entries()) {
@@ -259,20 +264,20 @@ function listSources({ entries, nodes }: SetupInput): readonly SecretSource[] {
 type KnownSecrets = StoredSetup & Pick<PreparedEdits, 'urls'>;
 
 /** Reads and validates all secrets. Each run reads the source files again, so a new password takes effect. */
-function readSecrets(env: Env, input: SetupInput, known: KnownSecrets): Result<Copies, Mistake> {
+function readSecrets(env: Env, input: SetupInput, known: KnownSecrets): Result<SharedFiles, ConfigMistake> {
   const copies = new Map<string, SharedFile>();
 
   for (const { source, path, key } of listSources(input)) {
     const secret = readSecret(env, source, input.given, known);
-    if (secret.kind === 'failed') return mistake(secret.message, key);
+    if (secret.kind === 'failed') return toConfigMistake(secret.message, key);
 
     const text = secret.value.trim();
     const message = findContentMistake(key, text);
-    if (message !== undefined) return mistake(`${source} ${message}`, key);
+    if (message !== undefined) return toConfigMistake(`${source} ${message}`, key);
 
     const other = copies.get(path);
     if (other !== undefined && other.source !== source) {
-      return mistake('Two different password files are given for the same address', key);
+      return toConfigMistake('Two different password files are given for the same address', key);
     }
     copies.set(path, toCopy(source, `${text}\n`));
   }
@@ -286,7 +291,7 @@ const OUTDATED = 'differs from the secret in use, and predates the last setup. I
 function readSecret(
   { files }: Env,
   source: string,
-  given: Edits,
+  given: ConfigEdits,
   { texts, record, urls }: KnownSecrets,
 ): Result<string> {
   const knownText = urls.get(source) ?? texts.get(source);
@@ -302,7 +307,7 @@ function readSecret(
   // A new master may have an outdated source, which must not silently replace a newer secret.
   const read = files.read(source);
   const isOlder = read.kind === 'ok' && read.mtimeMs < (record?.timeMs ?? 0);
-  const isOutdated = isOlder && applied !== undefined && hashContent(read.value) !== applied.hash;
+  const isOutdated = isOlder && applied !== undefined && hashTrimmedText(read.value) !== applied.hash;
 
   // Disarming may be urgent, so it continues with the secret in use.
   if (isOutdated && given.mode !== 'observe') {
@@ -317,9 +322,9 @@ function readSecret(
  * Returns the stored passwords that a device may use although no setting names them. Such a password predates
  * the configuration file, or an administrator has put it in place.
  */
-function keepUnnamedPasswords({ devices }: Entries, { texts, record }: StoredSetup): Copies {
-  const sharedPaths = DEVICE_FILES.map(({ password }) => password);
-  const nodePaths = Object.values(devices[0]?.nodes ?? {}).flatMap(listPasswordFiles);
+function keepUnnamedPasswords({ devices }: ConfigEntries, { texts, record }: StoredSetup): SharedFiles {
+  const sharedPaths = DEVICE_SECRET_FILES.map(({ password }) => password);
+  const nodePaths = Object.values(devices[0]?.nodes ?? {}).flatMap(listBmcPasswordFiles);
   const isOwnSource = (path: string): boolean => (record?.copies[path]?.source ?? path) === path;
   const paths = [...sharedPaths, ...nodePaths].filter(
     (path) => path.endsWith('-password') || isOwnSource(path),
@@ -330,9 +335,10 @@ function keepUnnamedPasswords({ devices }: Entries, { texts, record }: StoredSet
 }
 
 function findContentMistake(key: string, text: string): string | undefined {
-  if (key.startsWith(RECEIVERS)) return isTarget(text) ? undefined : 'must have one URL, without quotes';
+  if (key.startsWith(RECEIVERS))
+    return isNotificationTarget(text) ? undefined : 'must have one URL, without quotes';
   if (key.endsWith('.options-file')) {
-    return readOptionsFile(text) === undefined ? 'must have lines of the form NAME=VALUE' : undefined;
+    return parseOptionsFile(text) === undefined ? 'must have lines of the form NAME=VALUE' : undefined;
   }
   return /\p{Cc}/u.test(text) ? 'has a line break or a control character' : undefined;
 }
@@ -343,10 +349,10 @@ function findContentMistake(key: string, text: string): string | undefined {
  *
  * @param versions The values of the configuration file before and after this run.
  */
-function listOptionNames(copies: Copies, versions: readonly Entries[]): readonly string[] {
+function listOptionNames(copies: SharedFiles, versions: readonly ConfigEntries[]): readonly string[] {
   const options = [
     ...versions.flatMap(({ devices }) => devices.map((device) => device.options)),
-    ...DEVICE_FILES.map(({ options: path }) => readOptionsFile(copies.get(path)?.content)),
+    ...DEVICE_SECRET_FILES.map(({ options: path }) => parseOptionsFile(copies.get(path)?.content)),
   ];
   return options.flatMap((pairs) => Object.keys(pairs ?? {}));
 }
@@ -355,11 +361,11 @@ function listOptionNames(copies: Copies, versions: readonly Entries[]): readonly
  * Lists the files whose content changes in this run. The recorded hash takes precedence over the stored text,
  * because an administrator may have written a new password directly into the copy.
  */
-function listChanged({ texts, record }: StoredSetup, copies: Copies): readonly string[] {
+function listChanged({ texts, record }: StoredSetup, copies: SharedFiles): readonly string[] {
   const paths = new Set([...copies.keys(), ...Object.keys(record?.copies ?? {})]);
 
   return [...paths].filter((path) => {
-    const oldHash = record?.copies[path]?.hash ?? hashContent(texts.get(path) ?? '');
+    const oldHash = record?.copies[path]?.hash ?? hashTrimmedText(texts.get(path) ?? '');
     return copies.get(path)?.hash !== oldHash;
   });
 }

@@ -2,7 +2,7 @@
 
 import { addressFamily } from '../ganeti/addresses.ts';
 import { resolveName } from '../ganeti/names.ts';
-import { addressesOf, type Ssconf } from '../ganeti/ssconf.ts';
+import { listNodeAddresses, type Ssconf } from '../ganeti/ssconf.ts';
 import type { CorosyncNode } from '../pacemaker/corosync-conf.ts';
 import type { VotesAnswer } from '../pacemaker/quorum.ts';
 import type { ShunEntry } from '../state/shunned-nodes.ts';
@@ -11,12 +11,12 @@ import type { ShunEntry } from '../state/shunned-nodes.ts';
 const SHUN_TABLE = 'inet ganeti_ha_shun';
 
 /** Returns the sections of corosync.conf that belong to this Ganeti node, by name or by address. */
-export function findOwnEntries(
+export function findCorosyncEntries(
   node: string,
   ssconf: Ssconf,
   members: readonly CorosyncNode[],
 ): readonly CorosyncNode[] {
-  const inGaneti = addressesOf(node, ssconf);
+  const inGaneti = listNodeAddresses(node, ssconf);
   return members.filter(
     ({ name, addresses }) =>
       resolveName(name, ssconf.nodeList) === node || addresses.some((address) => inGaneti.includes(address)),
@@ -27,7 +27,7 @@ export function findOwnEntries(
  * Returns the node's addresses in Ganeti and in Corosync. Both are dropped, because the node would otherwise
  * remain a member over a dedicated Corosync link.
  */
-export function listAddresses(
+export function listAddressesToShun(
   node: string,
   ssconf: Ssconf,
   corosyncEntries: readonly CorosyncNode[],
@@ -35,7 +35,7 @@ export function listAddresses(
   const links = corosyncEntries
     .flatMap(({ addresses }) => addresses)
     .filter((link) => addressFamily(link) !== undefined);
-  return [...new Set([...addressesOf(node, ssconf), ...links])];
+  return [...new Set([...listNodeAddresses(node, ssconf), ...links])];
 }
 
 /**
@@ -70,7 +70,7 @@ export function mergeEntries(...lists: readonly (readonly ShunEntry[])[]): reado
  * Returns a serial above those of all known entries, even if a clock is wrong. The clock is used only to
  * exceed an entry that this host has not heard of.
  */
-export function nextSerial(entries: readonly ShunEntry[], nowMs: number): number {
+export function computeNextSerial(entries: readonly ShunEntry[], nowMs: number): number {
   return Math.max(nowMs, ...entries.map(({ serial }) => serial + 1));
 }
 
@@ -79,7 +79,7 @@ export function listShunned(entries: readonly ShunEntry[]): readonly ShunEntry[]
 }
 
 /** Returns the valid IP addresses of all shunned nodes, except those of an entry for this host itself. */
-export function listDropped(
+export function listDroppedAddresses(
   entries: readonly ShunEntry[],
   localAddresses: readonly string[],
 ): readonly string[] {
@@ -104,7 +104,7 @@ export function buildRouteFlush(family: '-4' | '-6'): readonly string[] {
  * Returns the input for `ip -batch -` that adds a blackhole route for each address, so that no connection can
  * be established. The routes have `proto kernel`, because systemd-networkd removes all other foreign routes.
  */
-export function buildBlackholes(addresses: readonly string[]): string {
+export function buildBlackholeRoutes(addresses: readonly string[]): string {
   return addresses
     .map((address) => `route replace blackhole ${address} proto kernel metric ${ROUTE_METRIC}\n`)
     .join('');
@@ -116,7 +116,7 @@ export function buildBlackholes(addresses: readonly string[]): string {
  */
 export function buildShunRuleset(entries: readonly ShunEntry[], localAddresses: readonly string[]): string {
   const removal = `add table ${SHUN_TABLE}\ndelete table ${SHUN_TABLE}\n`;
-  const addresses = listDropped(entries, localAddresses);
+  const addresses = listDroppedAddresses(entries, localAddresses);
   if (addresses.length === 0) return removal;
 
   const chains = buildChain('input', addresses) + buildChain('output', addresses);

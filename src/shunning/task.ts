@@ -3,15 +3,15 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Env } from '../env/env.ts';
-import { SHUN_PROGRAM } from '../env/paths.ts';
+import { SHUN_PROGRAM_PATH } from '../env/paths.ts';
 import { listOobPrograms, readConfig } from '../ganeti/config.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { ringIdentity } from '../pacemaker/membership.ts';
+import { readRingFingerprint } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { readShunEntries } from '../state/shunned-nodes.ts';
 import type { LastRun, Task } from '../state/task.ts';
-import { describeUnconfirmed, exchangeEntries, type Unconfirmed } from './lists.ts';
+import { describeUnconfirmedNodes, exchangeShunLists, type UnconfirmedNode } from './lists.ts';
 import { listShunned } from './rules.ts';
 
 const INTERVAL_MS = 30_000;
@@ -43,11 +43,11 @@ export class ShunTask implements Task {
     if (ssconf === undefined) return false;
 
     const entries = readShunEntries(env);
-    const fingerprint = [ssconf.nodeList, ssconf.offlineNodes, ringIdentity(env), entries];
+    const fingerprint = [ssconf.nodeList, ssconf.offlineNodes, readRingFingerprint(env), entries];
     if (isDeepStrictEqual(fingerprint, this.#settled)) return true;
 
     const isUsed = entries.length > 0 || isConfigured(env);
-    const unconfirmed = isUsed ? await exchangeEntries(env, ssconf) : [];
+    const unconfirmed = isUsed ? await exchangeShunLists(env, ssconf) : [];
     this.problems = listProblems(env, unconfirmed);
 
     const isSettled = unconfirmed.length === 0 && this.problems.length === 0;
@@ -62,16 +62,16 @@ export class ShunTask implements Task {
  */
 function isConfigured(env: Env): boolean {
   const config = readConfig(env);
-  return config.kind === 'ok' && [...listOobPrograms(config.value).values()].includes(SHUN_PROGRAM);
+  return config.kind === 'ok' && [...listOobPrograms(config.value).values()].includes(SHUN_PROGRAM_PATH);
 }
 
-function listProblems(env: Env, unconfirmed: readonly Unconfirmed[]): readonly Problem[] {
+function listProblems(env: Env, unconfirmed: readonly UnconfirmedNode[]): readonly Problem[] {
   const nodes = listShunned(readShunEntries(env)).map(({ node }) => node);
   if (nodes.length === 0) return [];
 
   const problems: Problem[] = [];
   if (unconfirmed.length > 0) {
-    const text = `The shunning may not hold on ${describeUnconfirmed(unconfirmed)}; it is sent again`;
+    const text = `The shunning may not hold on ${describeUnconfirmedNodes(unconfirmed)}; it is sent again`;
     problems.push({ code: Reason.shunningIncomplete, text });
   }
 

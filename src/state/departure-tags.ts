@@ -14,11 +14,11 @@ const REPLACED_PREFIX = 'ocf:repair:replaced:';
  * The tag that protects an instance's old volumes, which may hold the only copy of data that a repair gave
  * up.
  */
-export const KEEP_VOLUMES = 'ocf:repair:keep-volumes';
+export const KEEP_VOLUMES_TAG = 'ocf:repair:keep-volumes';
 
 /** Whether a tag records a node that an instance has left, or volumes that it has left behind. */
 export function isDepartureTag(tag: string): boolean {
-  return tag.startsWith(FROM_PREFIX) || tag.startsWith(REPLACED_PREFIX) || tag === KEEP_VOLUMES;
+  return tag.startsWith(FROM_PREFIX) || tag.startsWith(REPLACED_PREFIX) || tag === KEEP_VOLUMES_TAG;
 }
 
 interface DepartureTag {
@@ -63,7 +63,7 @@ export function isDisplaced(tags: readonly string[], primary: string): boolean {
 }
 
 /** Returns the tags to set and to remove when an instance has to leave `node`. No node gets a second tag. */
-export function recordDeparture(
+export function planDepartureTags(
   tags: readonly string[],
   node: string,
 ): { readonly set: readonly string[]; readonly remove: readonly string[] } {
@@ -76,6 +76,6 @@ export function recordDeparture(
 }
 
 /** Returns the instance tag that records that the DRBD copy on `node` has been replaced. */
-export function replacedTag(node: string): string {
+export function formatReplacedCopyTag(node: string): string {
   return `${REPLACED_PREFIX}${node}`.slice(0, MAX_TAG_LENGTH);
 }

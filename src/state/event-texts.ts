@@ -4,7 +4,7 @@ import { isReasonCode, REASONS } from '../problems/reasons.ts';
 import type { EventFields, LogEvent } from './event-log.ts';
 
 /** The wording for each step of a repair. */
-export const STEP_TEXTS = {
+export const REPAIR_STEP_TEXTS = {
   'replace-secondary': 'a new secondary',
   start: 'a start',
   migrate: 'a migration',
@@ -14,7 +14,7 @@ export const STEP_TEXTS = {
 } as const;
 
 /** The wording for each outcome of a repair. */
-export const OUTCOME_TEXTS = {
+export const REPAIR_OUTCOME_TEXTS = {
   success: 'repaired',
   failure: 'FAILED',
   'not-allowed': 'not-allowed',
@@ -56,7 +56,7 @@ const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[
     const warning = broken === undefined ? '' : `; GNH460 nothing fits better, although ${broken}`;
     return `job ${job}: ${describeStep(step)}${warning}`;
   },
-  'repair-ended': ({ outcome, text }) => `${OUTCOME_TEXTS[outcome]}: ${text}`,
+  'repair-ended': ({ outcome, text }) => `${REPAIR_OUTCOME_TEXTS[outcome]}: ${text}`,
   'repair-cancelled': ({ job, done, text }) => `job ${job} ${done ? '' : 'could not be '}cancelled: ${text}`,
   instance: ({ job, text }) => (job === undefined ? text : `job ${job}: ${text}`),
   balanced: ({ job, from, to = 'other nodes', step, hasFailed }) =>
@@ -67,7 +67,7 @@ const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[
 };
 
 /** Describes one entry of the event log, without its time. A kind from a newer version is printed as JSON. */
-export function logEntryText(entry: LogEvent): string {
+export function describeLogEntry(entry: LogEvent): string {
   if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return JSON.stringify(entry);
   return addSubject(entry, describeFields(entry.event, entry));
 }
@@ -93,13 +93,13 @@ function listNodes(entry: LogEvent): readonly string[] {
 /**
  * Describes an entry with only names, codes and numbers, because its free text may quote a script or a user.
  */
-export function outlineEntry(entry: LogEvent): string {
+export function describeRedactedEntry(entry: LogEvent): string {
   if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return addSubject(entry, entry.event);
 
   const redacted = { ...entry, text: findNeutralText(entry), because: '', result: 'closed', by: 'request' };
   if ('broken' in redacted) redacted.broken = 'it breaks a placement rule';
 
-  return logEntryText(redacted).replace(/:? $/, '');
+  return describeLogEntry(redacted).replace(/:? $/, '');
 }
 
 /** Returns a substitute for the free text of those events that would say nothing without it. */
@@ -120,7 +120,7 @@ function findNeutralText(entry: LogEvent): string {
 
 /** Returns the wording for a repair step, or its plain name if only a newer version knows it. */
 function describeStep(step: string): string {
-  return Object.entries(STEP_TEXTS).find(([known]) => known === step)?.[1] ?? step;
+  return Object.entries(REPAIR_STEP_TEXTS).find(([known]) => known === step)?.[1] ?? step;
 }
 
 /** Lists the instances of an event, ending in "and N more" if the log has only the first names. */

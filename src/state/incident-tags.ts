@@ -57,7 +57,7 @@ export interface Incident {
 }
 
 /** Describes the progress of an incident. The text quotes no script, so the status page may show it. */
-export function describeReaction({ uuid, status }: Pick<Incident, 'uuid' | 'status'>): string {
+export function describeIncidentProgress({ uuid, status }: Pick<Incident, 'uuid' | 'status'>): string {
   const isLive = isLiveRepairId(uuid);
   const texts: Readonly<Record<IncidentStatus, string>> = {
     noted: 'nothing is done about the fault yet',
@@ -164,7 +164,7 @@ function isFinalWord(word: string): word is FinalWord {
 }
 
 /** Returns the open incidents that require all instances to leave the node. */
-export function openEvacuations(tags?: readonly string[]): readonly OpenIncident[] {
+export function listOpenEvacuations(tags?: readonly string[]): readonly OpenIncident[] {
   return readIncidentTags(tags)
     .filter((tag) => tag.status === 'pending')
     .filter(({ action }) => action !== 'live-repair');
@@ -186,7 +186,7 @@ export function isLiveRepairId(uuid: string): boolean {
 }
 
 /** Whether the node is being evacuated because of an incident, or has been. */
-export function isEmptied(tags?: readonly string[]): boolean {
+export function hasEvacuationIncident(tags?: readonly string[]): boolean {
   return readIncidentTags(tags).some(
     ({ status, uuid }) => (status === 'pending' || status === 'completed') && !isLiveRepairId(uuid),
   );
@@ -203,8 +203,8 @@ export function findUnfixedFaults(tags?: readonly string[]): readonly IncidentTa
 }
 
 /** Returns the open incident that requires the node to be fenced before any instance leaves it. */
-export function findFencing(tags?: readonly string[]): OpenIncident | undefined {
-  return openEvacuations(tags).find(({ action }) => action === 'fence');
+export function findFencingIncident(tags?: readonly string[]): OpenIncident | undefined {
+  return listOpenEvacuations(tags).find(({ action }) => action === 'fence');
 }
 
 /** Whether a live repair of the node is in progress. */
@@ -213,8 +213,8 @@ export function hasLiveRepair(tags?: readonly string[]): boolean {
 }
 
 /** Returns how the instances have to leave a node, according to its most severe open incident. */
-export function findEvacuation(tags?: readonly string[]): 'evacuate' | 'evacuate-failover' | undefined {
-  const actions = openEvacuations(tags).map(({ action }) => action);
+export function findEvacuationMode(tags?: readonly string[]): 'evacuate' | 'evacuate-failover' | undefined {
+  const actions = listOpenEvacuations(tags).map(({ action }) => action);
   if (actions.includes('evacuate-failover') || actions.includes('fence')) return 'evacuate-failover';
   return actions.includes('evacuate') ? 'evacuate' : undefined;
 }

@@ -2,8 +2,8 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { PASS_LOCK } from '../env/paths.ts';
-import { isOwnerRunning, ownerLine } from '../env/process.ts';
+import { NODE_PASS_LOCK_FILE } from '../env/paths.ts';
+import { formatProcessIdentity, isSameProcessRunning } from '../env/process.ts';
 
 /** How often to check whether the lock is free. */
 const POLL_MS = 50;
@@ -16,7 +16,7 @@ const POLL_MS = 50;
  * next monitor starts a new one.
  */
 export function withPassLock<T>(env: Env, waitMs: number, work: () => Promise<T>): Promise<T | undefined> {
-  return withLock(env, PASS_LOCK, waitMs, work);
+  return withLock(env, NODE_PASS_LOCK_FILE, waitMs, work);
 }
 
 /**
@@ -57,11 +57,11 @@ export async function withLock<T>(
 
 /** Tries once to take a lock. Returns `exists` if another process holds it. */
 function acquire(env: Env, file: string): Attempt | { readonly kind: 'exists' } {
-  const created = env.files.create(file, ownerLine(env));
+  const created = env.files.create(file, formatProcessIdentity(env));
   if (created.kind !== 'exists') return created;
 
   const wasRemoved = removeAbandonedLock(env, file);
-  return wasRemoved ? env.files.create(file, ownerLine(env)) : created;
+  return wasRemoved ? env.files.create(file, formatProcessIdentity(env)) : created;
 }
 
 /** Removes a lock file if its owner has died, and returns whether it did. */
@@ -71,7 +71,7 @@ function removeAbandonedLock(env: Env, file: string): boolean {
   // Two processes may find the same abandoned lock. The guard file keeps the slower one from deleting the new
   // lock of the faster one.
   const guardFile = `${file}.guard`;
-  const guard = env.files.create(guardFile, ownerLine(env));
+  const guard = env.files.create(guardFile, formatProcessIdentity(env));
   if (guard.kind !== 'done') {
     if (isAbandoned(env, guardFile)) env.files.remove(guardFile);
     return false;
@@ -88,5 +88,5 @@ function removeAbandonedLock(env: Env, file: string): boolean {
 /** Whether a lock's owner has died. The lock's age is ignored, because the clock may have been changed. */
 function isAbandoned(env: Env, file: string): boolean {
   const lock = env.files.read(file);
-  return lock.kind === 'ok' && !isOwnerRunning(env, lock.value);
+  return lock.kind === 'ok' && !isSameProcessRunning(env, lock.value);
 }

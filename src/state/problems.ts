@@ -2,23 +2,23 @@
 
 import type { Env } from '../env/env.ts';
 import { PROBLEMS_DIR } from '../env/paths.ts';
-import { uptimeMs } from '../env/process.ts';
-import { asciiJson } from '../ganeti/json.ts';
+import { readUptimeMs } from '../env/process.ts';
+import { toAsciiJson } from '../ganeti/json.ts';
 import { formatProblem, type Problem } from '../problems/problem.ts';
-import { is, isReasonCode } from '../problems/reasons.ts';
+import { isReasonCode, matchReason } from '../problems/reasons.ts';
 import { hasFields, isNumber, readStateFile } from './state-file.ts';
 
 /**
  * The component that has found some problems, which is also the name of their file. The hook
  * `maintd-problems` sends all `own-` files of a node to the master, which stores them as `node-NAME`.
  */
-export type Source = `own-${string}` | `node-${string}`;
+export type ProblemSource = `own-${string}` | `node-${string}`;
 
 /** The source under which `ganeti-node` publishes on each node where it runs, even if all is well. */
-export const NODE_MONITOR: Source = 'own-ganeti-node';
+export const NODE_MONITOR_SOURCE: ProblemSource = 'own-ganeti-node';
 
 /** The problems that one source has published. */
-export interface Publication {
+export interface PublishedProblems {
   readonly source: string;
   /** The uptime after which the source counts as gone, and its problems as unknown. */
   readonly untilMs: number;
@@ -26,39 +26,44 @@ export interface Publication {
 }
 
 /** Returns a key that identifies a problem when it is found again, even if its text has changed. */
-export function keyOf({ code, node, topic }: Problem): string {
+export function toProblemKey({ code, node, topic }: Problem): string {
   return [code, node, topic].filter((part) => part !== undefined).join(' ');
 }
 
 /**
  * Sets `sinceMs` on each problem that lacks it: to the time of the same problem in `before`, or else to now.
  */
-export function addTimes(
+export function addFirstSeenTimes(
   found: readonly Problem[],
   before: readonly Problem[],
   nowMs: number,
 ): readonly Problem[] {
-  const times = new Map(before.map((problem) => [keyOf(problem), problem.sinceMs]));
+  const times = new Map(before.map((problem) => [toProblemKey(problem), problem.sinceMs]));
   return found.map((problem) => ({
     ...problem,
-    sinceMs: problem.sinceMs ?? times.get(keyOf(problem)) ?? nowMs,
+    sinceMs: problem.sinceMs ?? times.get(toProblemKey(problem)) ?? nowMs,
   }));
 }
 
 /** Replaces what this source has published. An empty list says that all is well. */
-export function publishProblems(env: Env, source: Source, found: readonly Problem[], validMs: number): void {
-  const publishable = found.filter((problem) => !is('view')(problem));
-  const untilMs = (uptimeMs(env) ?? 0) + validMs;
+export function publishProblems(
+  env: Env,
+  source: ProblemSource,
+  found: readonly Problem[],
+  validMs: number,
+): void {
+  const publishable = found.filter((problem) => !matchReason('view')(problem));
+  const untilMs = (readUptimeMs(env) ?? 0) + validMs;
   const previous = publishable.length > 0 ? readPublication(env, source) : undefined;
-  const problems = addTimes(publishable, previous?.problems ?? [], env.clock.now());
-  const publication: Publication = { source, untilMs, problems };
+  const problems = addFirstSeenTimes(publishable, previous?.problems ?? [], env.clock.now());
+  const publication: PublishedProblems = { source, untilMs, problems };
 
   // A failed write is not logged, because the master reports any node that has published nothing lately.
-  env.files.write(`${PROBLEMS_DIR}/${source}.json`, asciiJson(publication));
+  env.files.write(`${PROBLEMS_DIR}/${source}.json`, toAsciiJson(publication));
 }
 
 /** Removes everything that a source has published. */
-export function withdrawProblems({ files }: Env, source: Source): void {
+export function withdrawProblems({ files }: Env, source: ProblemSource): void {
   const file = `${PROBLEMS_DIR}/${source}.json`;
   if (files.stat(file).kind === 'file') files.remove(file);
 }
@@ -67,10 +72,10 @@ export function withdrawProblems({ files }: Env, source: Source): void {
 const EVENT_MS = 180_000;
 
 /** Logs and publishes a one-time problem, which no later check would find again. */
-export function noteProblem(env: Env, problem: Problem): void {
+export function publishOneTimeProblem(env: Env, problem: Problem): void {
   env.log('warning', formatProblem(problem));
 
-  const safeKey = keyOf(problem).replaceAll(/[^\w.-]/g, '-');
+  const safeKey = toProblemKey(problem).replaceAll(/[^\w.-]/g, '-');
   publishProblems(env, `own-${safeKey}`, [problem], EVENT_MS);
 }
 
@@ -82,8 +87,8 @@ export function areKnownProblems(list: unknown): boolean {
 }
 
 /** Returns the publications on this host that have not expired. */
-export function readPublications(env: Pick<Env, 'files'>): readonly Publication[] {
-  const publications: Publication[] = [];
+export function readPublishedProblems(env: Pick<Env, 'files'>): readonly PublishedProblems[] {
+  const publications: PublishedProblems[] = [];
   for (const file of env.files.list(PROBLEMS_DIR)) {
     const source = /^(.+)\.json$/.exec(file)?.[1];
     if (source === undefined) continue;
@@ -94,13 +99,13 @@ export function readPublications(env: Pick<Env, 'files'>): readonly Publication[
   return publications;
 }
 
-function readPublication(env: Pick<Env, 'files'>, source: string): Publication | undefined {
-  const stored = readStateFile<Publication>(env, `${PROBLEMS_DIR}/${source}.json`, {
+function readPublication(env: Pick<Env, 'files'>, source: string): PublishedProblems | undefined {
+  const stored = readStateFile<PublishedProblems>(env, `${PROBLEMS_DIR}/${source}.json`, {
     source: (value) => value === source,
     untilMs: isNumber,
     problems: areKnownProblems,
   });
 
-  const isValid = stored !== undefined && (uptimeMs(env) ?? 0) <= stored.untilMs;
+  const isValid = stored !== undefined && (readUptimeMs(env) ?? 0) <= stored.untilMs;
   return isValid ? stored : undefined;
 }

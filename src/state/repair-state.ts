@@ -1,8 +1,8 @@
 // The file in which the maintenance daemon leaves the result of its last repair pass.
 
 import type { Env } from '../env/env.ts';
-import { REPAIR_STATE } from '../env/paths.ts';
-import { isOwnerRunning } from '../env/process.ts';
+import { REPAIR_STATE_FILE } from '../env/paths.ts';
+import { isSameProcessRunning } from '../env/process.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { Problem } from '../problems/problem.ts';
 import { REASONS } from '../problems/reasons.ts';
@@ -51,13 +51,13 @@ export interface WaitingInstance {
 const WAIT_LIMIT_MS = { absent: 120_000, repair: 3_600_000 } as const;
 
 /** Returns the time at which an instance's wait becomes a problem, in milliseconds since the epoch. */
-export function limitOf({ sinceMs, isAbsent }: WaitingInstance): number {
+export function findWaitDeadlineMs({ sinceMs, isAbsent }: WaitingInstance): number {
   return sinceMs + WAIT_LIMIT_MS[isAbsent ? 'absent' : 'repair'];
 }
 
 /** Whether an instance has been down, or under repair, for too long. */
 export function isOverdue(wait: WaitingInstance, nowMs: number): boolean {
-  return nowMs >= limitOf(wait);
+  return nowMs >= findWaitDeadlineMs(wait);
 }
 
 /** The number of instances in each repair state. */
@@ -82,7 +82,7 @@ export const NO_REPAIRS: Omit<RepairState, 'atMs'> = {
 };
 
 interface OwnedState extends RepairState {
-  /** The daemon that wrote the file, in the format of `ownerLine`. */
+  /** The daemon that wrote the file, in the format of `formatProcessIdentity`. */
   readonly owner: string;
 }
 
@@ -96,7 +96,7 @@ export function readRepairState(
   env: Env,
   isShownAtOnce?: (problem: Problem) => boolean,
 ): RepairState | undefined {
-  const state = readStateFile<OwnedState>(env, REPAIR_STATE, {
+  const state = readStateFile<OwnedState>(env, REPAIR_STATE_FILE, {
     owner: isText,
     off: isOptional(isFlag),
     atMs: isNumber,
@@ -110,7 +110,7 @@ export function readRepairState(
     balancing: isOptional(isText),
     taskSuccesses: isOptional(isObject),
   });
-  if (state === undefined || !isOwnerRunning(env, state.owner)) return undefined;
+  if (state === undefined || !isSameProcessRunning(env, state.owner)) return undefined;
 
   const nowMs = env.clock.now();
   const hasLasted = ({ code, sinceMs = nowMs }: Problem): boolean =>
@@ -122,6 +122,6 @@ export function readRepairState(
 
 /** Stores the result of a repair pass, which is valid while the process `owner` runs. A failure is logged. */
 export function writeRepairState(env: Env, owner: string, state: RepairState): void {
-  const written = env.files.write(REPAIR_STATE, JSON.stringify({ owner, ...state }));
+  const written = env.files.write(REPAIR_STATE_FILE, JSON.stringify({ owner, ...state }));
   warnIfFailed(env, written, 'the state of the repairs could not be written: ');
 }

@@ -3,28 +3,28 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env, Files } from '../env/env.ts';
 import {
-  KNOWN_OFFLINE,
+  KNOWN_OFFLINE_FILE,
   MAINTD_PID_FILE,
-  MASTER_IP_MISSING,
-  MASTER_STARTED,
-  MASTER_STARTING,
-  MASTER_STEPPED_DOWN,
-  NO_VOTING,
-  NO_VOTING_ENV,
-  NODE_STARTED,
-  OLD_CONFIG_ACCEPTED,
-  PROMOTABLE_STARTED,
+  MASTER_IP_MISSING_FILE,
+  MASTER_STARTED_FILE,
+  MASTER_STARTING_FILE,
+  MASTER_STEPPED_DOWN_FILE,
+  NO_VOTING_ENV_FILE,
+  NO_VOTING_FILE,
+  NODE_STARTED_FILE,
+  OLD_CONFIG_ACCEPTED_FILE,
+  PROMOTABLE_STARTED_FILE,
 } from '../env/paths.ts';
-import { isOwnerRunning, ownerLine, readText } from '../env/process.ts';
+import { formatProcessIdentity, isSameProcessRunning, readText } from '../env/process.ts';
 import { ssconfPath } from '../ganeti/ssconf.ts';
-import { isNumber, type LastingFile, replaceLastingFile } from './state-file.ts';
+import { isNumber, type PersistentFile, replacePersistentFile } from './state-file.ts';
 
 /**
  * Whether luxid and wconfd skip Ganeti's master vote, however they are started.
  * Checks only two files, because monitors call this function.
  */
-export function isNoVoting({ files }: { readonly files: Files }): boolean {
-  return [NO_VOTING, NO_VOTING_ENV].some((file) => files.stat(file).kind !== 'missing');
+export function isVotingDisabled({ files }: { readonly files: Files }): boolean {
+  return [NO_VOTING_FILE, NO_VOTING_ENV_FILE].some((file) => files.stat(file).kind !== 'missing');
 }
 
 /**
@@ -32,7 +32,7 @@ export function isNoVoting({ files }: { readonly files: Files }): boolean {
  * fits into the one second that a stop has for it.
  */
 export function restoreVoting({ files }: { readonly files: Files }): Attempt {
-  const results = [NO_VOTING_ENV, NO_VOTING].map((file) => files.remove(file));
+  const results = [NO_VOTING_ENV_FILE, NO_VOTING_FILE].map((file) => files.remove(file));
   return results.find(({ kind }) => kind === 'failed') ?? { kind: 'done' };
 }
 
@@ -48,14 +48,14 @@ export type RunState =
   | 'none';
 
 export function readRunState(env: Env): RunState {
-  if (env.files.stat(MASTER_STEPPED_DOWN).kind === 'file') return 'stepped-down';
-  return env.files.stat(MASTER_STARTED).kind === 'file' ? 'started' : 'none';
+  if (env.files.stat(MASTER_STEPPED_DOWN_FILE).kind === 'file') return 'stepped-down';
+  return env.files.stat(MASTER_STARTED_FILE).kind === 'file' ? 'started' : 'none';
 }
 
 /** Records that this node has taken or confirmed the master role. */
 export function markMasterStarted(env: Env): Attempt {
-  const removed = env.files.remove(MASTER_STEPPED_DOWN);
-  return removed.kind === 'failed' ? removed : env.files.write(MASTER_STARTED, `${env.clock.now()}\n`);
+  const removed = env.files.remove(MASTER_STEPPED_DOWN_FILE);
+  return removed.kind === 'failed' ? removed : env.files.write(MASTER_STARTED_FILE, `${env.clock.now()}\n`);
 }
 
 /**
@@ -65,9 +65,9 @@ export function markMasterStarted(env: Env): Attempt {
  */
 export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): void {
   if (hasMasterIp) {
-    files.remove(MASTER_IP_MISSING);
+    files.remove(MASTER_IP_MISSING_FILE);
   } else {
-    files.write(MASTER_IP_MISSING, `${clock.now()}\n`);
+    files.write(MASTER_IP_MISSING_FILE, `${clock.now()}\n`);
   }
 }
 
@@ -76,7 +76,7 @@ export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): 
  * not fail, or Pacemaker would try the role on each candidate in turn until it ran nowhere.
  */
 export function isStartedWithoutIp(env: Env): boolean {
-  return env.files.stat(MASTER_IP_MISSING).kind === 'file';
+  return env.files.stat(MASTER_IP_MISSING_FILE).kind === 'file';
 }
 
 /** Whether this node has the master role but not the master IP. Reads only a few files, for the monitors. */
@@ -93,21 +93,21 @@ export function isMasterIpMissing(env: Env): boolean {
 export function markSteppedDown(env: Env): Attempt {
   // Remove files first, which works on a full disk.
   // Without `master.started`, the next monitor asks the peers.
-  const removed = env.files.remove(MASTER_STARTED);
+  const removed = env.files.remove(MASTER_STARTED_FILE);
   const restored = restoreVoting(env);
-  const written = env.files.write(MASTER_STEPPED_DOWN, `${env.clock.now()}\n`);
+  const written = env.files.write(MASTER_STEPPED_DOWN_FILE, `${env.clock.now()}\n`);
 
   return [removed, restored].find(({ kind }) => kind === 'failed') ?? written;
 }
 
 /** Whether the maintenance daemon runs here. It may be stuck: see `readDaemonProgress`. */
 export function isMaintenanceDaemonRunning(env: Env): boolean {
-  return isOwnerRunning(env, readText(env, MAINTD_PID_FILE));
+  return isSameProcessRunning(env, readText(env, MAINTD_PID_FILE));
 }
 
 /** Whether a `start` of the master role is running on this host. */
-export function isRoleStarting(env: Env): boolean {
-  return isOwnerRunning(env, readText(env, MASTER_STARTING));
+export function isMasterRoleStarting(env: Env): boolean {
+  return isSameProcessRunning(env, readText(env, MASTER_STARTING_FILE));
 }
 
 /**
@@ -115,21 +115,21 @@ export function isRoleStarting(env: Env): boolean {
  * after a stop, so Pacemaker would treat every node as active and `ocf-tester` would reject the agent.
  */
 export function isNodeStarted(env: Env): boolean {
-  return env.files.stat(NODE_STARTED).kind === 'file';
+  return env.files.stat(NODE_STARTED_FILE).kind === 'file';
 }
 
 /** Checks that the node role's marker can be read, so that the result of `isNodeStarted` can be trusted. */
 export function checkRunStateReadable(env: Env): Attempt {
-  const stat = env.files.stat(NODE_STARTED);
+  const stat = env.files.stat(NODE_STARTED_FILE);
   return stat.kind === 'unreadable' ? { kind: 'failed', message: stat.message } : { kind: 'done' };
 }
 
 export function markNodeStarted(env: Env): Attempt {
-  return env.files.write(NODE_STARTED, `${env.clock.now()}\n`);
+  return env.files.write(NODE_STARTED_FILE, `${env.clock.now()}\n`);
 }
 
 export function markNodeStopped(env: Env): Attempt {
-  return env.files.remove(NODE_STARTED);
+  return env.files.remove(NODE_STARTED_FILE);
 }
 
 /**
@@ -137,15 +137,15 @@ export function markNodeStopped(env: Env): Attempt {
  * `readRunState` tells whether that instance is promoted.
  */
 export function isPromotableStarted(env: Env): boolean {
-  return env.files.stat(PROMOTABLE_STARTED).kind === 'file';
+  return env.files.stat(PROMOTABLE_STARTED_FILE).kind === 'file';
 }
 
 export function markPromotableStarted(env: Env): Attempt {
-  return env.files.write(PROMOTABLE_STARTED, `${env.clock.now()}\n`);
+  return env.files.write(PROMOTABLE_STARTED_FILE, `${env.clock.now()}\n`);
 }
 
 export function markPromotableStopped(env: Env): Attempt {
-  return env.files.remove(PROMOTABLE_STARTED);
+  return env.files.remove(PROMOTABLE_STARTED_FILE);
 }
 
 /** Records that neither the promotable clone nor the master role runs here, which every stop must achieve. */
@@ -161,30 +161,34 @@ export function markAllStopped(env: Env): Attempt {
  * marker the node agent would take this node for a master with a stale configuration.
  */
 export async function withStartMarker<T>(env: Env, start: () => Promise<T>): Promise<T> {
-  env.files.write(MASTER_STARTING, ownerLine(env));
+  env.files.write(MASTER_STARTING_FILE, formatProcessIdentity(env));
   try {
     return await start();
   } finally {
-    env.files.remove(MASTER_STARTING);
+    env.files.remove(MASTER_STARTING_FILE);
   }
 }
 
-const OFFLINE_FILE: LastingFile = { path: KNOWN_OFFLINE, rewrite: (serial) => isNumber(serial) && serial };
+const OFFLINE_FILE: PersistentFile = {
+  path: KNOWN_OFFLINE_FILE,
+  rewrite: (serial) => isNumber(serial) && serial,
+};
 
 /**
  * Records that this node's configuration is outdated until it reaches `serial`, unless a higher serial is
  * already recorded. The record survives a reboot, because the outdated configuration does.
  */
-export function rememberOffline({ files }: Env, serial: number): void {
-  const isRecorded = Number(readText({ files }, KNOWN_OFFLINE)) >= serial;
+export function markConfigOutdated({ files }: Env, serial: number): void {
+  const isRecorded = Number(readText({ files }, KNOWN_OFFLINE_FILE)) >= serial;
   if (!isRecorded) {
-    replaceLastingFile({ files }, OFFLINE_FILE, `${serial}\n`);
+    replacePersistentFile({ files }, OFFLINE_FILE, `${serial}\n`);
   }
 }
 
 /** Removes the record that this node's configuration is outdated. */
-export function forgetOffline({ files }: Env): void {
-  if (files.stat(KNOWN_OFFLINE).kind === 'file') replaceLastingFile({ files }, OFFLINE_FILE, undefined);
+export function clearConfigOutdated({ files }: Env): void {
+  if (files.stat(KNOWN_OFFLINE_FILE).kind === 'file')
+    replacePersistentFile({ files }, OFFLINE_FILE, undefined);
 }
 
 /**
@@ -194,10 +198,10 @@ const OLD_CONFIG_ACCEPTED_MS = 600_000;
 
 /** Allows the master role to start on this node for ten minutes, even if a newer configuration may exist. */
 export function acceptOldConfiguration({ files }: Env): Attempt {
-  return files.write(OLD_CONFIG_ACCEPTED, '');
+  return files.write(OLD_CONFIG_ACCEPTED_FILE, '');
 }
 
 export function isOldConfigurationAccepted({ files, clock }: Env): boolean {
-  const file = files.stat(OLD_CONFIG_ACCEPTED);
+  const file = files.stat(OLD_CONFIG_ACCEPTED_FILE);
   return file.kind === 'file' && Math.abs(clock.now() - file.mtimeMs) < OLD_CONFIG_ACCEPTED_MS;
 }

@@ -2,15 +2,15 @@
 
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
-import { SETUP_FILE, SETUP_RECORD } from '../env/paths.ts';
+import { SETUP_FILE, SETUP_RECORD_FILE } from '../env/paths.ts';
 import { parseAs, parseJson } from '../ganeti/json.ts';
 
 /** The paths of the files that setup copies to all nodes. The pattern is strict, as commands include them. */
-export const COPY_PATH =
+export const COPIED_FILE_PATTERN =
   /^\/etc\/ganeti-ha\/(?:setup\.yaml|(?:bmc|second)-password|bmc-password\.[\w.:%[\]-]+|(?:fence|second)-options|webhook-[\w.-]*[0-9a-f]{8})$/;
 
 /** The schema of the setup record. Each node has the record of the last setup that reached it. */
-export const RECORD = v.object({
+export const SETUP_RECORD_SCHEMA = v.object({
   /**
    * The cluster's name at its first setup, which reveals a record that a node brought from another cluster.
    */
@@ -19,7 +19,7 @@ export const RECORD = v.object({
   timeMs: v.number(),
   /** The source file and the hash of each copied file, by its destination path. */
   copies: v.record(
-    v.pipe(v.string(), v.regex(COPY_PATH)),
+    v.pipe(v.string(), v.regex(COPIED_FILE_PATTERN)),
     v.object({ source: v.string(), hash: v.string() }),
   ),
   /** All fence device options that the configuration file has ever set. An administrator owns any others. */
@@ -29,14 +29,14 @@ export const RECORD = v.object({
 });
 
 /** What `gnt-ha setup` last applied on a node. */
-export type SetupRecord = v.InferOutput<typeof RECORD>;
+export type SetupRecord = v.InferOutput<typeof SETUP_RECORD_SCHEMA>;
 
 /** Reads this node's setup record, or returns undefined if it is missing or cannot be parsed. */
-export function readRecord({ files }: Pick<Env, 'files'>): SetupRecord | undefined {
-  return parseAs(RECORD, parseJson(files.read(SETUP_RECORD).value));
+export function readSetupRecord({ files }: Pick<Env, 'files'>): SetupRecord | undefined {
+  return parseAs(SETUP_RECORD_SCHEMA, parseJson(files.read(SETUP_RECORD_FILE).value));
 }
 
 /** Whether the configuration file, given by its hash, exists and differs from the one that setup applied. */
-export function isEdited(hash: string | undefined, record: SetupRecord | undefined): boolean {
+export function isSetupFileEdited(hash: string | undefined, record: SetupRecord | undefined): boolean {
   return hash !== undefined && hash !== record?.copies[SETUP_FILE]?.hash;
 }

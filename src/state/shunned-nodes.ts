@@ -2,8 +2,8 @@
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { SHUNNED_FILE } from '../env/paths.ts';
-import { hasFields, isNumber, isText, readStateFile, replaceLastingFile } from './state-file.ts';
+import { SHUNNED_NODES_FILE } from '../env/paths.ts';
+import { hasFields, isNumber, isText, readStateFile, replacePersistentFile } from './state-file.ts';
 
 /** Whether one node is shunned. The entry outlives `power-on`, so that an older list cannot shun it again. */
 export interface ShunEntry {
@@ -31,7 +31,7 @@ export function isShunEntry(value: unknown): value is ShunEntry {
  * daemon sends the other nodes' list.
  */
 export function readShunEntries(env: Pick<Env, 'files'>): readonly ShunEntry[] {
-  return listEntries(readStateFile(env, SHUNNED_FILE, {}));
+  return listEntries(readStateFile(env, SHUNNED_NODES_FILE, {}));
 }
 
 function listEntries(content: unknown): readonly ShunEntry[] {
@@ -50,15 +50,19 @@ export function writeShunEntries(env: Pick<Env, 'files'>, entries: readonly Shun
     })),
   });
 
-  return replaceLastingFile(env, { path: SHUNNED_FILE, rewrite }, `${JSON.stringify({ entries })}\n`);
+  return replacePersistentFile(
+    env,
+    { path: SHUNNED_NODES_FILE, rewrite },
+    `${JSON.stringify({ entries })}\n`,
+  );
 }
 
 /** Whether this host's shun list exists but cannot be read in full. */
 export function isShunListDamaged(env: Pick<Env, 'files'>): boolean {
-  if (env.files.read(SHUNNED_FILE).kind === 'missing') return false;
+  if (env.files.read(SHUNNED_NODES_FILE).kind === 'missing') return false;
 
   const areValidEntries = (value: unknown): boolean => Array.isArray(value) && value.every(isShunEntry);
-  return readStateFile(env, SHUNNED_FILE, { entries: areValidEntries }) === undefined;
+  return readStateFile(env, SHUNNED_NODES_FILE, { entries: areValidEntries }) === undefined;
 }
 
 /** Whether a node was still up when it was shunned. Its silence is then no sign that it is dead. */

@@ -27,7 +27,7 @@ export function readStateFile<T extends object>(
  * A JSON file below /var/lib, which a newer version may have written before a downgrade. Files below /run
  * need no such care, because each version recreates them from what it observes.
  */
-export interface LastingFile {
+export interface PersistentFile {
   readonly path: string;
   /** Returns what this version would write after reading `content`. Must not throw for any content. */
   readonly rewrite: (content: unknown) => unknown;
@@ -39,12 +39,12 @@ export interface LastingFile {
  * @param text The new content, or undefined to remove the file.
  * @returns A failure, with the file unchanged, if a needed backup cannot be written.
  */
-export function replaceLastingFile(
+export function replacePersistentFile(
   { files }: { readonly files: Files },
-  file: LastingFile,
+  file: PersistentFile,
   text: string | undefined,
 ): Attempt {
-  const backedUp = keepUnknown({ files }, file);
+  const backedUp = backUpUnknownContent({ files }, file);
   if (backedUp.kind === 'failed') return backedUp;
 
   return text === undefined ? files.remove(file.path) : files.write(file.path, text);
@@ -54,11 +54,14 @@ export function replaceLastingFile(
  * Copies a state file to `FILE.kept-NUMBER` if rewriting it would lose data, such as fields from a newer
  * version or damaged JSON.
  *
- * `replaceLastingFile` does this itself. Call it directly only before another node overwrites the file.
+ * `replacePersistentFile` does this itself. Call it directly only before another node overwrites the file.
  *
  * @returns A failure if the copy is needed and cannot be written.
  */
-export function keepUnknown({ files }: { readonly files: Files }, { path, rewrite }: LastingFile): Attempt {
+export function backUpUnknownContent(
+  { files }: { readonly files: Files },
+  { path, rewrite }: PersistentFile,
+): Attempt {
   const read = files.read(path);
   if (read.kind !== 'ok' || read.value === '') return DONE;
 

@@ -2,10 +2,10 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { makePackage } from '../../packaging/deb/package.ts';
-import { CHECK_RESULT } from '../../src/env/paths.ts';
+import { CHECK_RESULT_FILE } from '../../src/env/paths.ts';
 import { configureBySetup } from '../lab/configure.ts';
 import { openOwnLab } from '../lab/drills/open-lab.ts';
-import { check } from '../lab/drills/setup-assertions.ts';
+import { runHaCheck } from '../lab/drills/setup-assertions.ts';
 import { closeLab, type Lab } from '../lab/lab.ts';
 import { readCpuSeconds } from './cpu-shares.ts';
 import { formatMedian, median } from './measure.ts';
@@ -41,7 +41,7 @@ async function measureCheck(lab: Lab): Promise<boolean> {
   while (seconds.length < RUNS) {
     const cpuBefore = await readCpuSeconds(lab);
     const beganMs = performance.now();
-    const { results } = await check(lab);
+    const { results } = await runHaCheck(lab);
     seconds.push((performance.now() - beganMs) / 1_000);
     cpuSeconds.push((await readCpuSeconds(lab)) - cpuBefore);
     const bad = results.find(({ status }) => status === 'critical' || status === 'unknown');
@@ -56,6 +56,6 @@ async function measureCheck(lab: Lab): Promise<boolean> {
 }
 
 async function isVerdictOld(lab: Lab): Promise<boolean> {
-  const find = ['find', CHECK_RESULT, '!', '-newermt', `${QUIET_SECONDS} seconds ago`];
+  const find = ['find', CHECK_RESULT_FILE, '!', '-newermt', `${QUIET_SECONDS} seconds ago`];
   return (await lab.exec('h1', find, { check: false })).stdout !== '';
 }

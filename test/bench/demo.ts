@@ -1,11 +1,17 @@
 // `npm run bench -- demo [RUNS]`: the first table of docs/explanation/benchmarks.md, from several demos.
 
-import { type FailureTimes, INTERVALS, type Interval, type Output, secondsOf } from '../lab/demo/figures.ts';
+import {
+  type DemoOutput,
+  type FailureTimes,
+  INTERVALS,
+  type Interval,
+  measureInterval,
+} from '../lab/demo/figures.ts';
 import { type GuestDemoResult, prepareGuestDemo, runGuestDemo } from '../lab/demo/guests.ts';
 import { assertNothingLost, formatVerdict } from '../lab/guests/guests.ts';
 import { formatMedian } from './measure.ts';
 
-const SILENT: Output = { step: () => undefined, quote: () => undefined };
+const SILENT: DemoOutput = { step: () => undefined, quote: () => undefined };
 
 /** Prints a table in Markdown. Throws if a run loses a record. LAB_BASE chooses the Debian. */
 export async function benchDemo(runsText = '5'): Promise<number> {
@@ -33,6 +39,6 @@ export async function benchDemo(runsText = '5'): Promise<number> {
 }
 
 function formatCell(runs: readonly FailureTimes[], interval: Interval): string {
-  const values = runs.flatMap((times) => secondsOf(times, interval) ?? []);
+  const values = runs.flatMap((times) => measureInterval(times, interval) ?? []);
   return values.length === 0 ? '-' : formatMedian(values);
 }

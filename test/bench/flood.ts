@@ -3,11 +3,11 @@
 import { makePackage } from '../../packaging/deb/package.ts';
 import { configurePcs } from '../lab/configure.ts';
 import { openOwnLab } from '../lab/drills/open-lab.ts';
-import { MAY_FAIL_OVER } from '../lab/drills/setup-assertions.ts';
+import { FAILOVER_TAG } from '../lab/drills/setup-assertions.ts';
 import { flood, readDaemonMemory } from '../lab/flood.ts';
 import { addInstances } from '../lab/instances.ts';
 import { closeLab } from '../lab/lab.ts';
-import { movedAt } from '../lab/running.ts';
+import { findFirstMove } from '../lab/running.ts';
 import { median } from './instances.ts';
 
 const ROUNDS = 3;
@@ -67,14 +67,14 @@ async function killNode(isFlooded: boolean): Promise<Round> {
   const lab = await openOwnLab(3);
   try {
     await configurePcs(lab);
-    await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h3', tags: [MAY_FAIL_OVER] }]);
+    await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h3', tags: [FAILOVER_TAG] }]);
     const flooding = isFlooded ? flood(lab, 'h2', FLOOD_SECONDS) : 0;
     await lab.exec('h1', 'sleep 5');
     const killed = Date.now() / 1_000;
     await lab.kill('h3');
     const moved = await lab.waitFor(
       'web on another host',
-      () => movedAt(lab, 'web', 'h3', killed)?.at,
+      () => findFirstMove(lab, 'web', 'h3', killed)?.at,
       120_000,
     );
     return { seconds: moved - killed, sent: (await flooding) / 1e6, ...(await readDaemonMemory(lab, 'h1')) };

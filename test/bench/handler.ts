@@ -6,7 +6,7 @@ import { configureBySetup } from '../lab/configure.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
 import { hostAddress } from '../lab/network.ts';
 import { labPaths } from '../lab/paths.ts';
-import { waitForAhead } from '../lab/storage/records.ts';
+import { waitForAheadRecords } from '../lab/storage/records.ts';
 import { formatMedian, median } from './measure.ts';
 
 const CASES = [
@@ -97,7 +97,7 @@ interface Run {
 
 /** The times are those of the kernel's log, so they include the way from the lab's storage kernel to its host. */
 async function measure(lab: Lab, disks: number): Promise<Run> {
-  await waitForAhead(lab, []);
+  await waitForAheadRecords(lab, []);
   const since = `--since=@${(Date.now() / 1000).toFixed(3)}`;
   const cut = `for n in $(seq 0 ${disks - 1}); do drbdsetup disconnect ${formatLink(SECONDARY)} --force & done; wait`;
   await lab.exec(SECONDARY, ['lab-storage', 'sh', '-c', cut]);

@@ -8,7 +8,7 @@ import { configureFencing, configurePcs } from '../lab/configure.ts';
 import { addInstances } from '../lab/instances.ts';
 import { closeLab, type Lab, NotYet, openLab } from '../lab/lab.ts';
 import { readJobs, workingSeconds } from '../lab/queue.ts';
-import { movedAt } from '../lab/running.ts';
+import { findFirstMove } from '../lab/running.ts';
 import { failoverTimes } from '../lab/timeline.ts';
 
 const COUNTS = [2, 8, 20] as const;
@@ -147,7 +147,7 @@ async function follow(lab: Lab, names: readonly string[], killed: number, fenced
   const running = await lab.waitFor(
     'every instance running elsewhere',
     () => {
-      const moments = names.flatMap((name) => movedAt(lab, name, VICTIM, killed)?.at ?? []);
+      const moments = names.flatMap((name) => findFirstMove(lab, name, VICTIM, killed)?.at ?? []);
       return moments.length === names.length ? moments : new NotYet(`${moments.length} of ${names.length}`);
     },
     TIMEOUT_MS,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { configurePcs } from '../lab/configure.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
-import { findLackForLab } from '../lab/needs.ts';
+import { findLabObstacle } from '../lab/needs.ts';
 import { BUDGET, missed, type Row } from './budget.ts';
 import { type Case, casesOf } from './cases.ts';
 import { benchCheck } from './check.ts';
@@ -29,7 +29,7 @@ const PROJECT = join(import.meta.dirname, '../..');
  * example agents and ocf:pacemaker:Dummy in the same run. Exit code 1 if a budget is missed twice in a row.
  */
 async function bench(): Promise<number> {
-  const lack = findLackForLab();
+  const lack = findLabObstacle();
   if (lack !== undefined) {
     console.error(`bench: nothing was measured, because no lab can start: ${lack}`);
     return 1;

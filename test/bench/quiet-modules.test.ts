@@ -49,14 +49,14 @@ const NEEDED = filesOf(
   'src/pacemaker/attributes.ts',
   'src/pacemaker/cib.ts',
   'src/pacemaker/membership.ts',
-  'src/pacemaker/tools.ts',
+  'src/pacemaker/xml.ts',
   'src/ganeti/json.ts',
   'src/permissions/rules/{table,conditions}.ts',
   'src/state/problems.ts',
-  'src/state/progress.ts',
+  'src/state/daemon-progress.ts',
   'src/state/repair-state.ts',
   'src/state/run-state.ts',
-  'src/state/sickness.ts',
+  'src/state/host-faults.ts',
   'src/state/state-file.ts',
 );
 

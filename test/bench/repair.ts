@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { plainEnvironment } from '../lab/command.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
-import { findLackForNamespaces } from '../lab/needs.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
+import { findNamespaceObstacle } from '../lab/needs.ts';
 import { median } from './measure.ts';
 import { type RepairWorld, worldThatLost } from './repair-world.ts';
 
@@ -37,7 +37,7 @@ interface Run extends Figures {
 }
 
 export async function benchRepair(): Promise<number> {
-  const lack = findLackForNamespaces();
+  const lack = findNamespaceObstacle();
   if (lack !== undefined) {
     console.error(`bench: nothing was measured, because harep cannot run in its overlay: ${lack}`);
     return 1;
@@ -105,7 +105,7 @@ async function measure({ world, luxid }: RepairWorld): Promise<readonly [Figures
 }
 
 async function runMeter(job: unknown, root: string): Promise<readonly (readonly Run[])[]> {
-  const { stdout } = await inLayer(
+  const { stdout } = await runInLayer(
     ['python3', '-IS', '-c', readFileSync(join(import.meta.dirname, 'once.py'), 'utf8')],
     {
       agents: false,

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { configureBySetup } from '../lab/configure.ts';
-import { addInstances, instances } from '../lab/instances.ts';
-import { closeLab, type Lab, NotYet, openLab, type UpOptions } from '../lab/lab.ts';
+import { addInstances, listInstances } from '../lab/instances.ts';
+import { closeLab, type Lab, type LabOptions, NotYet, openLab } from '../lab/lab.ts';
 import { fullName } from '../lab/network.ts';
-import { ranTwice } from '../lab/running.ts';
+import { listDoubleRuns } from '../lab/running.ts';
 import { slowStarts } from '../lab/slow-starts.ts';
 import { failoverTimes, readTimeline } from '../lab/timeline.ts';
 import { type CpuShares, formatCpuShares, readCpuShares } from './cpu-shares.ts';
@@ -22,7 +22,7 @@ const VICTIM = 'h3';
 
 interface Cluster {
   readonly title: string;
-  readonly lab: Pick<UpOptions, 'hosts' | 'blockStorage'>;
+  readonly lab: Pick<LabOptions, 'hosts' | 'blockStorage'>;
   fill(lab: Lab): Promise<void>;
   /** Ours divided by plain. */
   readonly goals: Partial<Recovery>;
@@ -125,12 +125,12 @@ async function recover(cluster: Cluster, way: keyof typeof WAYS): Promise<Recove
   const lab = await openLab({ ...cluster.lab, dir, tied: true });
   try {
     await cluster.fill(lab);
-    const hit = [...(await instances(lab)).values()].filter(({ host }) => host === VICTIM);
+    const hit = [...(await listInstances(lab)).values()].filter(({ host }) => host === VICTIM);
     const names = hit.map(({ name }) => fullName(name));
     const { cut, cpu, readMark } = await WAYS[way](lab, names);
     const starts = await lab.waitFor('all instances', () => listStarts(lab, names, cut), 900_000, 3_000);
     console.log(`  seconds of CPU: ${formatCpuShares(cpu, await readCpuShares(lab, listSurvivors(lab)))}`);
-    const twice = ranTwice(lab, cut);
+    const twice = listDoubleRuns(lab, cut);
     if (twice.length > 0) throw new Error(`instances ran twice: ${twice.join(', ')}`);
     const marked = await readMark();
     const seconds = starts.map((at) => at - marked).sort((left, right) => left - right);

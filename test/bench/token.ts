@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { configureBySetup, runSetup } from '../lab/configure.ts';
-import { bringBack, waitUntilHealthy } from '../lab/drills/drill-lab.ts';
-import { check } from '../lab/drills/setup-assertions.ts';
+import { bootAndReadmit, waitUntilHealthy } from '../lab/drills/drill-lab.ts';
+import { runHaCheck } from '../lab/drills/setup-assertions.ts';
 import { addGuests, assertNothingLost, listenToGuests } from '../lab/guests/guests.ts';
 import { closeLab, type Lab, openLab } from '../lab/lab.ts';
 import { addSecondNetwork } from '../lab/links.ts';
@@ -40,7 +40,7 @@ export async function benchToken(runs = 5): Promise<boolean> {
         await apply(lab, row);
         row.seconds.push(await measureAbsence(lab));
         console.log(`run ${run}, ${row.title}: ${row.seconds.at(-1)?.toFixed(1)} s`);
-        await bringBack(lab, 'h3');
+        await bootAndReadmit(lab, 'h3');
         await lab.exec('h1', 'gnt-instance migrate --force --target-node h3 shop', { timeoutMs: 120_000 });
       }
     }
@@ -63,7 +63,7 @@ async function apply(lab: Lab, { coefficient, token, noticedS }: (typeof SETTING
   // An empty value removes the token of the previous row from the configuration file.
   await runSetup(lab, '--set', `corosync.token=${token}`);
   await waitUntilHealthy(lab);
-  const { text } = (await check(lab)).results.find(({ id }) => id === 'detection') ?? {};
+  const { text } = (await runHaCheck(lab)).results.find(({ id }) => id === 'detection') ?? {};
   assert.match(text ?? '', new RegExp(` after ${noticedS.toFixed(1)} s`));
 }
 

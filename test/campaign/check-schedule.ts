@@ -1,7 +1,7 @@
 // Runs one random schedule and checks the invariants.
 
 import { formatLog, runScenario } from '../simulator/scenario/scenario.ts';
-import { internalErrorIn } from '../simulator/world/world.ts';
+import { findInternalError } from '../simulator/world/world.ts';
 import { parseSchedule, type Schedule } from './schedule.ts';
 import type { Violation } from './violation.ts';
 import { rulesOf, type Watch, watch } from './watch.ts';
@@ -24,7 +24,7 @@ export async function checkSchedule({ cluster, commands, ...promises }: Schedule
   const { text, simCluster: ended } = await runScenario(scenario, (simCluster) => {
     watching = watch(simCluster, rulesOf(scenario.cluster, promises), scenario.commands.at(-1)?.atMs);
   });
-  const crash = internalErrorIn(text);
+  const crash = findInternalError(text);
   const crashed: readonly Violation[] = crash === undefined ? [] : [{ invariant: 0, atMs: 0, text: crash }];
   const violations = [...crashed, ...(watching?.conclude() ?? [])];
   if (violations.length > 0) return { violations, text };

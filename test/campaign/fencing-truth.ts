@@ -1,6 +1,6 @@
 // When each host was fenced and when it was a member. This comes from the simulated world, not from the agents.
 
-import { defaultTokenMs } from '../simulator/pacemaker/corosync.ts';
+import { getDefaultTokenMs } from '../simulator/pacemaker/corosync.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import type { LogLine } from '../simulator/world/world.ts';
 
@@ -34,7 +34,7 @@ export function fencingTruth({ world, pacemaker }: SimCluster): FencingTruth {
   const fencedAt = new Map<string, number>();
   const members = new Map<string, { sinceMs: number; lastMs: number; beforeMs: number }>();
   /** Corosync does not notice a shorter absence: the token timeout plus the consensus timeout. */
-  const notMissedMs = 2.2 * defaultTokenMs(world.hosts.length);
+  const notMissedMs = 2.2 * getDefaultTokenMs(world.hosts.length);
   const now = (): number => world.clock.now();
   let sampledMs = now();
   const sample = (): void => {

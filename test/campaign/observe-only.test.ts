@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
-import { OBSERVE_ONLY } from '../../src/permissions/rules/observe-only.ts';
+import { OBSERVE_ONLY_TAG } from '../../src/permissions/rules/observe-only.ts';
 import { AUTOREPAIR_PREFIX } from '../../src/repair/tags.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
 import type { Effect } from '../simulator/world/world.ts';
@@ -60,7 +60,7 @@ const ORDERS = /^\S+ (fence |gnt-ha \S+ (repair|readmit)).*$/gm;
 
 function toObserving({ cluster, commands }: Schedule, isArmed: boolean): Schedule {
   const { tags = [], ...rest } = JSON.parse(cluster);
-  const observing = { ...rest, stonith_enabled: false, tags: isArmed ? tags : [...tags, OBSERVE_ONLY] };
+  const observing = { ...rest, stonith_enabled: false, tags: isArmed ? tags : [...tags, OBSERVE_ONLY_TAG] };
   const kept = commands.replace(ORDERS, (line) => `${line.split(' ')[0]} instances`);
   return { cluster: JSON.stringify(observing), commands: `${kept}+200s end\n` };
 }

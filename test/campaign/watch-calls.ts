@@ -1,8 +1,8 @@
 // Invariants 3, 4, 5 and 7, checked when an action of an agent ends.
 
-import { MASTER_STEPPED_DOWN } from '../../src/env/paths.ts';
+import { MASTER_STEPPED_DOWN_FILE } from '../../src/env/paths.ts';
 import { isObserveOnly } from '../../src/permissions/rules/observe-only.ts';
-import type { CallFacts, EndedCall } from '../simulator/pacemaker/model.ts';
+import type { AgentInvocation, EndedCall } from '../simulator/pacemaker/model.ts';
 import type { SimHost } from '../simulator/world/world.ts';
 import type { Watched } from './violation.ts';
 import { UNCHANGED_MS } from './watch-masters.ts';
@@ -83,7 +83,7 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
     };
   }
 
-  const keyOf = ({ node, resource, action }: CallFacts): string => `${node} ${resource} ${action}`;
+  const keyOf = ({ node, resource, action }: AgentInvocation): string => `${node} ${resource} ${action}`;
   const { faults } = pacemaker;
   faults.began = (call) => {
     const host = world.host(call.node);
@@ -176,7 +176,7 @@ export function watchCalls({ simCluster, rules, report }: Watched): (name: strin
     if (!pacemaker.hasQuorum(host.name) || sinceMovedMs < MOVED_MS) return;
     // Ganeti cannot write the new master to a faulty disk.
     if (host.disk.fault !== undefined) return;
-    const hasSteppedDown = host.disk.stat(MASTER_STEPPED_DOWN).kind === 'file';
+    const hasSteppedDown = host.disk.stat(MASTER_STEPPED_DOWN_FILE).kind === 'file';
     // If a failover died half-way, Ganeti's vote may choose the master with the lower serial. A failover first
     // distributes its configuration. If it waits for a hanging node, it stops the old master only minutes later.
     const isMoving = sinceMovedMs < FAILOVER_MS;

@@ -1,9 +1,9 @@
 // Invariant 10: an instance counts as healthy or repaired only if its guest runs, and its mirror is in sync.
 
-import { MAINTD_PID_FILE, REPAIR_STATE } from '../../src/env/paths.ts';
+import { MAINTD_PID_FILE, REPAIR_STATE_FILE } from '../../src/env/paths.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import type { RepairState } from '../../src/state/repair-state.ts';
-import { volumeOf } from '../simulator/ganeti/config-file.ts';
+import { toVolumeName } from '../simulator/ganeti/config-file.ts';
 import type { RealInstance } from '../simulator/ganeti/instances.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
 import { DATA_DIR } from '../simulator/ganeti/state.ts';
@@ -136,7 +136,7 @@ export function findWorkingMaster({ ganeti, pacemaker, faults }: SimCluster): Si
 }
 
 function reportsAllWell({ disk }: SimHost): boolean {
-  const read = disk.read(REPAIR_STATE);
+  const read = disk.read(REPAIR_STATE_FILE);
   if (read.kind !== 'ok') return false;
   const { counts, reasons }: RepairState = JSON.parse(read.value);
   return reasons.length === 0 && Object.values(counts).every((count) => count === 0);
@@ -176,7 +176,7 @@ function hasObsoleteRecord(
   return (
     isInSync &&
     cib.kind === 'ok' &&
-    cib.value.includes(`drbd-ahead-${volumeOf(entry.name)}-`) &&
+    cib.value.includes(`drbd-ahead-${toVolumeName(entry.name)}-`) &&
     [entry.primary_node, entry.secondary_node ?? ''].every((node) => isAtWork(simCluster, node))
   );
 }

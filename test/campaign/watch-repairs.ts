@@ -1,6 +1,6 @@
 // Invariant 15: each repair is done once, and no instance that may be repaired is forgotten.
 
-import { REPAIR_STATE } from '../../src/env/paths.ts';
+import { REPAIR_STATE_FILE } from '../../src/env/paths.ts';
 import type { RepairState } from '../../src/state/repair-state.ts';
 import type { SimGaneti } from '../simulator/ganeti/administrator.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
@@ -105,7 +105,7 @@ export function concludeRepairs({ simCluster }: Watched): readonly Violation[] {
 
   /** The monitor logs only the first cause. Status and the notifications get all of them from this file. */
   function isListed({ disk }: SimHost, name: string): boolean {
-    const read = disk.read(REPAIR_STATE);
+    const read = disk.read(REPAIR_STATE_FILE);
     const { reasons = [] }: Partial<RepairState> = read.kind === 'ok' ? JSON.parse(read.value) : {};
     return reasons.some((problem) => problem.instances?.includes(name));
   }

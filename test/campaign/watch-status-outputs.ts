@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { runCommandLine } from '../../src/cli/main.ts';
 import type { Env } from '../../src/env/env.ts';
 import { observeStatus } from '../../src/health/observe.ts';
-import { statusPage } from '../../src/monitoring/page.ts';
+import { renderStatusPage } from '../../src/monitoring/page.ts';
 import { readLogbook } from '../../src/report/logbook.ts';
 import { isUnfinished } from '../simulator/ganeti/queue.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
@@ -29,7 +29,7 @@ export function watchAnswers({ simCluster, report }: Watched, afterMs: number): 
     ]);
     if (view.kind !== 'ok') return;
     const status = v.parse(STATUS_SHAPE, JSON.parse(json.stdout));
-    const page = statusPage({ ...view.value, failures: readLogbook(env).failures }, env.clock.now());
+    const page = renderStatusPage({ ...view.value, failures: readLogbook(env).failures }, env.clock.now());
     const differences = [
       ...compareAnswers(status, metrics.stdout, page),
       ...compareWithWorld(status, simCluster),

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
 /** zsh completes only on a terminal, so another zsh types into one. */
@@ -22,7 +22,7 @@ for (const [shell, script] of [
 ] as const) {
   it(`${shell} completes the commands of gnt-ha`, { skip: needsRoot }, async () => {
     const options = { agents: true, tools: ['fish', 'zsh'] };
-    const { stdout } = await inLayer(['timeout', '20', shell, '-c', script], options);
+    const { stdout } = await runInLayer(['timeout', '20', shell, '-c', script], options);
     assert.match(stdout, /status/);
   });
 }

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
 import { PANELS } from '../../packaging/docs/dashboard.ts';
-import { metricsText } from '../../src/monitoring/metrics.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { formatMetrics } from '../../src/monitoring/metrics.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { CLUSTERS } from './monitoring/clusters.ts';
 import { needsRoot } from './needs-root.ts';
 
@@ -49,7 +49,7 @@ async function writeMetrics(folder: string): Promise<void> {
     const nowMs = Date.now() + (cluster === 'outdated' ? -3_600_000 : TIMEOUT_MS);
     writeFileSync(
       join(folder, `${index}.prom`),
-      metricsText({ ...view, cluster, snapshot: { ...view.snapshot, nowMs } }),
+      formatMetrics({ ...view, cluster, snapshot: { ...view.snapshot, nowMs } }),
     );
   }
 }
@@ -64,7 +64,7 @@ async function askPrometheus(): Promise<void> {
   const queries = Object.keys(FIRST_ROWS).flatMap((name) =>
     templates.map((expr) => expr.replaceAll('$cluster', name)),
   );
-  const { stdout } = await inLayer(['sh', '/project/test/contract/monitoring/ask-prometheus.sh'], {
+  const { stdout } = await runInLayer(['sh', '/project/test/contract/monitoring/ask-prometheus.sh'], {
     agents: false,
     tools: ['prometheus'],
     binds: [{ source: folder.path, target: '/data' }],

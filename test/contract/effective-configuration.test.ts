@@ -4,23 +4,23 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import type { Command, Env, Outcome } from '../../src/env/env.ts';
+import type { Command, CommandOutcome, Env } from '../../src/env/env.ts';
 import {
   CIB_FILE,
   findPacemakerMasters,
   queryPlacement,
-  roleConfiguration,
+  readAgentConfiguration,
 } from '../../src/pacemaker/cib.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { makeMachine } from '../src/ganeti/machine.ts';
 import { needsRoot } from './needs-root.ts';
 
 const CIB = readFileSync(join(import.meta.dirname, '../fixtures/cib/templates.xml'), 'utf8');
 
 /** Runs the real program on the configuration above. */
-async function ask({ program, args }: Command): Promise<Outcome> {
+async function ask({ program, args }: Command): Promise<CommandOutcome> {
   const script = 'cat > /tmp/cib.xml; chmod 644 /tmp/cib.xml; export CIB_file=/tmp/cib.xml; exec "$@"';
-  const { code, stdout, stderr } = await inLayer(['sh', '-c', script, 'sh', program, ...args], {
+  const { code, stdout, stderr } = await runInLayer(['sh', '-c', script, 'sh', program, ...args], {
     input: CIB,
     agents: false,
     check: false,
@@ -35,7 +35,7 @@ describe("the resource configuration from Pacemaker's own tools", { skip: needsR
   const envOf = (nodename: string): Env => ({ ...machine.withHost({ nodename }), run: ask });
 
   it('has the meta attributes of the active clone', async () => {
-    assert.equal((await roleConfiguration(envOf('h1')))?.notify, true);
+    assert.equal((await readAgentConfiguration(envOf('h1')))?.notify, true);
   });
 
   it('shows the master resource in a group, with its type in a template', async () => {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
 /** What an out-of-band program does for `power-status`. All of them work while the node h2 is healthy. */
@@ -40,7 +40,7 @@ echo "${name}: $(fence_ganeti -o monitor --oob-program=/etc/oob/${name} 2>&1)"
     );
     const others = `(exec 3<> /dev/tcp/10.9.9.2/2222) && echo 'others: connected'\nkill %1\n`;
     const input = `${HOST}${calls.join('')}${others}`;
-    const { stdout } = await inLayer(['bash', '-s'], { agents: true, input, timeoutMs: 60_000 });
+    const { stdout } = await runInLayer(['bash', '-s'], { agents: true, input, timeoutMs: 60_000 });
     for (const line of stdout.split('\n')) outputs.set(line.split(': ')[0] ?? '', line);
   });
 

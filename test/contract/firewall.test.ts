@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { realpathSync } from 'node:fs';
 import { relative } from 'node:path';
 import { before, describe, it } from 'node:test';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { projectDir } from '../lab/paths.ts';
 import type { Observation } from './firewall/run.ts';
 import { needsRoot } from './needs-root.ts';
@@ -16,7 +16,7 @@ describe('the traffic block for a fenced node', { skip: needsRoot }, () => {
   let seen: Record<string, Observation>;
   before(async () => {
     const node = `/project/${relative(projectDir, realpathSync(process.execPath))}`;
-    const { stdout } = await inLayer([node, '/project/test/contract/firewall/run.ts'], {
+    const { stdout } = await runInLayer([node, '/project/test/contract/firewall/run.ts'], {
       agents: false,
       timeoutMs: 60_000,
     });

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { Advice, BrokenRule, SoftRule } from '../../src/placement/facts.ts';
-import { compareBroken, createAssessor } from '../../src/placement/rules/broken.ts';
-import { formatQuestion, parseAdvice } from '../../src/placement/rules/hail.ts';
-import { placeAll } from '../../src/placement/rules/place.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import type { BrokenRule, HailAdvice, SoftRule } from '../../src/placement/facts.ts';
+import { compareBrokenRules, createRuleChecker } from '../../src/placement/rules/broken.ts';
+import { formatHailInput, parseHailAdvice } from '../../src/placement/rules/hail.ts';
+import { placeInstances } from '../../src/placement/rules/place.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import {
   type GeneratedCluster,
   generateClusters,
@@ -17,14 +17,14 @@ import {
 } from './hail-clusters.ts';
 
 /** One answer for each question. Without a question there is no advice. */
-async function askRealHail(questions: readonly (string | undefined)[]): Promise<readonly Advice[]> {
+async function askRealHail(questions: readonly (string | undefined)[]): Promise<readonly HailAdvice[]> {
   const loop = 'while read -r line; do printf %s "$line" | /usr/lib/ganeti/iallocators/hail -; done';
   const input = questions.map((question) => (question === undefined ? '' : `${question}\n`)).join('');
-  const { stdout } = await inLayer(['bash', '-ec', loop], { agents: false, input, timeoutMs: 300_000 });
+  const { stdout } = await runInLayer(['bash', '-ec', loop], { agents: false, input, timeoutMs: 300_000 });
   const lines = stdout.split('\n');
   return questions.map((question) => {
     const line = question === undefined ? undefined : (lines.shift() ?? '');
-    return line === undefined ? new Map() : (parseAdvice(line) ?? assert.fail(`${line} for ${question}`));
+    return line === undefined ? new Map() : (parseHailAdvice(line) ?? assert.fail(`${line} for ${question}`));
   });
 }
 
@@ -40,11 +40,11 @@ const REFUSALS: readonly SoftRule[] = [
 
 function assess(cluster: GeneratedCluster, instance: string, node: string): readonly BrokenRule[] {
   const { layout, targets } = toFacts(cluster);
-  const resident = layout?.residents.get(instance);
+  const resident = layout?.instances.get(instance);
   const load = layout?.nodes.get(node);
   assert.ok(resident !== undefined && load !== undefined);
   const group = targets.flatMap(({ name, group }) => (group === 'g' ? (layout?.nodes.get(name) ?? []) : []));
-  return createAssessor(resident, { source: layout?.nodes.get(resident.primary), group })(load);
+  return createRuleChecker(resident, { source: layout?.nodes.get(resident.primary), group })(load);
 }
 
 function listTargets(cluster: GeneratedCluster): readonly string[] {
@@ -127,10 +127,10 @@ async function compareChoices(count: number): Promise<string> {
     const requests = toRequests(cluster, [...theirs.keys()]);
     return theirs.size === 0 ? [] : [{ cluster, theirs, requests, facts: toFacts(cluster) }];
   });
-  const answers = await askRealHail(cases.map(({ facts, requests }) => formatQuestion(facts, requests)));
+  const answers = await askRealHail(cases.map(({ facts, requests }) => formatHailInput(facts, requests)));
   const tally = { same: 0, better: 0, other: 0 };
   for (const [index, { cluster, theirs, facts, requests }] of cases.entries()) {
-    const ours = placeAll({ ...facts, advice: answers[index] }, requests);
+    const ours = placeInstances({ ...facts, advice: answers[index] }, requests);
     for (const placement of ours.values()) {
       assert.ok(
         placement.kind !== 'fits' || listTargets(cluster).includes(placement.node ?? ''),
@@ -141,12 +141,12 @@ async function compareChoices(count: number): Promise<string> {
       ...request,
       needs: request.needs.map((need) => ({ ...need, on: theirs.get(request.instance) })),
     }));
-    const [own = [], hails = []] = [ours, placeAll(facts, followed)].map((placements) =>
+    const [own = [], hails = []] = [ours, placeInstances(facts, followed)].map((placements) =>
       [...placements.values()].map((placement) =>
         placement.kind === 'fits' ? placement : assert.fail(placement.because),
       ),
     );
-    const difference = compareBroken(
+    const difference = compareBrokenRules(
       own.flatMap(({ broken }) => broken),
       hails.flatMap(({ broken }) => broken),
     );

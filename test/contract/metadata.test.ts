@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
 for (const { name, parameters } of AGENTS) {
@@ -14,7 +14,7 @@ for (const { name, parameters } of AGENTS) {
 
   describe(`the metadata of the installed ${name}`, { skip: needsRoot }, () => {
     it('is the same as the checked-in file, also for the user nobody', async () => {
-      const { stdout } = await inLayer(['env', '-i', installed, 'meta-data'], {
+      const { stdout } = await runInLayer(['env', '-i', installed, 'meta-data'], {
         agents: true,
         user: 'nobody',
       });
@@ -22,7 +22,7 @@ for (const { name, parameters } of AGENTS) {
     });
 
     it('is accepted by the DTD of resource-agents, as ocf-tester checks it', async () => {
-      await inLayer(['xmllint', '--noout', '--valid', '-'], {
+      await runInLayer(['xmllint', '--noout', '--valid', '-'], {
         cwd: '/usr/share/resource-agents',
         input: checkedIn,
       });
@@ -30,7 +30,7 @@ for (const { name, parameters } of AGENTS) {
 
     for (const schema of ['/usr/share/pcs/data/ocf-1.1.rng', '/usr/share/resource-agents/metadata.rng']) {
       it(`is accepted by ${schema}`, async () => {
-        await inLayer(['xmllint', '--noout', '--nonet', '--relaxng', schema, '-'], {
+        await runInLayer(['xmllint', '--noout', '--nonet', '--relaxng', schema, '-'], {
           cwd: '/usr/share/resource-agents',
           input: checkedIn,
         });
@@ -38,7 +38,7 @@ for (const { name, parameters } of AGENTS) {
     }
 
     it('is found and described by pcs, with every parameter', async () => {
-      const { stdout } = await inLayer(['pcs', 'resource', 'describe', `ocf:ganeti:${name}`], {
+      const { stdout } = await runInLayer(['pcs', 'resource', 'describe', `ocf:ganeti:${name}`], {
         agents: true,
       });
       for (const parameter of parameters) assert.match(stdout, new RegExp(`^  ${parameter.name}\\b`, 'm'));
@@ -46,7 +46,7 @@ for (const { name, parameters } of AGENTS) {
     });
 
     it('is found and described by crmsh, with every parameter and its default', async () => {
-      const { stdout } = await inLayer(['crm', 'ra', 'info', `ocf:ganeti:${name}`], { agents: true });
+      const { stdout } = await runInLayer(['crm', 'ra', 'info', `ocf:ganeti:${name}`], { agents: true });
       for (const { name: parameter, default: fallback } of parameters) {
         const shown = stdout.split('\n').find((line) => line.startsWith(`${parameter} (`));
         assert.ok(shown, `${parameter} is not described`);
@@ -55,9 +55,9 @@ for (const { name, parameters } of AGENTS) {
     });
 
     it('is found and shown by Pacemaker', async () => {
-      const list = await inLayer(['crm_resource', '--list-agents', 'ocf:ganeti'], { agents: true });
+      const list = await runInLayer(['crm_resource', '--list-agents', 'ocf:ganeti'], { agents: true });
       assert.ok(list.stdout.split('\n').includes(name), list.stdout);
-      const shown = await inLayer(['crm_resource', '--show-metadata', `ocf:ganeti:${name}`], {
+      const shown = await runInLayer(['crm_resource', '--show-metadata', `ocf:ganeti:${name}`], {
         agents: true,
       });
       assert.equal(shown.stdout.trim(), checkedIn.trim());

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import { before, describe, it } from 'node:test';
 import { makePackage } from '../../packaging/deb/package.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
 const MAN_PAGES = [
@@ -27,7 +27,7 @@ describe('the finished Debian package', { skip: needsRoot }, () => {
 
   it('causes no errors and no warnings in lintian', async () => {
     const words = ['lintian', '--allow-root', '--fail-on', 'error,warning', '--tag-display-limit', '0', deb];
-    const { code, stdout } = await inLayer(words, { tools, check: false, timeoutMs: 180_000 });
+    const { code, stdout } = await runInLayer(words, { tools, check: false, timeoutMs: 180_000 });
     assert.equal(code, 0, stdout);
     assert.doesNotMatch(stdout, /^[EW]:/m);
   });
@@ -53,7 +53,7 @@ describe('the finished Debian package', { skip: needsRoot }, () => {
       apt-get purge --yes ganeti-ha >&2
       find /etc /usr /var /run /opt /srv -xdev | sort > /tmp/after
       diff /tmp/before /tmp/after || true`;
-    const { stdout } = await inLayer(['bash', '-c', script, 'install', deb], {
+    const { stdout } = await runInLayer(['bash', '-c', script, 'install', deb], {
       agents: false,
       timeoutMs: 180_000,
     });
@@ -72,7 +72,7 @@ describe('the finished Debian package', { skip: needsRoot }, () => {
         cat /tmp/warnings
         lexgrog "$file" > /dev/null
         grep -c . /tmp/text >&2`;
-      const { stdout } = await inLayer(['bash', '-c', script, 'man', page], { agents: true, tools });
+      const { stdout } = await runInLayer(['bash', '-c', script, 'man', page], { agents: true, tools });
       assert.equal(stdout, '');
     });
   }

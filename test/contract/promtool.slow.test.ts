@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { metricsText } from '../../src/monitoring/metrics.ts';
+import { formatMetrics } from '../../src/monitoring/metrics.ts';
 import { readText } from '../docs/project.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { CLUSTERS } from './monitoring/clusters.ts';
 import { needsRoot } from './needs-root.ts';
 
 describe("Debian's promtool", { skip: needsRoot }, () => {
   const promtool = (script: string, input = '') =>
-    inLayer(['sh', '-c', script], {
+    runInLayer(['sh', '-c', script], {
       agents: false,
       tools: ['prometheus'],
       cwd: '/project',
@@ -20,7 +20,7 @@ describe("Debian's promtool", { skip: needsRoot }, () => {
 
   for (const name of ['guest-down', 'no-quorum'] as const) {
     it(`finds nothing wrong with the metrics of the cluster ${name}`, async () => {
-      const metrics = metricsText(await CLUSTERS[name]());
+      const metrics = formatMetrics(await CLUSTERS[name]());
       const { code, stdout, stderr } = await promtool('promtool check metrics', metrics);
       assert.deepEqual([code, stdout, stderr], [0, '', '']);
     });

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { Env } from '../../src/env/env.ts';
-import { realEnv } from '../../src/env/real.ts';
+import { createRealEnv } from '../../src/env/real.ts';
 import {
   deleteProperties,
   raiseAdminEpoch,
@@ -13,7 +13,7 @@ import {
   setProperty,
 } from '../../src/pacemaker/changes/properties.ts';
 import { readProperties } from '../../src/pacemaker/cib.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
 const TIMEOUT_MS = 60_000;
@@ -28,12 +28,12 @@ function makeCib() {
   let cib = readFileSync(join(import.meta.dirname, '../fixtures/cib/templates.xml'), 'utf8');
   const run: Env['run'] = async ({ program, args, input = '' }) => {
     const options = { input: `${cib}\n====\n${input}`, agents: false, check: false };
-    const { code, stdout, stderr } = await inLayer(['sh', '-c', SCRIPT, 'sh', program, ...args], options);
+    const { code, stdout, stderr } = await runInLayer(['sh', '-c', SCRIPT, 'sh', program, ...args], options);
     const [output = '', changed = ''] = stdout.split('====\n');
     cib = changed;
     return { kind: 'exited', code, stdout: output, stderr, durationMs: 1 };
   };
-  return { env: { ...realEnv({}, () => {}), run }, text: () => cib };
+  return { env: { ...createRealEnv({}, () => {}), run }, text: () => cib };
 }
 
 describe("our properties with Pacemaker's own tools", { skip: needsRoot }, () => {

@@ -6,13 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { prepareRpm } from '../../packaging/rpm/package.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
 describe('the rpm', { skip: needsRoot }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'rpm-test-'));
   const run = async (argv: readonly string[]): Promise<string> => {
-    const { code, stdout, stderr } = await inLayer(argv, {
+    const { code, stdout, stderr } = await runInLayer(argv, {
       agents: false,
       tools: ['rpm', 'rpmlint'],
       cwd: '/mnt/rpm',

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { childOf, parseXml } from '../../src/pacemaker/tools.ts';
-import { findDifferences, ROLE_CONFIGURATION } from '../../src/setup/cib.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { childOf, parseXml } from '../../src/pacemaker/xml.ts';
+import { AGENT_RESOURCES_XML, findDifferences } from '../../src/setup/cib.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { commandsOf, snippetText, withoutFencing } from '../lab/snippet.ts';
 import { needsRoot } from './needs-root.ts';
 
@@ -24,7 +24,7 @@ describe('the documented pcs commands', { skip: needsRoot }, () => {
         ...commands.map((line) => line.replace(/^pcs /, 'pcs -f /tmp/cib.xml ')),
         'cat /tmp/cib.xml',
       ];
-      const { stdout, stderr } = await inLayer(['bash', '-c', script.join('\n')], { agents: true });
+      const { stdout, stderr } = await runInLayer(['bash', '-c', script.join('\n')], { agents: true });
       const warnings = stderr.split('\n').filter((line) => /warning|deprecat/i.test(line));
       assert.deepEqual(
         warnings.filter((line) => !UNAVOIDABLE.test(line)),
@@ -37,7 +37,7 @@ describe('the documented pcs commands', { skip: needsRoot }, () => {
         assert.match(own, new RegExp(`name="notify" value="${id === 'ganeti-node'}"`));
       }
       if (name !== 'pcs') return;
-      const setup = (await parseXml(ROLE_CONFIGURATION)) ?? assert.fail('not well-formed');
+      const setup = (await parseXml(AGENT_RESOURCES_XML)) ?? assert.fail('not well-formed');
       const cib = await parseXml(stdout.slice(stdout.indexOf('<cib')));
       assert.deepEqual(
         findDifferences(setup, childOf(cib, 'configuration')),

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { realpathSync } from 'node:fs';
 import { relative } from 'node:path';
 import { before, describe, it } from 'node:test';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { projectDir } from '../lab/paths.ts';
 import { needsRoot } from './needs-root.ts';
 import { REFUSED, UNDERSTOOD } from './systemd/files-of-defaults.ts';
@@ -21,7 +21,7 @@ describe("Ganeti's daemons under systemd", { skip: needsRoot }, () => {
   before(async () => {
     const node = `/project/${relative(projectDir, realpathSync(process.execPath))}`;
     const argv = [`${HERE}/boot.sh`, node, `${HERE}/run.ts`];
-    const { stdout } = await inLayer(argv, { agents: false, timeoutMs: 180_000 });
+    const { stdout } = await runInLayer(argv, { agents: false, timeoutMs: 180_000 });
     seen = JSON.parse(stdout) as Seen;
   });
 

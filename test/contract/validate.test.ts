@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { AGENTS } from '../../ocf-metadata/agents.ts';
-import { inLayer } from '../lab/layer/in-layer.ts';
+import { runInLayer } from '../lab/layer/in-layer.ts';
 import { needsRoot } from './needs-root.ts';
 
 for (const { name } of AGENTS) {
@@ -11,7 +11,7 @@ for (const { name } of AGENTS) {
     function validate(...options: readonly string[]) {
       const agent = ['--class', 'ocf', '--provider', 'ganeti', '--agent', name];
       const words = options.flatMap((option) => ['--option', option]);
-      return inLayer(['crm_resource', '--validate', ...agent, ...words, '--output-as=xml'], {
+      return runInLayer(['crm_resource', '--validate', ...agent, ...words, '--output-as=xml'], {
         agents: true,
         check: false,
       });

@@ -7,8 +7,8 @@ import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { SetupFlags } from '../../src/cli/setup-options.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
 import { listIgnoredTags } from '../../src/cluster/rules/setting-tags.ts';
-import { tagWarnings } from '../../src/repair/rules/policy.ts';
-import { editFile, parseFile } from '../../src/setup/file.ts';
+import { listTagWarnings } from '../../src/repair/rules/policy.ts';
+import { editConfigFile, parseConfigFile } from '../../src/setup/file.ts';
 import { findDeviceMistake } from '../../src/setup/rules/entries.ts';
 import { explainUnknownKey } from '../../src/setup/rules/schema.ts';
 import { filesOf } from '../runner/files.ts';
@@ -21,7 +21,7 @@ const SETTING = /^(?:agents|balance|corosync|fencing|nodes|notifications|repairs
 const FIRST_DEVICE = 'fencing:\n  devices:\n    - agent: ipmilan\n';
 
 function checkFile(text: string): void {
-  const { entries, mistakes } = parseFile(text);
+  const { entries, mistakes } = parseConfigFile(text);
   assert.deepEqual(mistakes, []);
   assert.equal(findDeviceMistake(entries, ['node1', 'node2', 'node3']), undefined);
 }
@@ -33,7 +33,7 @@ function checkCommand(line: string, isMention = false): void {
     for (const child of subcommand.subcommands ?? []) add(command, child);
     command.action(() => {
       const { bmc, set } = command.opts<SetupFlags>();
-      checkFile(editFile(`${FIRST_DEVICE}    - agent: apc\n`, { ...bmc, ...set }));
+      checkFile(editConfigFile(`${FIRST_DEVICE}    - agent: apc\n`, { ...bmc, ...set }));
     });
     parent.addCommand(command);
   };
@@ -56,7 +56,7 @@ function checkTags(line: string): void {
     group: program === 'gnt-group' ? words.slice(1) : [],
     instances: { web: program === 'gnt-instance' ? words.slice(1) : [] },
   });
-  assert.deepEqual([...tagWarnings(cluster), ...listIgnoredTags(cluster.clusterTags)], []);
+  assert.deepEqual([...listTagWarnings(cluster), ...listIgnoredTags(cluster.clusterTags)], []);
 }
 
 function findCommands(text: string): readonly string[] {

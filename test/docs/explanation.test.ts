@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { determineNodeState, type NodeFacts } from '../../src/cluster/rules/node-state.ts';
-import { offlineSlots } from '../../src/nodes/rules/limits.ts';
+import { countAllowedOfflineNodes } from '../../src/nodes/rules/limits.ts';
 import { INTERVALS } from '../lab/demo/figures.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/offline-node.ts';
 import { readText } from './project.ts';
@@ -41,11 +41,11 @@ describe('the page on the architecture', () => {
   it('names the same default offline limits as the code', () => {
     const sentence = /\(2 and 3 nodes: (\d); 5 nodes: (\d); 7 nodes: (\d)\)/.exec(page)?.slice(1);
     assert.deepEqual(sentence?.map(Number), [
-      offlineSlots(undefined, 3),
-      offlineSlots(undefined, 5),
-      offlineSlots(undefined, 7),
+      countAllowedOfflineNodes(undefined, 3),
+      countAllowedOfflineNodes(undefined, 5),
+      countAllowedOfflineNodes(undefined, 7),
     ]);
-    assert.equal(offlineSlots(undefined, 2), offlineSlots(undefined, 3));
+    assert.equal(countAllowedOfflineNodes(undefined, 2), countAllowedOfflineNodes(undefined, 3));
   });
 });
 

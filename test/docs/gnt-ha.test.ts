@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
-import { CHECK_QUESTIONS } from '../../src/check/rules/all.ts';
+import { ALL_CHECKS } from '../../src/check/rules/all.ts';
 import { HEALTH_STATES } from '../../src/health/rules/health.ts';
 import { REPAIR_HEALTH_STATES } from '../../src/repair/facts.ts';
 import { filesOf } from '../runner/files.ts';
@@ -43,7 +43,7 @@ const CHECK = readText('docs/reference/checks.md');
 describe('docs/reference/checks.md', () => {
   it('explains every question, in the order of the code', () => {
     const documented = [...CHECK.matchAll(/^\| `([a-z-]+)` \| \S.*\. \| \S.*\. \|$/gm)].map(([, id]) => id);
-    assert.deepEqual(documented, Object.keys(CHECK_QUESTIONS));
+    assert.deepEqual(documented, Object.keys(ALL_CHECKS));
   });
 });
 

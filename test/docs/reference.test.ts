@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as paths from '../../src/env/paths.ts';
-import { OOB_TABLE } from '../../src/fencing/oob-program.ts';
-import { BLOCK_TABLE } from '../../src/nodes/firewall.ts';
+import { OOB_NFT_TABLE } from '../../src/fencing/oob-program.ts';
+import { FENCED_NODES_NFT_TABLE } from '../../src/nodes/firewall.ts';
 import { ExitCode } from '../../src/ocf/result.ts';
 import { filesOf } from '../runner/files.ts';
 import { findScenario } from '../scenarios/files.ts';
-import { CLUSTER_JSON, parseCluster } from '../simulator/scenario/cluster.ts';
+import { CLUSTER_SCHEMA, parseCluster } from '../simulator/scenario/cluster.ts';
 import { runScenario } from '../simulator/scenario/scenario.ts';
 import { readScenarioFile } from '../simulator/scenario/scenario-file.ts';
 import { VERBS } from '../simulator/scenario/verbs.ts';
@@ -43,13 +43,13 @@ describe('docs/reference/files.md', () => {
     for (const path of Object.values(paths).filter((value) => value.startsWith('/') && !isGanetis(value))) {
       assert.ok(page.includes(`\`${path}\``), path);
     }
-    assert.ok(page.includes(`\`${BLOCK_TABLE}\``));
-    assert.ok(page.includes(`\`${OOB_TABLE}\``));
+    assert.ok(page.includes(`\`${FENCED_NODES_NFT_TABLE}\``));
+    assert.ok(page.includes(`\`${OOB_NFT_TABLE}\``));
   });
 
   it('names each nftables table in the source, and the removal of the package deletes it', () => {
     const tables = filesOf('src/**/*.ts').flatMap((file) => readText(file).match(/inet ganeti_ha\w*/g) ?? []);
-    assert.ok(tables.includes(BLOCK_TABLE));
+    assert.ok(tables.includes(FENCED_NODES_NFT_TABLE));
     for (const table of tables) {
       assert.ok(readText('docs/reference/files.md').includes(`\`${table}\``), table);
       assert.ok(readText('packaging/deb/postrm').includes(`nft delete table ${table} `), table);
@@ -91,7 +91,7 @@ describe('the cluster in test/simulator/README.md', () => {
   it('has every field of the section cluster', () => {
     assert.deepEqual(
       rows.map(({ field }) => field),
-      Object.keys(CLUSTER_JSON.entries),
+      Object.keys(CLUSTER_SCHEMA.entries),
     );
   });
 

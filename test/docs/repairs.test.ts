@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
 import { REPAIR_TYPES } from '../../src/repair/facts.ts';
-import { AUTOREPAIR_PREFIX, readTag } from '../../src/repair/tags.ts';
+import { AUTOREPAIR_PREFIX, parseRepairTag } from '../../src/repair/tags.ts';
 import { DANGERS } from '../contract/harep-cases-danger.ts';
 import { OTHERS } from '../contract/harep-cases-other.ts';
 import { SAME } from '../contract/harep-cases-same.ts';
@@ -17,7 +17,7 @@ describe('docs/how-to/repair-policy.md', () => {
     assert.equal(commands.length, 3);
     for (const [, , rest = ''] of commands) {
       const tag = rest.slice(rest.indexOf(AUTOREPAIR_PREFIX)).replace(/\$\(date[^)]*\)/, '1763740800');
-      const read = readTag(tag);
+      const read = parseRepairTag(tag);
       assert.ok(read !== undefined && read.kind !== 'unclear' && read.kind !== 'unreadable-suspend', tag);
     }
   });

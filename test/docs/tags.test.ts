@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { TAG_GROUPS } from '../../packaging/docs/tags/page.ts';
-import { balanceSettings } from '../../src/balancing/rules.ts';
+import { readBalanceSettings } from '../../src/balancing/rules.ts';
 import { resolveSettings } from '../../src/cluster/rules/pass-settings.ts';
 import { listIgnoredTags } from '../../src/cluster/rules/setting-tags.ts';
 import { REPAIR_TYPES } from '../../src/repair/facts.ts';
-import { tagWarnings } from '../../src/repair/rules/policy.ts';
-import { AUTOREPAIR_PREFIX, OUTCOMES, readTag } from '../../src/repair/tags.ts';
+import { listTagWarnings } from '../../src/repair/rules/policy.ts';
+import { AUTOREPAIR_PREFIX, parseRepairTag, REPAIR_OUTCOMES } from '../../src/repair/tags.ts';
 import { filesOf } from '../runner/files.ts';
 import { taggedCluster } from '../src/repair/small-cluster.ts';
 import { readText } from './project.ts';
@@ -36,7 +36,7 @@ const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegE
   [AUTOREPAIR_PREFIX, 'src/**/*.ts', /\$\{AUTOREPAIR_PREFIX\}([a-z]+)/g],
   ['ocf:node-offline:', 'src/ganeti/node-roles.ts', /\breadNewest\('(\w+)'\)/g],
   ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{PREFIX\}([a-z-]+)/g],
-  ['ocf:maintenance:', 'src/maintenance/**/*.ts', /(?:\$\{PREFIX\}|rollingTag\(')([a-z-]+)/g],
+  ['ocf:maintenance:', 'src/maintenance/**/*.ts', /(?:\$\{PREFIX\}|formatRollingTag\(')([a-z-]+)/g],
   ['maintd:', 'src/state/incident-tags.ts', /(?:\$\{PREFIX\}|^ {2}(?=repair))([a-z]+)/gm],
   ['htools:', 'src/placement/**/*.ts', /readPrefixes\(cluster\.tags, '(\w+)'\)/g],
 ];
@@ -101,7 +101,7 @@ describe('the table of all tags', () => {
         cluster: taggedCluster({ cluster: [name] }),
       };
       const accepting = Object.entries(clusters).filter(
-        ([, cluster]) => tagWarnings(cluster).length + listIgnoredTags(cluster.clusterTags).length === 0,
+        ([, cluster]) => listTagWarnings(cluster).length + listIgnoredTags(cluster.clusterTags).length === 0,
       );
       assert.deepEqual(
         accepting.map(([object]) => object),
@@ -113,17 +113,17 @@ describe('the table of all tags', () => {
 
   it('has the pending tag and every outcome of a repair as the code reads them', () => {
     const records = TAGS.filter(({ name }) => name.includes(':TYPE:')).map(({ name }) =>
-      readTag(name.replace('TYPE', 'failover').replace('TIME', '1763740800').replace('JOBS', '12+15')),
+      parseRepairTag(name.replace('TYPE', 'failover').replace('TIME', '1763740800').replace('JOBS', '12+15')),
     );
     assert.deepEqual(
       records.map((read) => (read?.kind === 'result' ? read.result.outcome : read?.kind)).sort(),
-      ['pending', ...OUTCOMES].sort(),
+      ['pending', ...REPAIR_OUTCOMES].sort(),
     );
   });
 
   it('has the same default numbers as the code', () => {
     const { cooldownMs, readmitAfterMs } = resolveSettings([], 3);
-    const settings = balanceSettings(['ocf:balance:on']);
+    const settings = readBalanceSettings(['ocf:balance:on']);
     assert.equal(defaultOf('ocf:node-offline:cooldown:'), cooldownMs / 1000);
     assert.equal(defaultOf('ocf:node-offline:readmit-after:'), readmitAfterMs / 1000);
     assert.equal(defaultOf('ocf:balance:threshold:'), settings?.threshold);

@@ -5,13 +5,13 @@ import { rulesOf, type Watch, watch } from '../campaign/watch.ts';
 import { describeOutcome } from '../scenarios/run.ts';
 import { parseCluster, type ScenarioCommand, type SimCluster } from '../simulator/scenario/cluster.ts';
 import {
-  describeEnd,
+  describeFinalState,
   formatLog,
   logEventLogs,
   runCommand,
   startCluster,
 } from '../simulator/scenario/scenario.ts';
-import { internalErrorIn } from '../simulator/world/world.ts';
+import { findInternalError } from '../simulator/world/world.ts';
 import type { HistoryCluster } from './clusters.ts';
 
 /** Longer than `gnt-ha` waits for any one thing. */
@@ -107,7 +107,7 @@ export class Run {
   /** Returns all that has gone wrong so far. Some invariants can only be judged when the cluster `isSettled`. */
   listFailures(isSettled: boolean): readonly string[] {
     const violations = isSettled ? this.#watch.conclude() : this.#watch.violations;
-    const crash = internalErrorIn(this.sim.world.lines.map(({ text }) => text).join('\n'));
+    const crash = findInternalError(this.sim.world.lines.map(({ text }) => text).join('\n'));
 
     const failures = violations.map(({ invariant, text }) => formatViolation(invariant, text));
     if (crash !== undefined) failures.unshift(formatViolation(0, crash));
@@ -126,7 +126,7 @@ export class Run {
       '--- expected',
       ...describeOutcome(this.sim, []).filter((fact) => !/^(lost writes|two writers):/.test(fact)),
       '--- log',
-      formatLog(this.sim.world.lines, this.#beganMs) + describeEnd(this.sim),
+      formatLog(this.sim.world.lines, this.#beganMs) + describeFinalState(this.sim),
     ].join('\n');
   }
 }

@@ -10,7 +10,7 @@ if (!['', 'namespaces', 'vagrant'].includes(LAB)) {
 export const isVagrant = LAB === 'vagrant';
 
 /** The factor applied to every timeout in the lab. Emulated machines are about ten times slower. */
-export const slowness = isVagrant ? 10 : 1;
+export const TIMEOUT_FACTOR = isVagrant ? 10 : 1;
 
 /** The largest factor by which machine load can extend a timeout. */
 export const MAX_OVERLOAD = 5;

@@ -2,9 +2,9 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isVagrant, measureOverload, slowness } from './backend.ts';
+import { isVagrant, measureOverload, TIMEOUT_FACTOR } from './backend.ts';
 import { CommandFailed, type CommandResult, plainEnvironment, runCommand } from './command.ts';
-import { askHolder, hostInit } from './holder/client.ts';
+import { askHolder, findHostInitPid } from './holder/client.ts';
 import { sshCommand } from './holder/machines.ts';
 import type { BmcState, HolderStatus, LabConfig } from './holder/messages.ts';
 import { answeringMasters, queryLuxid } from './luxi.ts';
@@ -139,7 +139,7 @@ export class Lab {
   }
 
   /** Changes the simulated faults of the BMCs. Omitted settings keep their values. */
-  async bmc(settings: Partial<BmcState>): Promise<void> {
+  async setBmcState(settings: Partial<BmcState>): Promise<void> {
     await askHolder(this.paths, { op: 'bmc', ...settings });
   }
 
@@ -149,7 +149,7 @@ export class Lab {
       return sshCommand(this.paths, host, argv, hasTerminal ? '-t' : '-T');
     }
 
-    const init = await hostInit(this.paths, host);
+    const init = await findHostInitPid(this.paths, host);
     if (init === undefined) throw new Error(`${host} is off: nothing was run there`);
 
     const namespaces = ['--mount', '--uts', '--ipc', '--net', '--pid'];
@@ -178,7 +178,7 @@ export class Lab {
     options: ExecOptions = {},
   ): Promise<CommandResult> {
     const { check = true, input, env = {} } = options;
-    const timeoutMs = (options.timeoutMs ?? 30_000) * slowness * (check ? measureOverload() : 1);
+    const timeoutMs = (options.timeoutMs ?? 30_000) * TIMEOUT_FACTOR * (check ? measureOverload() : 1);
 
     const variables = Object.entries({ ...plainEnvironment, ...env }).map((pair) => pair.join('='));
     const argv = typeof command === 'string' ? ['bash', '-c', command] : command;
@@ -207,7 +207,7 @@ export class Lab {
     intervalMs = 200,
   ): Promise<T> {
     try {
-      return await waitFor(description, question, timeoutMs * slowness, intervalMs * slowness);
+      return await waitFor(description, question, timeoutMs * TIMEOUT_FACTOR, intervalMs * TIMEOUT_FACTOR);
     } catch (error) {
       if (error instanceof WaitTimeout) {
         const { collectEvidence } = await import('./evidence.ts');
@@ -219,7 +219,7 @@ export class Lab {
   }
 
   /** Saves logs, event logs and states of all hosts. Returns the folder. */
-  async collect(label: string): Promise<string> {
+  async collectEvidence(label: string): Promise<string> {
     const { collectEvidence } = await import('./evidence.ts');
     return await collectEvidence(this, label);
   }

@@ -69,12 +69,12 @@ export async function writeToDisk(lab: Lab, host: string, name: string, mark: st
  * the host has no copy.
  */
 export function readFromDisk(lab: Lab, host: string, name: string): string | undefined {
-  const start = readCopy(lab, host, name, MARK_BYTES);
+  const start = readDiskCopy(lab, host, name, MARK_BYTES);
   return start && parseMark(start);
 }
 
 /** Returns the first `length` bytes of the instance's first disk, as that host has them. */
-export function readCopy(lab: Lab, host: string, name: string, length: number): Buffer | undefined {
+export function readDiskCopy(lab: Lab, host: string, name: string, length: number): Buffer | undefined {
   return readData(lab, host, findDisk(lab, name), length);
 }
 
@@ -89,7 +89,7 @@ export function readDisks(lab: Lab, length: number): ReadonlyMap<string, Buffer>
 }
 
 /** Returns all marks on a host's local disks, also of instances that have moved away. */
-export function marksOn(lab: Lab, host: string): readonly string[] {
+export function listDiskMarks(lab: Lab, host: string): readonly string[] {
   const folder = toLabPath(lab, host, FILES);
   const files = (existsSync(folder) ? readdirSync(folder, { recursive: true, withFileTypes: true }) : [])
     .filter((entry) => entry.isFile())

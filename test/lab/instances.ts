@@ -93,7 +93,7 @@ export async function removeInstances(lab: Lab, names: readonly string[]): Promi
 }
 
 /** Returns all instances by name. Uses only static fields, because nodes may not answer. */
-export async function instances(lab: Lab, host?: string): Promise<ReadonlyMap<string, LabInstance>> {
+export async function listInstances(lab: Lab, host?: string): Promise<ReadonlyMap<string, LabInstance>> {
   const fields = ['name', 'pnode', 'snodes', 'admin_state', 'tags'];
   type Row = readonly [string, string, string[], string, string[]];
   const rows = await queryLuxid<Row>(lab, host ?? (await masterOf(lab)), 'instance', fields);

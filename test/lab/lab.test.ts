@@ -155,14 +155,14 @@ test('a command that still runs in a host does not hold up its shutdown', async 
 test('fence_ipmilan switches the power off, unless it is set to fail', async () => {
   const device = `-a ${bmcAddress} -u ${bmcPort('h2')} -l u -p p -P -C 3 --power-wait=0`;
   const fence = (action: string) => lab.exec('h1', `fence_ipmilan ${device} -o ${action}`, { check: false });
-  await lab.bmc({ fail: true });
+  await lab.setBmcState({ fail: true });
   assert.equal((await fence('off --power-timeout=2')).code, 1);
   assert.equal((await fence('status')).code, 0);
-  await lab.bmc({ fail: false, delaySeconds: 0.5 });
+  await lab.setBmcState({ fail: false, delaySeconds: 0.5 });
   const off = await fence('off');
   assert.equal(off.code, 0);
   assert.ok(off.durationMs >= 500);
-  await lab.bmc({ delaySeconds: 0 });
+  await lab.setBmcState({ delaySeconds: 0 });
   assert.equal((await fence('status')).code, 2);
   assert.equal(await lab.isOn('h2'), false);
   assert.equal((await fence('reboot')).code, 0);

@@ -19,8 +19,8 @@ import {
   storageLayer,
 } from './layer/build.ts';
 import { withLock } from './lock.ts';
-import { findLackForBlockStorage, findLackForLab } from './needs.ts';
-import { hostNames, mostHosts } from './network.ts';
+import { findBlockStorageObstacle, findLabObstacle } from './needs.ts';
+import { hostNames, MAX_HOSTS } from './network.ts';
 import { type LabPaths, labPaths, vagrantDir } from './paths.ts';
 import { provisionHosts } from './provision.ts';
 import { snapshotLayers } from './snapshot.ts';
@@ -29,7 +29,7 @@ import { enableBlockStorage } from './storage/storage.ts';
 export { Lab } from './cluster.ts';
 export { NotYet, waitFor } from './wait.ts';
 
-export interface UpOptions {
+export interface LabOptions {
   /** The number of hosts, from 1 to 9. */
   readonly hosts: number;
   /** The lab's own folder. Default: LAB_DIR, or .lab in the project. Another folder is another lab. */
@@ -63,16 +63,16 @@ export function labAt(dir?: string): Lab {
 }
 
 /** Starts a lab, or boots the hosts that are off in a running lab. Returns when both clusters are formed. */
-export async function openLab(options: UpOptions): Promise<Lab> {
+export async function openLab(options: LabOptions): Promise<Lab> {
   if (isVagrant && options.realGuests) {
     throw new Error('only the lab in namespaces has guests that write records');
   }
   if (isVagrant) return await openMachines(options.hosts, 'empty');
 
-  const lack = findLackForLab() ?? (options.blockStorage ? findLackForBlockStorage() : undefined);
+  const lack = findLabObstacle() ?? (options.blockStorage ? findBlockStorageObstacle() : undefined);
   if (lack !== undefined) throw new Error(`no lab was started: ${lack}`);
-  if (!Number.isInteger(options.hosts) || options.hosts < 1 || options.hosts > mostHosts) {
-    throw new Error(`a lab has 1 to ${mostHosts} hosts`);
+  if (!Number.isInteger(options.hosts) || options.hosts < 1 || options.hosts > MAX_HOSTS) {
+    throw new Error(`a lab has 1 to ${MAX_HOSTS} hosts`);
   }
 
   const paths = labPaths(options.dir);
@@ -115,7 +115,7 @@ export async function endHolder(lab: Lab, options: { readonly keep?: boolean } =
   });
 }
 
-async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
+async function bringUp(paths: LabPaths, options: LabOptions): Promise<Lab> {
   const { services = true, tied = false, say = () => undefined } = options;
   const startedMs = performance.now();
   const report = (line: string) =>
@@ -160,7 +160,7 @@ async function bringUp(paths: LabPaths, options: UpOptions): Promise<Lab> {
 async function prepare(
   paths: LabPaths,
   hosts: readonly string[],
-  options: UpOptions,
+  options: LabOptions,
   report: (line: string) => void,
 ): Promise<void> {
   const base = await packageLayer();
@@ -201,7 +201,7 @@ interface KeptConfig extends LabConfig {
 async function layersBelow(
   base: Layer,
   hosts: readonly string[],
-  options: UpOptions,
+  options: LabOptions,
   report: (line: string) => void,
 ): Promise<LabConfig['layers']> {
   const needsSnapshot = !options.fresh && options.services !== false;

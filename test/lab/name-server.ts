@@ -58,7 +58,7 @@ export async function setNameServer(lab: Lab, state: 'answers' | 'silent'): Prom
 }
 
 /** Returns the distinct names that the running hosts looked up while the server was silent. */
-export async function listUnanswered(lab: Lab): Promise<readonly string[]> {
+export async function listUnansweredNames(lab: Lab): Promise<readonly string[]> {
   const logs = await Promise.all(
     (await lab.hostsOn()).map((host) => lab.exec(host, ['cat', QUERY_LOG_FILE])),
   );

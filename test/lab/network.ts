@@ -6,7 +6,7 @@ export const domain = 'lab.test';
 export const clusterName = `gcluster.${domain}`;
 export const clusterAddress = '192.0.2.100';
 /** The maximum number of hosts. /etc/hosts lists all of them, so that a lab can grow. */
-export const mostHosts = 9;
+export const MAX_HOSTS = 9;
 
 /** The network device that has the master IP. */
 export const clusterDevice = isVagrant ? 'gnt-br0' : 'eth0';
@@ -44,7 +44,7 @@ export function hostNames(count: number): readonly string[] {
 
 export function hostNumber(host: string): number {
   const number = Number(/^h([1-9])$/.exec(host)?.[1]);
-  if (!Number.isInteger(number)) throw new Error(`${host} is not a lab host's name: h1 to h${mostHosts}`);
+  if (!Number.isInteger(number)) throw new Error(`${host} is not a lab host's name: h1 to h${MAX_HOSTS}`);
   return number;
 }
 

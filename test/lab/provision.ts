@@ -13,7 +13,7 @@ import {
   hostAddress,
   hostNames,
   hostNumber,
-  mostHosts,
+  MAX_HOSTS,
   replicationAddress,
 } from './network.ts';
 import type { LabPaths } from './paths.ts';
@@ -72,7 +72,7 @@ function filesOf(host: string, hosts: readonly string[]): Record<string, string>
 
 function hostsFile(): string {
   const lines = ['127.0.0.1 localhost', `${clusterAddress} ${clusterName} gcluster`];
-  for (const host of hostNames(mostHosts)) lines.push(`${hostAddress(host)} ${fullName(host)} ${host}`);
+  for (const host of hostNames(MAX_HOSTS)) lines.push(`${hostAddress(host)} ${fullName(host)} ${host}`);
   for (const [name, address] of guestAddresses) lines.push(`${address} ${fullName(name)} ${name}`);
   return `${lines.join('\n')}\n`;
 }

@@ -19,7 +19,7 @@ class Hook(http.server.BaseHTTPRequestHandler):
 http.server.HTTPServer(("", ${WEBHOOK_PORT}), Hook).serve_forever()
 `;
 
-export interface Received {
+export interface ReceivedNotification {
   readonly subject: string;
   readonly text: string;
 }
@@ -32,8 +32,8 @@ interface Receivers {
   startOn(host: string): Promise<void>;
   startWebhook(): Promise<void>;
   stopWebhook(): Promise<void>;
-  listMails(): Promise<readonly Received[]>;
-  listPosts(): Promise<readonly Received[]>;
+  listMails(): Promise<readonly ReceivedNotification[]>;
+  listPosts(): Promise<readonly ReceivedNotification[]>;
 }
 
 /** Returns the receivers of a lab, with the mailbox and the webhook on `mailHost`. */
@@ -67,7 +67,7 @@ export function receiversOn(lab: Lab, mailHost: string): Receivers {
       await lab.exec(mailHost, 'kill $(cat /run/webhook.pid)');
     },
 
-    async listMails(): Promise<readonly Received[]> {
+    async listMails(): Promise<readonly ReceivedNotification[]> {
       const mails = (await read('/var/mail/lp')).split(/^From .*\n/m).slice(1);
       return mails.map((mail) => ({
         subject: /^Subject: (.*)$/m.exec(mail)?.[1] ?? '',
@@ -75,7 +75,7 @@ export function receiversOn(lab: Lab, mailHost: string): Receivers {
       }));
     },
 
-    async listPosts(): Promise<readonly Received[]> {
+    async listPosts(): Promise<readonly ReceivedNotification[]> {
       const lines = (await read('/run/webhook.jsonl')).split('\n').filter((line) => line !== '');
       return lines.map((line) => {
         const [subject = '', text = ''] = String(JSON.parse(line).text).split('```');

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { type Lab, labAt } from './lab.ts';
-import { movedAt, ranTwice, runsOn } from './running.ts';
+import { findFirstMove, listDoubleRuns, runsOn } from './running.ts';
 
 /** What the watchers of two hosts saw. The first event is at second 1, each other event one second later. */
 type Seen = readonly [host: 'h1' | 'h2', event: 'instances' | 'power-off' | 'boot', names?: string];
@@ -62,8 +62,8 @@ test('an instance has moved when another host has run it since', () => {
     ['h2', 'instances', 'db web'],
   ];
   inLab(seen, (lab) => {
-    assert.deepEqual(movedAt(lab, 'web', 'h1', 2), { at: 3, host: 'h2' });
-    assert.equal(movedAt(lab, 'web', 'h1', 3.5), undefined);
+    assert.deepEqual(findFirstMove(lab, 'web', 'h1', 2), { at: 3, host: 'h2' });
+    assert.equal(findFirstMove(lab, 'web', 'h1', 3.5), undefined);
   });
 });
 
@@ -75,8 +75,8 @@ test('an instance that runs on two hosts at the same time is reported', () => {
       ['h2', 'instances'],
     ],
     (lab) => {
-      assert.deepEqual(ranTwice(lab, 0), ['web.lab.test on h2 and h1']);
-      assert.deepEqual(ranTwice(lab, 3), [], 'that was before');
+      assert.deepEqual(listDoubleRuns(lab, 0), ['web.lab.test on h2 and h1']);
+      assert.deepEqual(listDoubleRuns(lab, 3), [], 'that was before');
     },
   );
 });
@@ -90,7 +90,7 @@ test('an instance that runs on one host after the other is not reported', () => 
         ['h2', 'instances', 'web'],
       ],
       (lab) => {
-        assert.deepEqual(ranTwice(lab, 0), []);
+        assert.deepEqual(listDoubleRuns(lab, 0), []);
       },
     );
   }

@@ -15,7 +15,7 @@ export function runsOn(lab: Lab, name: string): readonly string[] {
  * Returns instances that ran on two hosts at the same time after `sinceSeconds`. A live migration does this
  * for a moment.
  */
-export function ranTwice(lab: Lab, sinceSeconds: number): readonly string[] {
+export function listDoubleRuns(lab: Lab, sinceSeconds: number): readonly string[] {
   const events = readTimeline(lab).filter(({ event }) => CHANGES.includes(event));
 
   const duplicates = new Set<string>();
@@ -55,7 +55,7 @@ function runningNow(events: readonly LabEvent[]): ReadonlyMap<string, readonly s
 /**
  * Returns when and where the instance first ran on a host other than `old` after `sinceSeconds`, if it has.
  */
-export function movedAt(
+export function findFirstMove(
   lab: Lab,
   name: string,
   old: string,

@@ -85,7 +85,7 @@ describe('outside src/permissions and the changes folders', () => {
 
   it('only the listed files choose what to send to noded, QEMU or a hook', () => {
     assertUsers(
-      /\b(httpsPost|connectUnix|callNoded|callFunction|runQmpCommands|runHookOn|askHook|runGuestsHook)\b/,
+      /\b(httpsPost|connectUnix|callNoded|callNodedFunction|runQmpCommands|runHookOn|askHook|runGuestsHook)\b/,
       // They are the clients.
       'ganeti/guests-hook ganeti/hooks ganeti/luxi ganeti/noded ganeti/qmp ocf/deadline',
       // They only ask questions.

@@ -1,8 +1,8 @@
 // What the nodes of the cluster behind this luxid answer about their guests and mirrors.
 
 import * as v from 'valibot';
-import type { Witness } from '../../src/drbd/rules/witness.ts';
-import type { GuestsRequest, ScriptRequest } from '../../src/ganeti/guests-hook.ts';
+import type { ConnectionHistory } from '../../src/drbd/rules/connection-history.ts';
+import type { GuestsRequest, HookScriptRequest } from '../../src/ganeti/guests-hook.ts';
 import type { NodedAnswer } from '../programs/noded-server.ts';
 import { type Cluster, type ClusterInstance, type ClusterNode, isAnswering, type Qemu } from './cluster.ts';
 
@@ -63,7 +63,7 @@ function runGuestsHook(cluster: Cluster, node: ClusterNode, vars: unknown): read
 function formatHookOutput(
   cluster: Cluster,
   node: ClusterNode,
-  { kind }: GuestsRequest | ScriptRequest,
+  { kind }: GuestsRequest | HookScriptRequest,
 ): string {
   const guests = listGuests(cluster, node);
   const ends = listEnds(cluster, node);
@@ -97,7 +97,7 @@ interface End {
   readonly minor: number;
   /** The connection and the roles, as in /proc/drbd. A stopped instance has no device. */
   readonly state?: string;
-  readonly witness: Witness;
+  readonly witness: ConnectionHistory;
 }
 
 /**

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { enableHandler } from '../../src/drbd/helper.ts';
-import { DRBD_CALLS_DIR, DRBD_HELPER } from '../../src/env/paths.ts';
-import { realEnv } from '../../src/env/real.ts';
+import { DRBD_CALLS_DIR, DRBD_HELPER_PATH } from '../../src/env/paths.ts';
+import { createRealEnv } from '../../src/env/real.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
 const BINARY = '/usr/lib/ganeti-ha/ganeti-ha';
@@ -26,17 +26,17 @@ async function makeNode() {
   install(HANDLER, readFileSync(join(import.meta.dirname, '../../agents/drbd/drbd-handler'), 'utf8'));
   script('/site', 'exit 9');
   script('/bin/logger', 'cat >/dev/null');
-  script(DRBD_HELPER, '');
+  script(DRBD_HELPER_PATH, '');
   script('/etc/modprobe.d/own.conf', '');
   assert.deepEqual(
     await enableHandler(
-      realEnv({ GANETI_HA_ROOT: root }, () => {}),
+      createRealEnv({ GANETI_HA_ROOT: root }, () => {}),
       `${root}/site`,
       [],
     ),
     { kind: 'done' },
   );
-  install(DRBD_HELPER, readFileSync(root + DRBD_HELPER, 'utf8'));
+  install(DRBD_HELPER_PATH, readFileSync(root + DRBD_HELPER_PATH, 'utf8'));
   const calls = root + DRBD_CALLS_DIR;
   return {
     root,
@@ -54,7 +54,9 @@ async function makeNode() {
     /** Returns the exit code. The kernel gives its helper only a PATH, and no output. */
     run: async (event: string, resource = 'resource0'): Promise<unknown> => {
       const env = { PATH: `${root}/bin:/usr/bin:/bin` };
-      return (await once(spawn(root + DRBD_HELPER, [event, resource], { env, stdio: 'ignore' }), 'exit'))[0];
+      return (
+        await once(spawn(root + DRBD_HELPER_PATH, [event, resource], { env, stdio: 'ignore' }), 'exit')
+      )[0];
     },
   };
 }

@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { DRBD_HELPER } from '../../src/env/paths.ts';
+import { DRBD_HELPER_PATH } from '../../src/env/paths.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
 const SCRIPT = readFileSync(join(import.meta.dirname, '../../agents/drbd/drbdsetup-84'), 'utf8');
@@ -20,7 +20,7 @@ const PROMOTED = { status: 0, stderr: '' };
 function makeNode(states: readonly string[], refusals: number) {
   const { root, script, lines } = scriptRoot();
   script('/wrapper', SCRIPT.replaceAll(/([ =])\/(lib|etc|proc)\//g, `$1${root}/$2/`));
-  script(DRBD_HELPER, '');
+  script(DRBD_HELPER_PATH, '');
   script(MODPROBE_FILE, '');
   for (const [index, state] of states.entries()) {
     script(`/proc/drbd${index || ''}`, ` 1: cs:${state} ro:Secondary\n11: cs:Connected ro:Secondary`);
@@ -76,7 +76,7 @@ for (const command of ['secondary 1', 'primary 1 --force', 'primary /dev/drbd1',
 
 test('nothing is repeated on a node without the handler', () => {
   const { root, run } = makeNode(['Connected'], 1);
-  rmSync(root + DRBD_HELPER);
+  rmSync(root + DRBD_HELPER_PATH);
   assert.deepEqual(run('primary 1'), { ...REFUSED, calls: ['primary 1'] });
 });
 

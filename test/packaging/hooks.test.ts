@@ -8,13 +8,13 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { beforeEach, describe, type TestContext, test } from 'node:test';
 import {
-  DRBD_STATE,
-  DRBD_WITNESS,
+  DRBD_CONNECTION_HISTORY_FILE,
+  DRBD_STATE_FILE,
   GANETI_DATA_DIR,
-  MASTER_STARTED,
-  UNCHANGED_FILE,
+  LAST_IDLE_PASS_FILE,
+  MASTER_STARTED_FILE,
 } from '../../src/env/paths.ts';
-import type { ScriptRequest } from '../../src/ganeti/guests-hook.ts';
+import type { HookScriptRequest } from '../../src/ganeti/guests-hook.ts';
 import { toHookVars } from '../../src/ganeti/hooks.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
@@ -54,14 +54,14 @@ function runJob(node: string, source: string, id = 109, parameters: object = {})
 describe('the hook for changes of nodes', () => {
   beforeEach(() => {
     script(BINARY, 'exit 65');
-    script(MASTER_STARTED, '');
+    script(MASTER_STARTED_FILE, '');
     rmSync(`${root}/var`, { recursive: true, force: true });
     runJob('h3', 'gnt:client:gnt-node');
   });
 
   test('refuses a change only if Pacemaker runs the master role', () => {
     assert.equal(hook(), 1);
-    rmSync(root + MASTER_STARTED);
+    rmSync(root + MASTER_STARTED_FILE);
     assert.equal(hook(), 0);
   });
 
@@ -106,9 +106,9 @@ describe('the hook for changes of nodes', () => {
   });
 
   test('makes the next monitor run a new pass after a change', () => {
-    script(UNCHANGED_FILE, '');
+    script(LAST_IDLE_PASS_FILE, '');
     hook('post');
-    assert.equal(existsSync(root + UNCHANGED_FILE), false);
+    assert.equal(existsSync(root + LAST_IDLE_PASS_FILE), false);
   });
 });
 
@@ -143,7 +143,10 @@ describe('the hooks for diagnoses and repairs', () => {
 });
 
 /** Returns what the hook prints for this request. Throws if it fails. */
-function runGuestsHook(kind: ScriptRequest['kind'] | 'report-guests', vars: NodeJS.ProcessEnv = {}): string {
+function runGuestsHook(
+  kind: HookScriptRequest['kind'] | 'report-guests',
+  vars: NodeJS.ProcessEnv = {},
+): string {
   const file = join(import.meta.dirname, '../../agents/hooks/maintd-guests-post.d/ganeti-ha');
   const text = readFileSync(file, 'utf8').replaceAll(
     / \/(?=var\/|usr\/|run\/|proc\/(drbd|net))/g,
@@ -221,17 +224,17 @@ describe('the report of the DRBD devices', () => {
 
   beforeEach(() => {
     script(BINARY, 'exit 65');
-    for (const path of ['/proc/drbd', DRBD_WITNESS, DRBD_STATE]) {
+    for (const path of ['/proc/drbd', DRBD_CONNECTION_HISTORY_FILE, DRBD_STATE_FILE]) {
       rmSync(root + path, { recursive: true, force: true });
     }
   });
 
   test('has the states, the progress and what the node remembers, and needs no start of the binary', () => {
     script('/proc/drbd', `version: 8.4.11\n${STATE}\n    ns:4 nr:0 dw:4 dr:0\n${PROGRESS}`);
-    script(DRBD_WITNESS, '');
-    writeFileSync(root + DRBD_WITNESS, `${WITNESS}\n`);
-    script(DRBD_STATE, '');
-    writeFileSync(root + DRBD_STATE, MEMORY);
+    script(DRBD_CONNECTION_HISTORY_FILE, '');
+    writeFileSync(root + DRBD_CONNECTION_HISTORY_FILE, `${WITNESS}\n`);
+    script(DRBD_STATE_FILE, '');
+    writeFileSync(root + DRBD_STATE_FILE, MEMORY);
     assert.equal(report(), `${STATE}\n${PROGRESS}\n${WITNESS}\n${MEMORY}\ncomplete\n`);
   });
 

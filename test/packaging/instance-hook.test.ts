@@ -10,11 +10,11 @@ import {
   GATE_FILE,
   GOING_DOWN_FILE,
   MAINTD_PID_FILE,
-  MASTER_STARTED,
-  MASTER_STARTING,
+  MASTER_STARTED_FILE,
+  MASTER_STARTING_FILE,
   MIGRATIONS_DIR,
 } from '../../src/env/paths.ts';
-import { realEnv } from '../../src/env/real.ts';
+import { createRealEnv } from '../../src/env/real.ts';
 import {
   failOverIfUnmoved,
   failOverInSteps,
@@ -27,7 +27,7 @@ import { readInstanceHookFacts } from '../../src/instances/instance-hook.ts';
 import { decideHook } from '../../src/instances/rules/instance-hook.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import { runAgent } from '../programs/agent-run.ts';
-import { type HookCall, toVariables } from '../simulator/ganeti/hook-variables.ts';
+import { buildHookVariables, type HookCall } from '../simulator/ganeti/hook-variables.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 import { toJobFiles, toRapiReason } from './job-files.ts';
 
@@ -39,8 +39,8 @@ const UPTIME_SECONDS = 1_000;
 const MIGRATED = `${MIGRATIONS_DIR}/web`;
 const OFFLINE = { [`${GANETI_DATA_DIR}/ssconf_offline_nodes`]: 'h3' };
 const CONFIGURED = { [CIB_FILE]: '<primitive type="ganeti-master"/>' };
-const WITHOUT_ROLE = { ...CONFIGURED, [MASTER_STARTED]: undefined };
-const GOING_DOWN = { [MASTER_STARTED]: undefined, [GOING_DOWN_FILE]: 'h3' };
+const WITHOUT_ROLE = { ...CONFIGURED, [MASTER_STARTED_FILE]: undefined };
+const GOING_DOWN = { [MASTER_STARTED_FILE]: undefined, [GOING_DOWN_FILE]: 'h3' };
 
 /** What the daemon's last pass has published. */
 function pass(lines: string, ageSeconds = 10): Files {
@@ -100,7 +100,7 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
     'a start by a pass that is almost six minutes old': { ...START, files: pass('', 359) },
     'each start where Pacemaker runs no master role': {
       ...START,
-      files: { ...pass('doubt web'), [MASTER_STARTED]: undefined },
+      files: { ...pass('doubt web'), [MASTER_STARTED_FILE]: undefined },
     },
     'a start on the master that Pacemaker has chosen': { ...START, files: CONFIGURED },
     'a start whose job runs on another node': { ...START, name: 'db', files: WITHOUT_ROLE },
@@ -148,7 +148,7 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
     'an instance in doubt': { ...START, files: pass('doubt web') },
     'an instance in doubt while the master role starts': {
       ...START,
-      files: { ...pass('doubt web'), [MASTER_STARTED]: undefined, [MASTER_STARTING]: '' },
+      files: { ...pass('doubt web'), [MASTER_STARTED_FILE]: undefined, [MASTER_STARTING_FILE]: '' },
     },
     'an instance in doubt whose node is dead': { ...FAILOVER, files: pass('dead h3\ndoubt web') },
     'a failover that ignores the consistency': { ...FAILOVER, op: { ignore_consistency: true } },
@@ -218,7 +218,7 @@ function prepare({ opcode, files = {}, op = {}, other = startIfUp('web2', WHY), 
     '/proc/uptime': `${UPTIME_SECONDS}.50 0`,
     ...toJobFiles(110, input),
     ...toJobFiles(111, other),
-    [MASTER_STARTED]: '',
+    [MASTER_STARTED_FILE]: '',
     [MAINTD_PID_FILE]: '7 70',
     ...pass('doubt web2'),
     ...files,
@@ -233,7 +233,7 @@ function prepare({ opcode, files = {}, op = {}, other = startIfUp('web2', WHY), 
 
 /** Returns the exit code. */
 function runScript(call: HookCall): number | null {
-  const env = { ...toVariables(call), GANETI_DATA_DIR: root + GANETI_DATA_DIR };
+  const env = { ...buildHookVariables(call), GANETI_DATA_DIR: root + GANETI_DATA_DIR };
   const text = HOOK.replaceAll(/([ =<])\/(run|usr|var|proc)\//g, `$1${root}/$2/`);
   script('/hook', text);
   return spawnSync(`${root}/hook`, { env }).status;
@@ -244,7 +244,7 @@ describe('the decision of the hook', () => {
     for (const [title, given] of Object.entries(cases)) {
       it(`${verb} ${title}`, async () => {
         const call = prepare(given);
-        const env = realEnv({ ...toVariables(call), GANETI_HA_ROOT: root }, () => {});
+        const env = createRealEnv({ ...buildHookVariables(call), GANETI_HA_ROOT: root }, () => {});
         const decision = decideHook(readInstanceHookFacts(env, call.name));
         const isRefused = (await runGate(env, 'web', false)).kind === 'refusal';
 
@@ -269,7 +269,7 @@ describe('the decision of the hook', () => {
 
   it('becomes the exit code of the program', async () => {
     const run = (given: Case) =>
-      runAgent('ganeti-hook', [], { ...toVariables(prepare(given)), GANETI_HA_ROOT: root });
+      runAgent('ganeti-hook', [], { ...buildHookVariables(prepare(given)), GANETI_HA_ROOT: root });
     assert.equal((await run(OUR_START)).code, 0);
     assert.equal((await run({ ...OUR_START, isUp: false })).code, 65);
   });
@@ -278,7 +278,7 @@ describe('the decision of the hook', () => {
 it('a luxid that is too slow keeps the gate closed only for callers of RAPI', async () => {
   const answerTo = async (reason: readonly unknown[]): Promise<string> => {
     const call = prepare({ ...START, op: { reason } });
-    const real = realEnv({ ...toVariables(call), GANETI_HA_ROOT: root }, () => {});
+    const real = createRealEnv({ ...buildHookVariables(call), GANETI_HA_ROOT: root }, () => {});
     const connectUnix = async () => ({ kind: 'failed', code: 'ETIMEDOUT', message: '' }) as const;
     return (await runGate({ ...real, net: { ...real.net, connectUnix } }, 'web', true)).kind;
   };

@@ -8,7 +8,7 @@ import { gntHaPage } from '../../packaging/docs/man/gnt-ha-page.ts';
 import { maintdPage } from '../../packaging/docs/man/maintd-page.ts';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
-import { describeMaintenanceDaemon } from '../../src/daemon/options.ts';
+import { createMaintdCommand } from '../../src/daemon/options.ts';
 
 const PAGE = gntHaPage({ version: '0.2.0', date: '2026-11-21' });
 
@@ -41,7 +41,7 @@ describe('the man page of gnt-ha', () => {
 test('the man page of ganeti-maintd has all its options', () => {
   const page = maintdPage({ version: '0.2.0', date: '2026-11-21' });
   const section = page.split('.SH OPTIONS\n')[1]?.split('.SH ')[0] ?? '';
-  const { options } = describeMaintenanceDaemon();
+  const { options } = createMaintdCommand();
   assert.ok(options.length > 0);
   for (const { flags } of options) assert.ok(section.includes(`.B ${flags.replaceAll('-', '\\-')}\n`), flags);
 });

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { exampleFile } from '../../packaging/docs/settings/example.ts';
 import { jsonSchema } from '../../packaging/docs/settings/json-schema.ts';
-import { editFile, parseFile } from '../../src/setup/file.ts';
+import { editConfigFile, parseConfigFile } from '../../src/setup/file.ts';
 import { KEY_RULES } from '../../src/setup/rules/schema.ts';
 
 interface SchemaNode {
@@ -28,18 +28,18 @@ it('the JSON Schema has each key that setup accepts, and there are at most 45', 
 });
 
 it('the example file sets nothing as it is', () => {
-  const { entries, mistakes } = parseFile(exampleFile());
+  const { entries, mistakes } = parseConfigFile(exampleFile());
   assert.deepEqual([entries, mistakes], [{ devices: [] }, []]);
 });
 
 it('the example file has a valid value for each key', () => {
-  const { lines, mistakes } = parseFile(exampleFile().replaceAll(/^( *)#(?! \S)/gm, '$1'));
+  const { lines, mistakes } = parseConfigFile(exampleFile().replaceAll(/^( *)#(?! \S)/gm, '$1'));
   assert.deepEqual([mistakes, LEAVES.filter((key) => !lines.has(key))], [[], []]);
 });
 
 it('a copy of the example file keeps all comments when options edit it', () => {
   const edits = { mode: 'armed', 'web.port': '0', 'corosync.token': '4000' };
-  const edited = editFile(exampleFile(), { ...edits, 'fencing.devices.0.agent': 'ipmilan' });
-  assert.deepEqual(parseFile(edited).entries, { ...edits, devices: [{ agent: 'ipmilan' }] });
+  const edited = editConfigFile(exampleFile(), { ...edits, 'fencing.devices.0.agent': 'ipmilan' });
+  assert.deepEqual(parseConfigFile(edited).entries, { ...edits, devices: [{ agent: 'ipmilan' }] });
   assert.deepEqual(edited.match(/#.+/g), exampleFile().match(/#.+/g));
 });

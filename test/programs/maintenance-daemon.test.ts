@@ -5,8 +5,8 @@ import { hostname } from 'node:os';
 import { describe } from 'node:test';
 import { runMaintenanceDaemon } from '../../src/daemon/daemon.ts';
 import type { Env } from '../../src/env/env.ts';
-import { isOwnerRunning } from '../../src/env/process.ts';
-import { realEnv } from '../../src/env/real.ts';
+import { isSameProcessRunning } from '../../src/env/process.ts';
+import { createRealEnv } from '../../src/env/real.ts';
 import { readCall } from '../../src/ocf/call.ts';
 import { SUCCESS } from '../../src/ocf/result.ts';
 import { NO_SIMULATIONS } from '../../src/ocf/simulation.ts';
@@ -58,7 +58,7 @@ inWorld(
   {},
   async (world) => {
     await markMaster(world);
-    const real = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
+    const real = createRealEnv({ GANETI_HA_ROOT: world.root }, () => {});
     const reads: string[] = [];
     const env: Env = {
       ...real,
@@ -126,7 +126,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
       world.put('/var/lib/ganeti/ssconf_cluster_tags', `${tags.join('\n')}\n`);
     };
     const isOpen = async (port: number) =>
-      (await realEnv({}, () => {}).net.probeTcp(address, port, 5_000)).kind === 'ok';
+      (await createRealEnv({}, () => {}).net.probeTcp(address, port, 5_000)).kind === 'ok';
     setPort(18_161);
     world.maintenanceDaemon();
     await until(() => isOpen(18_161), 'the first port');
@@ -159,7 +159,7 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
     async (world) => {
       putCib(world);
       const warnings: string[] = [];
-      const real = realEnv({ GANETI_HA_ROOT: world.root }, (_, text) => void warnings.push(text));
+      const real = createRealEnv({ GANETI_HA_ROOT: world.root }, (_, text) => void warnings.push(text));
       const env: Env = { ...real, clock: { ...real.clock, sleep: async () => {} } };
       assert.equal(await runMaintenanceDaemon(env), 11);
       assert.match(warnings.join(' '), /most nodes do not confirm that this node is the master/);
@@ -191,8 +191,8 @@ describe('the maintenance daemon', { concurrency: 2 }, () => {
       await markMaster(world);
       assertExit(await world.run('ganeti-master', 'stop'), 0);
       assert.equal(world.read(MAINTD_PID_FILE), undefined);
-      const env = realEnv({}, () => {});
-      await until(() => !isOwnerRunning(env, owner), 'the end of the daemon');
+      const env = createRealEnv({}, () => {});
+      await until(() => !isSameProcessRunning(env, owner), 'the end of the daemon');
       assert.match(world.read('/var/log/ganeti-ha/maintd.log') ?? '', /the maintenance daemon ends/);
     },
   );

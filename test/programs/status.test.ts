@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { describe } from 'node:test';
 import * as v from 'valibot';
 import project from '../../package.json' with { type: 'json' };
-import { INSTANCE_LIST, MAINTD_PID_FILE } from '../../src/env/paths.ts';
-import { uptimeMs } from '../../src/env/process.ts';
-import { realEnv } from '../../src/env/real.ts';
+import { INSTANCE_LIST_FILE, MAINTD_PID_FILE } from '../../src/env/paths.ts';
+import { readUptimeMs } from '../../src/env/process.ts';
+import { createRealEnv } from '../../src/env/real.ts';
 import { writeCheckVerdict } from '../../src/health/instances.ts';
-import { shareClusterView } from '../../src/health/observe.ts';
+import { createStatusCache } from '../../src/health/observe.ts';
 import { publishProblems } from '../../src/state/problems.ts';
 import { STATUS_SHAPE } from '../src/cli/json-shapes.ts';
 import { assertExit, programCommand, type RunningProgram, startProgram } from './agent-run.ts';
@@ -31,13 +31,16 @@ async function status(world: World): Promise<{ readonly code: number | undefined
 
 /** What the maintenance daemon publishes when it has asked all nodes, and has found nothing. */
 function publishAllWell(world: World): void {
-  const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
+  const env = createRealEnv({ GANETI_HA_ROOT: world.root }, () => {});
   for (const node of world.nodes) publishProblems(env, `node-${node}`, [], 60_000);
-  world.put(INSTANCE_LIST, JSON.stringify({ owner: world.read(MAINTD_PID_FILE), basis: '', instances: [] }));
+  world.put(
+    INSTANCE_LIST_FILE,
+    JSON.stringify({ owner: world.read(MAINTD_PID_FILE), basis: '', instances: [] }),
+  );
   const basis = { cluster: '', instances: '' };
   writeCheckVerdict(env, {
     basis,
-    askedMs: uptimeMs(env) ?? 0,
+    askedMs: readUptimeMs(env) ?? 0,
     problems: [],
     isSettled: true,
     protections: [],
@@ -270,9 +273,9 @@ describe('gnt-ha status -o prometheus', { concurrency: 3 }, () => {
 
 describe('the view for the page and the metrics', () => {
   onMaster('is shared by all requests within five seconds', {}, async (world) => {
-    const env = realEnv({ GANETI_HA_ROOT: world.root }, () => {});
+    const env = createRealEnv({ GANETI_HA_ROOT: world.root }, () => {});
     let ms = 0;
-    const observe = shareClusterView({ ...env, clock: { ...env.clock, monotonic: () => ms } });
+    const observe = createStatusCache({ ...env, clock: { ...env.clock, monotonic: () => ms } });
     const [first, second] = await Promise.all([observe(5_000), observe(5_000)]);
     assert.ok(first !== undefined && first === second);
     ms = 5_000;

@@ -16,9 +16,9 @@ import {
 import type { Server } from 'node:net';
 import { hostname, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { MAINTD_PROGRESS } from '../../src/env/paths.ts';
-import { ownerLine } from '../../src/env/process.ts';
-import { realEnv } from '../../src/env/real.ts';
+import { MAINTD_PROGRESS_FILE } from '../../src/env/paths.ts';
+import { formatProcessIdentity } from '../../src/env/process.ts';
+import { createRealEnv } from '../../src/env/real.ts';
 import { smallConfig } from '../src/ganeti/config-data.ts';
 import { type AgentRun, runAgent } from './agent-run.ts';
 import { assertDecentCalls, type Call, readCalls } from './calls.ts';
@@ -103,7 +103,7 @@ export interface WorldOptions {
 }
 
 /** Makes the test process the owner of a file, so that the file counts as written by a living process. */
-export const TEST_PROCESS = ownerLine(realEnv({}, () => {}));
+export const TEST_PROCESS = formatProcessIdentity(createRealEnv({}, () => {}));
 
 export const MAINTD_PID_FILE = '/run/ganeti-ha/maintd.pid';
 
@@ -274,7 +274,7 @@ export async function makeWorld(options: WorldOptions = {}): Promise<World> {
   world.pacemaker({});
   world.put(CIB, formatCib());
   if (maintained) {
-    world.put(MAINTD_PROGRESS, JSON.stringify({ owner: TEST_PROCESS, dueMs: Number.MAX_SAFE_INTEGER }));
+    world.put(MAINTD_PROGRESS_FILE, JSON.stringify({ owner: TEST_PROCESS, dueMs: Number.MAX_SAFE_INTEGER }));
     world.put(MAINTD_PID_FILE, TEST_PROCESS);
   }
   world.put('/answers/new-master', `${ganetiName(me)}\n`);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { coverageTable } from './coverage.ts';
+import { formatCoverageTable } from './coverage.ts';
 import { PROJECT } from './files.ts';
 
 function covered(file: string, coveredLineCount: number, totalLineCount: number) {
@@ -19,7 +19,7 @@ function covered(file: string, coveredLineCount: number, totalLineCount: number)
 }
 
 test('the coverage of a folder includes its subfolders, and a long file counts more', () => {
-  const table = coverageTable([
+  const table = formatCoverageTable([
     covered('src/nodes/pass.ts', 0, 10),
     covered('src/nodes/rules/plan.ts', 90, 90),
     covered('src/cli/main.ts', 50, 100),

@@ -9,7 +9,7 @@ import { filesOf, PROJECT } from './files.ts';
 import type { Log } from './log.ts';
 
 /** The glob pattern of the files whose coverage is measured. */
-export const COVERED = 'src/**/*.ts';
+export const COVERAGE_PATTERN = 'src/**/*.ts';
 
 const LCOV_FILE = 'build/lcov.info';
 
@@ -26,16 +26,18 @@ export async function reportCoverage(coverage: EventData.TestCoverage, log: Log)
   await pipeline(events, new lcov(), createWriteStream(join(PROJECT, LCOV_FILE)));
 
   const { files } = coverage.summary;
-  log.print(coverageTable(files).join('\n'));
+  log.print(formatCoverageTable(files).join('\n'));
 
   // Node counts only the files that were loaded.
-  const unloaded = filesOf(COVERED).filter((file) => !files.some(({ path }) => path === join(PROJECT, file)));
+  const unloaded = filesOf(COVERAGE_PATTERN).filter(
+    (file) => !files.some(({ path }) => path === join(PROJECT, file)),
+  );
   if (unloaded.length > 0) log.print(`not counted, only types or never loaded: ${unloaded.join(' ')}`);
   log.print(`each line: ${LCOV_FILE}`);
 }
 
 /** Returns the lines of the coverage table: a heading, a row for each folder of src, and the total. */
-export function coverageTable(files: readonly FileCoverage[]): readonly string[] {
+export function formatCoverageTable(files: readonly FileCoverage[]): readonly string[] {
   const folders = Map.groupBy(files, ({ path }) => relative(PROJECT, path).split('/', 2).join('/'));
   const rows = [...folders].map(([folder, folderFiles]) => formatRow(folder, formatPercentages(folderFiles)));
 

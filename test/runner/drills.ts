@@ -5,11 +5,17 @@ import { basename, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { isVagrant } from '../lab/backend.ts';
-import { ownRoot, RELEASES } from '../lab/layer/own-root.ts';
-import { findLackForLab } from '../lab/needs.ts';
+import { buildDebianRoot, DEBIAN_RELEASES } from '../lab/layer/own-root.ts';
+import { findLabObstacle } from '../lab/needs.ts';
 import { filesOf, PROJECT } from './files.ts';
 import { type Log, openLog, redirectConsole } from './log.ts';
-import { afterRepeat, conclude, failedFiles, type Result, repeatableFiles } from './results.ts';
+import {
+  listFailedFiles,
+  listRepeatableFiles,
+  mergeAttempts,
+  printSummary,
+  type TestResult,
+} from './results.ts';
 import { runFiles } from './run-files.ts';
 
 /** Files with real guests or DRBD, the longest first. Two of their labs need more than two CPU cores. */
@@ -38,14 +44,14 @@ async function main(argv: readonly string[]): Promise<number> {
   });
 
   const unknown = positionals.filter((name) => drillFiles([name]).length === 0);
-  const release = RELEASES[values.debian ?? '12'];
+  const release = DEBIAN_RELEASES[values.debian ?? '12'];
   if (values.help === true || unknown.length > 0 || release === undefined) {
     if (unknown.length > 0) console.error(`no drill is called ${unknown.join(', ')}`);
     console.error(USAGE);
     return values.help === true ? 0 : 2;
   }
 
-  const lack = isVagrant ? undefined : findLackForLab();
+  const lack = isVagrant ? undefined : findLabObstacle();
   if (lack !== undefined) {
     console.error(`drills: nothing was run, because no lab can start: ${lack}`);
     return 1;
@@ -61,12 +67,12 @@ async function main(argv: readonly string[]): Promise<number> {
     if (isVagrant) {
       process.env.LAB_DEBIAN = values.debian;
     } else {
-      process.env.LAB_BASE = await ownRoot(release);
+      process.env.LAB_BASE = await buildDebianRoot(release);
     }
   }
 
   const results = await runDrills(drillFiles(positionals), values.only, log);
-  return conclude(results, log);
+  return printSummary(results, log);
 }
 
 /** Runs the drill files, repeats those that only ran out of time, and returns the results that count. */
@@ -74,17 +80,17 @@ async function runDrills(
   files: readonly string[],
   only: string | undefined,
   log: Log,
-): Promise<readonly Result[]> {
+): Promise<readonly TestResult[]> {
   const startedMs = performance.now();
-  const run = (name: string, file: string): Promise<Result[]> =>
+  const run = (name: string, file: string): Promise<TestResult[]> =>
     runFiles([file], { name, concurrency: 1, listsTests: true, only }, log);
 
   const firstResults = await runInLabs(files, (file) => run('drills', file));
 
   // Repeats run one at a time, so that each lab has the machine to itself.
-  const repeated = process.env.DRILL_ONCE === '1' ? [] : repeatableFiles(firstResults);
+  const repeated = process.env.DRILL_ONCE === '1' ? [] : listRepeatableFiles(firstResults);
   if (repeated.length > 0) log.print(`\nrepeating: ${repeated.map(nameOf).join(' ')}`);
-  const secondResults: Result[] = [];
+  const secondResults: TestResult[] = [];
   for (const file of repeated) {
     secondResults.push(...(await run('again', file)));
   }
@@ -92,8 +98,8 @@ async function runDrills(
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   log.print(`\ndrills ${seconds} s; the whole output is in ${LOG_FILE}, the times in ${TIMES_FILE}`);
 
-  const results = afterRepeat(firstResults, secondResults);
-  const unstable = repeated.filter((file) => !failedFiles(results).includes(file));
+  const results = mergeAttempts(firstResults, secondResults);
+  const unstable = repeated.filter((file) => !listFailedFiles(results).includes(file));
   for (const file of unstable) {
     log.print(`UNSTABLE: ${nameOf(file)} failed once and passed when repeated`);
   }
@@ -105,12 +111,12 @@ async function runDrills(
 /** Runs the files in two labs in parallel, or in one lab with Vagrant. */
 async function runInLabs(
   files: readonly string[],
-  run: (file: string) => Promise<Result[]>,
-): Promise<Result[]> {
+  run: (file: string) => Promise<TestResult[]>,
+): Promise<TestResult[]> {
   const heavy = HEAVY.flatMap((name) => files.filter((file) => nameOf(file) === name));
   const light = files.filter((file) => !heavy.includes(file));
 
-  const results: Result[] = [];
+  const results: TestResult[] = [];
   const drainQueues = async (...queues: string[][]): Promise<void> => {
     for (const queue of queues) {
       for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
@@ -128,7 +134,7 @@ async function runInLabs(
 }
 
 /** Writes each drill's duration and the start-up time of its lab, in seconds and with the longest first. */
-function writeTimes(results: readonly Result[]): void {
+function writeTimes(results: readonly TestResult[]): void {
   const lines = results
     .toSorted((left, right) => (right.seconds ?? 0) - (left.seconds ?? 0))
     .map(({ seconds = 0, openingSeconds = 0, outcome, file, text }) =>

@@ -47,7 +47,7 @@ export function openLog(path: string): Log {
 }
 
 /** Returns a log, `held`, that buffers its output until `release` is called, so parallel work stays apart. */
-export function holdBack(log: Log): { readonly held: Log; readonly release: () => void } {
+export function bufferLog(log: Log): { readonly held: Log; readonly release: () => void } {
   const buffered: (() => void)[] = [];
   let isReleased = false;
 

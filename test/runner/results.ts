@@ -3,7 +3,7 @@
 import type { Log } from './log.ts';
 
 /** The result of one test, or of a stage that could not run. */
-export interface Result {
+export interface TestResult {
   readonly outcome: 'passed' | 'failed' | 'skipped';
   /** The stage and the title of the test. A skipped test also has the reason. */
   readonly text: string;
@@ -17,7 +17,7 @@ export interface Result {
 }
 
 /** The prefix of the diagnostic in which a drill reports how many seconds its lab took to start. */
-export const OPENED = 'its lab was opened in';
+export const LAB_OPENED_PREFIX = 'its lab was opened in';
 
 /** The error of a drill that timed out without any sign of damage. No other failure is ever repeated. */
 export class SlowLab extends Error {
@@ -25,7 +25,7 @@ export class SlowLab extends Error {
 }
 
 /** Returns the files with at least one failed test. */
-export function failedFiles(results: readonly Result[]): readonly string[] {
+export function listFailedFiles(results: readonly TestResult[]): readonly string[] {
   return [...new Set(results.filter(({ outcome }) => outcome === 'failed').map(({ file }) => file))];
 }
 
@@ -33,20 +33,23 @@ export function failedFiles(results: readonly Result[]): readonly string[] {
  * Returns the files whose only failures are timeouts of the lab. Any other failure is final, because a race
  * that loses a write once may pass the next time.
  */
-export function repeatableFiles(results: readonly Result[]): readonly string[] {
-  const final = failedFiles(results.filter(({ isSlowLab }) => isSlowLab !== true));
-  return failedFiles(results).filter((file) => !final.includes(file));
+export function listRepeatableFiles(results: readonly TestResult[]): readonly string[] {
+  const final = listFailedFiles(results.filter(({ isSlowLab }) => isSlowLab !== true));
+  return listFailedFiles(results).filter((file) => !final.includes(file));
 }
 
 /** Merges two attempts. The second attempt at a file replaces all results of the first, even passed ones. */
-export function afterRepeat(first: readonly Result[], second: readonly Result[]): readonly Result[] {
+export function mergeAttempts(
+  first: readonly TestResult[],
+  second: readonly TestResult[],
+): readonly TestResult[] {
   const repeated = new Set(second.map(({ file }) => file));
   return [...first.filter(({ file }) => !repeated.has(file)), ...second];
 }
 
 /** Prints the failed and skipped tests and the totals, and returns the exit code. In CI, a skip fails. */
-export function conclude(results: readonly Result[], { print }: Pick<Log, 'print'>): number {
-  const textsOf = (wanted: Result['outcome']): readonly string[] =>
+export function printSummary(results: readonly TestResult[], { print }: Pick<Log, 'print'>): number {
+  const textsOf = (wanted: TestResult['outcome']): readonly string[] =>
     results.filter(({ outcome }) => outcome === wanted).map(({ text }) => text);
   const passed = textsOf('passed').length;
   const failed = textsOf('failed');

@@ -5,10 +5,10 @@ import { join, relative, resolve } from 'node:path';
 import { type EventData, run, type TestsStream } from 'node:test';
 import { spec } from 'node:test/reporters';
 import { inspect } from 'node:util';
-import { COVERED, reportCoverage } from './coverage.ts';
+import { COVERAGE_PATTERN, reportCoverage } from './coverage.ts';
 import { PROJECT } from './files.ts';
 import type { Log } from './log.ts';
-import { OPENED, type Result } from './results.ts';
+import { LAB_OPENED_PREFIX, type TestResult } from './results.ts';
 
 /** The options of `runFiles`. */
 export interface RunOptions {
@@ -31,7 +31,11 @@ export interface RunOptions {
 const DOT_MS = 3_000;
 
 /** Runs test files, given relative to the project, and writes the full report to the log. */
-export async function runFiles(files: readonly string[], options: RunOptions, log: Log): Promise<Result[]> {
+export async function runFiles(
+  files: readonly string[],
+  options: RunOptions,
+  log: Log,
+): Promise<TestResult[]> {
   const { name, concurrency, only, isBundled, listsTests, measuresCoverage, variables } = options;
   const entries = isBundled ? writeBundles(files, name, concurrency) : [...files];
   const stream = run({
@@ -40,7 +44,7 @@ export async function runFiles(files: readonly string[], options: RunOptions, lo
     concurrency,
     env: { ...process.env, ...variables },
     ...(only === undefined ? {} : { testNamePatterns: only }),
-    ...(measuresCoverage ? { coverage: true, coverageIncludeGlobs: COVERED } : {}),
+    ...(measuresCoverage ? { coverage: true, coverageIncludeGlobs: COVERAGE_PATTERN } : {}),
   });
 
   const results = collectResults(stream, entries, name);
@@ -68,7 +72,7 @@ function entryOf(event: { readonly entryFile?: string; readonly file?: string | 
   return relative(PROJECT, resolve(PROJECT, event.entryFile ?? event.file ?? ''));
 }
 
-function describeRun(event: EventData.TestPass | EventData.TestFail): Pick<Result, 'file' | 'seconds'> {
+function describeRun(event: EventData.TestPass | EventData.TestFail): Pick<TestResult, 'file' | 'seconds'> {
   return { file: entryOf(event), seconds: event.details.duration_ms / 1000 };
 }
 
@@ -78,14 +82,14 @@ function isOwnFailure({ details: { type, error } }: EventData.TestFail): boolean
 }
 
 /** Returns an array that fills with results while the tests run. */
-function collectResults(stream: TestsStream, entries: readonly string[], stage: string): Result[] {
-  const results: Result[] = [];
+function collectResults(stream: TestsStream, entries: readonly string[], stage: string): TestResult[] {
+  const results: TestResult[] = [];
 
   stream.on('test:pass', (event) => {
     const { name, skip, details } = event;
     if (details.type === 'suite') return;
 
-    const add = (outcome: Result['outcome'], text: string): unknown =>
+    const add = (outcome: TestResult['outcome'], text: string): unknown =>
       results.push({ outcome, text: `${stage}: ${text}`, ...describeRun(event) });
 
     // If no test of a file has run, Node reports the file itself as passed.
@@ -109,9 +113,9 @@ function collectResults(stream: TestsStream, entries: readonly string[], stage: 
   // The diagnostics of a test directly follow its result.
   stream.on('test:diagnostic', ({ message }) => {
     const last = results.at(-1);
-    if (last === undefined || !message.startsWith(OPENED)) return;
+    if (last === undefined || !message.startsWith(LAB_OPENED_PREFIX)) return;
 
-    const openingSeconds = Number.parseInt(message.slice(OPENED.length), 10);
+    const openingSeconds = Number.parseInt(message.slice(LAB_OPENED_PREFIX.length), 10);
     results[results.length - 1] = { ...last, openingSeconds };
   });
 

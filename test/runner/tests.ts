@@ -3,12 +3,12 @@
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
 import { packageLayer } from '../lab/layer/build.ts';
-import { findLackForLab, findLackForNamespaces } from '../lab/needs.ts';
+import { findLabObstacle, findNamespaceObstacle } from '../lab/needs.ts';
 import { hostNames } from '../lab/network.ts';
 import { snapshotLayers } from '../lab/snapshot.ts';
 import { PROJECT } from './files.ts';
-import { holdBack, type Log, openLog, redirectConsole } from './log.ts';
-import { conclude, type Result } from './results.ts';
+import { bufferLog, type Log, openLog, redirectConsole } from './log.ts';
+import { printSummary, type TestResult } from './results.ts';
 import { runFiles } from './run-files.ts';
 import { listStageFiles, listSubjects, STAGES, type Stage, selectStages } from './stages.ts';
 
@@ -31,7 +31,7 @@ async function main(names: readonly string[]): Promise<number> {
   redirectConsole(log);
 
   // Preparing the lab mostly means waiting, so it runs alongside the first stages.
-  if (names.length === 0 && findLackForLab() === undefined) void prepareLab();
+  if (names.length === 0 && findLabObstacle() === undefined) void prepareLab();
 
   if (stages.some(({ isSourceOnly }) => !isSourceOnly)) {
     await runStep('build and package', log, async () => {
@@ -52,19 +52,19 @@ async function main(names: readonly string[]): Promise<number> {
   }
 
   log.print(`\nthe whole output is in ${logFile}`);
-  return conclude(results, log);
+  return printSummary(results, log);
 }
 
 /** Returns why this machine cannot run the stage, or undefined if it can. */
 function findSkipReason({ needs }: Stage): string | undefined {
-  if (needs === 'lab') return findLackForLab();
-  if (needs === 'root') return findLackForNamespaces();
+  if (needs === 'lab') return findLabObstacle();
+  if (needs === 'root') return findNamespaceObstacle();
   return undefined;
 }
 
 /** Runs the lanes in parallel, but prints the output of the stages in their order. */
-async function runStages(stages: readonly Stage[], log: Log): Promise<Result[]> {
-  const results: Result[] = [];
+async function runStages(stages: readonly Stage[], log: Log): Promise<TestResult[]> {
+  const results: TestResult[] = [];
   const runStage = async (stage: Stage, stageLog: Log): Promise<string> => {
     const stageResults = await runFiles(listStageFiles(stage), stage, stageLog);
     results.push(...stageResults);
@@ -76,7 +76,7 @@ async function runStages(stages: readonly Stage[], log: Log): Promise<Result[]> 
   // Queue each stage behind the previous one in its lane.
   const lastInLane = new Map<Stage['lane'], Promise<void>>();
   const queued = stages.map((stage) => {
-    const { held, release } = holdBack(log);
+    const { held, release } = bufferLog(log);
     const previous = lastInLane.get(stage.lane) ?? Promise.resolve();
     const ended = previous.then(() => runStep(stage.name, held, () => runStage(stage, held)));
     lastInLane.set(stage.lane, ended);

@@ -5,7 +5,7 @@ import type { Violation } from '../campaign/violation.ts';
 import { rulesOf, type Watch, watch } from '../campaign/watch.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 import { formatLog, runScenario, type Scenario } from '../simulator/scenario/scenario.ts';
-import { internalErrorIn } from '../simulator/world/world.ts';
+import { findInternalError } from '../simulator/world/world.ts';
 
 export interface ScenarioRun {
   /** The complete log, with all times and sentences. */
@@ -23,7 +23,7 @@ export async function runWatched(scenario: Scenario): Promise<ScenarioRun> {
     watching = watch(started, rulesOf(scenario.cluster));
   });
   const violations = (watching?.conclude() ?? []).map((found) => ({ ...found, atMs: found.atMs - beganMs }));
-  const crash = internalErrorIn(formatLog(simCluster.world.lines, 0)) ?? internalErrorIn(text);
+  const crash = findInternalError(formatLog(simCluster.world.lines, 0)) ?? findInternalError(text);
   return { text, outcome: describeOutcome(simCluster, violations), violations, crash };
 }
 

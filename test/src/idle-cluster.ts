@@ -7,10 +7,10 @@ import type { Env } from '../../src/env/env.ts';
 import { NOT_RUNNING, SUCCESS } from '../../src/ocf/result.ts';
 import type { Agent } from '../../src/ocf/run-agent.ts';
 import {
-  type CLUSTER_JSON,
-  hostOf,
+  type CLUSTER_SCHEMA,
   parseCluster,
   parseCommands,
+  parseHostArgument,
   type SimCluster,
 } from '../simulator/scenario/cluster.ts';
 import { bootCluster, runCommand } from '../simulator/scenario/scenario.ts';
@@ -41,7 +41,7 @@ export interface IdleCluster extends SimCluster {
  * @param description The section `cluster` of a scenario. The default is h1, h2 and h3, with h1 as the master.
  */
 export async function idleCluster(
-  description: Partial<v.InferInput<typeof CLUSTER_JSON>> = {},
+  description: Partial<v.InferInput<typeof CLUSTER_SCHEMA>> = {},
 ): Promise<IdleCluster> {
   const parsed = parseCluster(JSON.stringify({ hosts: 3, ...description }), 'the test');
   const agents = { 'ganeti-node': idleAgent('node'), 'ganeti-master': idleAgent('master') };
@@ -53,7 +53,7 @@ export async function idleCluster(
   world.onEffect = (effect) => effects.push(effect);
   return {
     ...cluster,
-    host: (name) => hostOf(world, name),
+    host: (name) => parseHostArgument(world, name),
     pass: (seconds) => world.runUntil(world.clock.now() + seconds * 1_000),
     command: (...lines) => {
       const commands = lines.flatMap((line) => parseCommands(`0s ${line}`, 'the test'));
@@ -79,7 +79,7 @@ async function runProcess<T>(
   };
 
   // The steps grow, so that a long wait needs few of them and a short call lets little time pass.
-  const process = world.start(hostOf(world, name), { vars: {}, timeoutMs: 3_600_000, run });
+  const process = world.start(parseHostArgument(world, name), { vars: {}, timeoutMs: 3_600_000, run });
   for (let stepMs = 0; process.isRunning; stepMs += 10) await world.runUntil(world.clock.now() + stepMs);
 
   if (result === undefined) assert.fail(`the process on ${name} has ended early: ${await process.ended}`);

@@ -122,7 +122,7 @@ describe('the record of a node', () => {
     SRC_FILES.filter((file) => !allowed.some((path) => file.startsWith(path)) && pattern.test(codeOf(file)));
 
   it("is the only way from Ganeti's name of a node to Pacemaker's, except where setup configures the names", () => {
-    const mapping = /\b(mapNames|pacemakerNameOf|NameMap|byGaneti)\b/;
+    const mapping = /\b(mapGanetiToPacemakerNames|pacemakerNameOf|NodeNameMap|byGaneti)\b/;
     assert.deepEqual(findUsers(mapping, 'src/cluster/'), ['src/ganeti/names.ts', 'src/setup/rules/names.ts']);
   });
 

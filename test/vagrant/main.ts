@@ -4,7 +4,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from '
 import { join } from 'node:path';
 import { layerWith, packageLayer, readPackages } from '../lab/layer/build.ts';
 import { enterOverlay } from '../lab/layer/enter.ts';
-import { ownRoot, RELEASES } from '../lab/layer/own-root.ts';
+import { buildDebianRoot, DEBIAN_RELEASES } from '../lab/layer/own-root.ts';
 import { projectDir, vagrantDir } from '../lab/paths.ts';
 
 const USAGE = `usage, as root: npm run vagrant -- COMMAND
@@ -53,7 +53,7 @@ const VAGRANT_PACKAGES = [
 const HOUR_MS = 3_600_000;
 
 async function makeBox(release: string, box: string, work: string): Promise<void> {
-  process.env.LAB_BASE = await ownRoot(release);
+  process.env.LAB_BASE = await buildDebianRoot(release);
   const packages = readPackages(join(vagrantDir, 'machine', 'packages.txt'));
   const { lower } = await packageLayer([...packages, ...BOX_PACKAGES]);
   const binds = [
@@ -68,7 +68,7 @@ async function makeBox(release: string, box: string, work: string): Promise<void
 /** Runs a command in the project, in a root with Vagrant and libvirt. A real Vagrant lab of this project stays untouched. */
 async function runWithLibvirt(argv: readonly string[], work: string): Promise<number> {
   // Always the same Vagrant and libvirt, whatever this computer has.
-  process.env.LAB_BASE = await ownRoot('trixie');
+  process.env.LAB_BASE = await buildDebianRoot('trixie');
   const { lower } = await layerWith(VAGRANT_PACKAGES);
   const own = { state: 'test/vagrant/.vagrant', lab: '.lab/vagrant' };
   const binds = [{ source: projectDir, target: '/project', readOnly: false }];
@@ -90,7 +90,7 @@ async function runWithLibvirt(argv: readonly string[], work: string): Promise<nu
 
 async function main([command = '', ...argv]: readonly string[]): Promise<number> {
   const debian = process.env.LAB_DEBIAN ?? '13';
-  const release = RELEASES[debian];
+  const release = DEBIAN_RELEASES[debian];
   if (
     !['box', 'validate', 'emulated', 'watchdog'].includes(command) ||
     release === undefined ||

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { runCommand } from '../lab/command.ts';
-import { forgetPacemaker, runSetup, waitForResources } from '../lab/configure.ts';
+import { removePacemakerCluster, runSetup, waitForResources } from '../lab/configure.ts';
 import { findMachine } from '../lab/holder/machines.ts';
 import { closeLab, labAt, openMachines } from '../lab/lab.ts';
 
@@ -13,7 +13,7 @@ const wasUp = lab.hosts.length > 0;
 before(async () => {
   if (wasUp) return;
   await openMachines(3, 'empty');
-  await forgetPacemaker(lab);
+  await removePacemakerCluster(lab);
   // Emulated machines may need longer for their agents than setup waits. The first test waits for them.
   await runSetup(lab, '--set fencing.watchdog=true').catch((error: unknown) => {
     assert.match(String(error), /not all agents started/);
@@ -41,7 +41,7 @@ test('setup starts sbd with systemd, and sbd starts the watchdog of each node', 
 });
 
 test('the device ends a node whose sbd hangs and whose BMC is dead, before it is marked offline', async () => {
-  await lab.bmc({ dead: ['h3'] });
+  await lab.setBmcState({ dead: ['h3'] });
   await lab.cut('h3');
   // A stopped sbd cannot reset its node. Only the device is left.
   await lab.exec('h3', 'pkill -STOP -x sbd');

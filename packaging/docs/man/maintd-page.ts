@@ -1,16 +1,16 @@
 // The man page of the maintenance daemon.
 
 import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../../src/daemon/daemon.ts';
-import { describeMaintenanceDaemon } from '../../../src/daemon/options.ts';
-import { EVENT_LOG_FILE, MAINTD_LOG } from '../../../src/env/paths.ts';
-import { JOB_MARK } from '../../../src/ganeti/conditions.ts';
+import { createMaintdCommand } from '../../../src/daemon/options.ts';
+import { EVENT_LOG_FILE, MAINTD_LOG_FILE } from '../../../src/env/paths.ts';
+import { MAINTD_JOB_MARK } from '../../../src/ganeti/conditions.ts';
 import type { Edition } from './agent-page.ts';
 import { optionEntry } from './gnt-ha-page.ts';
 import { entry, heading, page, paragraph, title, verbatim } from './roff.ts';
 
 /** Generates ganeti-maintd(8) from the same description as the help of `ganeti-maintd`. */
 export function maintdPage({ version, date }: Edition): string {
-  const command = describeMaintenanceDaemon();
+  const command = createMaintdCommand();
   return page([
     title({
       name: 'ganeti-maintd',
@@ -33,7 +33,7 @@ export function maintdPage({ version, date }: Edition): string {
     paragraph(
       'With Pacemaker, the agent has already verified that this node is the master. Without Pacemaker, the daemon asks all nodes, and starts only if more than half of them report this node as the master.',
     ),
-    paragraph(`Each of its jobs has the reason ${JOB_MARK}, for job filters. See gnt-filter(8).`),
+    paragraph(`Each of its jobs has the reason ${MAINTD_JOB_MARK}, for job filters. See gnt-filter(8).`),
     paragraph('To turn off repairs, balancing and the reaction to faults, run:'),
     verbatim('gnt-ha setup --set repairs.enabled=false'),
     heading('OPTIONS'),
@@ -58,7 +58,7 @@ export function maintdPage({ version, date }: Edition): string {
       'This node is not the Ganeti master, has lost the vote, or has given up the master role.',
     ]),
     heading('FILES'),
-    entry(MAINTD_LOG, ['The log of the daemon.']),
+    entry(MAINTD_LOG_FILE, ['The log of the daemon.']),
     entry(EVENT_LOG_FILE, ['Every repair, and why an instance was not repaired. See: gnt-ha report --log']),
     heading('SEE ALSO'),
     paragraph(

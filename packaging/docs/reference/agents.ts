@@ -1,11 +1,11 @@
 // Generates docs/reference/agents.md from the agents' metadata.
 
 import { AGENTS } from '../../../ocf-metadata/agents.ts';
-import { SIMULATE_DIR } from '../../../src/env/paths.ts';
+import { SIMULATED_FAULTS_DIR } from '../../../src/env/paths.ts';
 import { FENCE_DESCRIPTION, FENCE_PARAMETERS } from '../../../src/fencing/parameters.ts';
 import type { AgentDescription } from '../../../src/ocf/metadata.ts';
 import type { ExitCode } from '../../../src/ocf/result.ts';
-import type { CONDITIONS } from '../../../src/ocf/simulation.ts';
+import type { SIMULATED_CONDITIONS } from '../../../src/ocf/simulation.ts';
 import { code, definitions, page, plain, table } from './markdown.ts';
 
 const EXIT_CODES: Readonly<Record<ExitCode, readonly [meaning: string, reaction: string]>> = {
@@ -23,7 +23,7 @@ const EXIT_CODES: Readonly<Record<ExitCode, readonly [meaning: string, reaction:
   '191': ['promoted, but degraded', 'shows the reason'],
 };
 
-const SIMULATIONS: Readonly<Record<(typeof CONDITIONS)[number], string>> = {
+const SIMULATIONS: Readonly<Record<(typeof SIMULATED_CONDITIONS)[number], string>> = {
   'monitor-fails': 'The `monitor` action fails.',
   'start-fails': 'The `start` action fails.',
   'stop-fails': 'The `stop` action fails. After a failed stop of the master role, **the node is fenced**.',
@@ -44,7 +44,7 @@ export function agentsPage(): string {
     'A failed or degraded result comes with a [reason code](reason-codes.md).',
     definitions(['code', 'meaning', "Pacemaker's reaction"], EXIT_CODES),
     '## Simulated faults',
-    `A file in ${code(SIMULATE_DIR)} with one of these names simulates a fault on that node, by default for ten minutes.`,
+    `A file in ${code(SIMULATED_FAULTS_DIR)} with one of these names simulates a fault on that node, by default for ten minutes.`,
     definitions(['condition', 'effect'], SIMULATIONS),
     '## fence_ganeti',
     ...FENCE_DESCRIPTION.map(plain),

@@ -2,14 +2,14 @@
 
 import {
   type BlockReason,
+  KNOWN_DISK_TEMPLATES,
+  type KnownDiskTemplate,
   type RepairInstance,
   type RepairNodeState,
   type StepKind,
-  TEMPLATES,
-  type Template,
 } from '../../../src/repair/facts.ts';
-import { diagnose, storageOf } from '../../../src/repair/rules/diagnose.ts';
-import type { Storage, TableState } from '../../../src/repair/rules/table.ts';
+import { diagnose, getStorageKind } from '../../../src/repair/rules/diagnose.ts';
+import type { StorageKind, TableNodeState } from '../../../src/repair/rules/table.ts';
 
 const HEAD = `# Repair decisions by disk template
 
@@ -25,7 +25,7 @@ After each step ganeti-ha checks the instance again, so a failover of a DRBD ins
 | unknown | it may be up or down |
 `;
 
-const TITLES: Readonly<Record<Storage, string>> = {
+const TITLES: Readonly<Record<StorageKind, string>> = {
   mirrored: 'Disks on two nodes',
   shared: 'Shared storage, or no disk',
   local: 'Disks on one node',
@@ -38,7 +38,7 @@ const STATES = {
   dead: 'offline',
   'offline-running': 'offline, but up',
   unknown: 'unknown',
-} as const satisfies Record<TableState, string>;
+} as const satisfies Record<TableNodeState, string>;
 
 type Shown = keyof typeof STATES;
 
@@ -74,12 +74,12 @@ const END = `## Exceptions
 `;
 
 export function repairPage(): string {
-  const kinds: readonly Storage[] = ['mirrored', 'shared', 'local'];
+  const kinds: readonly StorageKind[] = ['mirrored', 'shared', 'local'];
   return [HEAD, ...kinds.map(storageSection), END].join('\n');
 }
 
-function storageSection(storage: Storage): string {
-  const templates = TEMPLATES.filter((template) => storageOf({ template }) === storage);
+function storageSection(storage: StorageKind): string {
+  const templates = KNOWN_DISK_TEMPLATES.filter((template) => getStorageKind({ template }) === storage);
   const [template] = templates;
   if (template === undefined) return '';
   const states = Object.keys(STATES) as Shown[];
@@ -96,7 +96,7 @@ function storageSection(storage: Storage): string {
   return `## ${TITLES[storage]}\n\nFor ${names}:\n\n${table.map((cells) => `| ${cells.join(' | ')} |\n`).join('')}`;
 }
 
-function cell(template: Template, primary: Shown, secondary: Shown | undefined): string {
+function cell(template: KnownDiskTemplate, primary: Shown, secondary: Shown | undefined): string {
   const node = (name: string, state: RepairNodeState) => ({ name, group: 'uuid', state });
   const instance: RepairInstance = {
     name: 'web1',

@@ -1,7 +1,12 @@
 // The keys of the configuration file as a tree, for the reference page, the example file and the JSON Schema.
 
-import { describeValues } from '../../../src/cluster/rules/setting-tags.ts';
-import { DEVICE_KEYS, DEVICES, KEYS, type KeyRule } from '../../../src/setup/rules/schema.ts';
+import { describeValidValues } from '../../../src/cluster/rules/setting-tags.ts';
+import {
+  CONFIG_KEYS,
+  DEVICE_KEYS,
+  FENCE_DEVICES_KEY,
+  type KeyRule,
+} from '../../../src/setup/rules/schema.ts';
 
 export const PRECEDENCE =
   'The most specific value wins: a tag on the instance, then a tag on its node group, then the cluster setting.';
@@ -20,8 +25,8 @@ const FIRST = ['mode', 'fencing', 'repairs', 'notifications', 'nodes'];
 
 /** Each setting with its full key. */
 const LEAVES: readonly (readonly [key: string, rule: KeyRule])[] = [
-  ...Object.entries(DEVICE_KEYS).map(([name, rule]) => [`${DEVICES}.${name}`, rule] as const),
-  ...Object.entries(KEYS),
+  ...Object.entries(DEVICE_KEYS).map(([name, rule]) => [`${FENCE_DEVICES_KEY}.${name}`, rule] as const),
+  ...Object.entries(CONFIG_KEYS),
 ];
 
 function listBelow(prefix: string, first: readonly string[] = []): readonly KeyNode[] {
@@ -32,15 +37,22 @@ function listBelow(prefix: string, first: readonly string[] = []): readonly KeyN
     const key = prefix + name;
     const [, rule] = LEAVES.find(([known]) => known === key) ?? [];
     if (rule !== undefined) return { kind: 'leaf', key, name, rule };
-    return { kind: key === DEVICES ? 'devices' : 'group', key, name, children: listBelow(`${key}.`) };
+    return {
+      kind: key === FENCE_DEVICES_KEY ? 'devices' : 'group',
+      key,
+      name,
+      children: listBelow(`${key}.`),
+    };
   });
 }
 
 export const KEY_TREE = listBelow('', FIRST);
 
 export function describeForm(rule: KeyRule): string {
-  if (rule.mapOf !== undefined) return `for each ${rule.mapOf.toLowerCase()}: ${describeValues(rule)}`;
-  return rule.type === 'list' ? `a list; each item is ${describeValues(rule)}` : describeValues(rule);
+  if (rule.mapOf !== undefined) return `for each ${rule.mapOf.toLowerCase()}: ${describeValidValues(rule)}`;
+  return rule.type === 'list'
+    ? `a list; each item is ${describeValidValues(rule)}`
+    : describeValidValues(rule);
 }
 
 export function describeDefault(rule: KeyRule): string {

@@ -1,16 +1,16 @@
 // The tags in which ganeti-ha keeps its own records.
 
-import { movedTag, rollingTag, stoppedTag } from '../../../src/maintenance/rules/tags.ts';
+import { formatMovedTag, formatRollingTag, formatStoppedTag } from '../../../src/maintenance/rules/tags.ts';
 import { AUTOREPAIR_PREFIX } from '../../../src/repair/tags.ts';
-import { WAS_CAPABLE_TAG } from '../../../src/setup/rules/remote.ts';
-import { KEEP_VOLUMES, replacedTag } from '../../../src/state/departure-tags.ts';
+import { WAS_MASTER_CAPABLE_TAG } from '../../../src/setup/rules/remote.ts';
+import { formatReplacedCopyTag, KEEP_VOLUMES_TAG } from '../../../src/state/departure-tags.ts';
 import { formatFinalTag } from '../../../src/state/incident-tags.ts';
 import {
-  maintenanceTag,
-  rehearsalTag,
-  shutdownTag,
-  wasDrainedTag,
-  wasStandbyTag,
+  MAINTENANCE_TAG,
+  REHEARSAL_TAG,
+  SHUTDOWN_TAG,
+  WAS_DRAINED_TAG,
+  WAS_STANDBY_TAG,
 } from '../../../src/state/maintenance-tags.ts';
 import type { Tag, TagGroup } from './tag.ts';
 
@@ -62,13 +62,13 @@ export const RECORDS: TagGroup = {
       'The instance left this node because of a failure, so [`--bring-back`](../how-to/recover.md) returns it there. Remove the tag if the instance should stay where it is.',
     ),
     ours(
-      replacedTag('NODE'),
+      formatReplacedCopyTag('NODE'),
       INSTANCE,
       REPAIR,
       'The DRBD copy on this node was replaced, so `--remove-old-volumes` may remove its volumes.',
     ),
     ours(
-      KEEP_VOLUMES,
+      KEEP_VOLUMES_TAG,
       INSTANCE,
       REPAIR,
       'A repair discarded data, and the old volumes may hold the only copy of it. Remove the tag when you no longer need them.',
@@ -109,33 +109,33 @@ export const RECORDS: TagGroup = {
       `${DAEMON}, \`gnt-ha incidents cancel\``,
       'The fault is ignored as long as the node reports it.',
     ),
-    ours(maintenanceTag, NODE, MAINTENANCE, 'The node is in [maintenance](../how-to/maintenance.md).'),
+    ours(MAINTENANCE_TAG, NODE, MAINTENANCE, 'The node is in [maintenance](../how-to/maintenance.md).'),
     ours(
-      shutdownTag,
+      SHUTDOWN_TAG,
       NODE,
       DAEMON,
       'The maintenance began with a [plain reboot](../how-to/maintenance.md), and ends by itself.',
     ),
     ours(
-      wasDrainedTag,
+      WAS_DRAINED_TAG,
       NODE,
       MAINTENANCE,
       'The node was drained before its maintenance, and stays drained after it.',
     ),
     ours(
-      wasStandbyTag,
+      WAS_STANDBY_TAG,
       NODE,
       MAINTENANCE,
       'The node was in standby before its maintenance, and stays in standby after it.',
     ),
     ours(
-      movedTag('INSTANCE'),
+      formatMovedTag('INSTANCE'),
       NODE,
       MAINTENANCE,
       'This instance was moved or stopped for maintenance on this node.',
     ),
     ours(
-      stoppedTag('INSTANCE'),
+      formatStoppedTag('INSTANCE'),
       NODE,
       MAINTENANCE,
       'This instance was stopped for maintenance on this node.',
@@ -153,13 +153,13 @@ export const RECORDS: TagGroup = {
       'The instance was moved to this node during maintenance.',
     ),
     ours(
-      rollingTag('rolling', 'ID'),
+      formatRollingTag('rolling', 'ID'),
       NODE,
       MAINTENANCE,
       'The `--rolling` run with this ID has reached this node.',
     ),
     ours(
-      rollingTag('boot', 'ID'),
+      formatRollingTag('boot', 'ID'),
       NODE,
       MAINTENANCE,
       'The command given to `--rolling` has started on this node. The boot ID shows whether the node has rebooted since.',
@@ -171,13 +171,13 @@ export const RECORDS: TagGroup = {
       'The `--rolling` run with this ID has finished this node.',
     ),
     ours(
-      rehearsalTag,
+      REHEARSAL_TAG,
       NODE,
       '`gnt-ha rehearse`',
       'The node is fenced for a [rehearsal](../how-to/fencing.md), so its mirrors are not replaced.',
     ),
     ours(
-      WAS_CAPABLE_TAG,
+      WAS_MASTER_CAPABLE_TAG,
       NODE,
       '`gnt-ha setup`',
       'This [remote node](../how-to/add-remove-nodes.md) was `master_capable` before, and `gnt-ha setup --undo` restores that.',

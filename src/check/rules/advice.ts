@@ -8,7 +8,7 @@ export const RUN_SETUP = advise('Run', 'gnt-ha setup', THE_MASTER);
 export const SEE_PACEMAKER = advise('See', 'systemctl status pacemaker');
 export const SEE_COROSYNC = advise('See', 'systemctl status corosync');
 export const SEE_LUXID = advise('See', 'gnt-cluster master-ping');
-export const CORRECT_DEVICE = advise(
+export const FIX_FENCE_DEVICE = advise(
   'Correct the fence device in the configuration file, and run',
   'gnt-ha setup',
 );
@@ -18,7 +18,7 @@ export const CORRECT_DEVICE = advise(
  *
  * @param change How to correct the setting by hand.
  */
-export function adviseSetting(change: string): Remedy {
+export function advisePacemakerSetting(change: string): Remedy {
   return [
     ...RUN_SETUP,
     ...advise(`If you configure Pacemaker by hand, ${change} (see ${DOCS_DIR}/how-to/pcs-crmsh.md)`),
@@ -26,7 +26,7 @@ export function adviseSetting(change: string): Remedy {
 }
 
 /** Returns the remedy for nodes that have not answered: the first specific one, or else to start noded. */
-export function adviseSilent(answers: Iterable<Answer<unknown>>): Remedy {
+export function adviseOnUnresponsiveNodes(answers: Iterable<Answer<unknown>>): Remedy {
   for (const answer of answers) {
     if (answer.kind === 'unknown' && answer.remedy !== undefined) return answer.remedy;
   }

@@ -1,19 +1,19 @@
 // All checks of `gnt-ha check` in one table, and the overall status of their results.
 
-import type { AtRisk, CheckVerdict, Protection } from '../../health/rules/instances.ts';
+import type { CheckVerdict, Protection, ProtectionRisk } from '../../health/rules/instances.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { is } from '../../problems/reasons.ts';
+import { matchReason } from '../../problems/reasons.ts';
 import { formatRemedy } from '../../problems/remedy.ts';
-import { type CheckFacts, type FactsOnMaster, listMembers } from './facts.ts';
-import { FAILOVER_QUESTIONS } from './failover.ts';
-import { FENCING_QUESTIONS } from './fencing.ts';
-import { type CheckStatus, type Finding, PROBLEMS } from './finding.ts';
-import { GANETI_QUESTIONS } from './ganeti.ts';
-import { PACEMAKER_QUESTIONS } from './pacemaker.ts';
+import { type CheckFunction, hasCode, NO_PACEMAKER_CAUSE } from './check-function.ts';
+import { type CheckFacts, type CheckFactsOnMaster, listOnlineMembers } from './facts.ts';
+import { FAILOVER_CHECKS } from './failover.ts';
+import { FENCING_CHECKS } from './fencing.ts';
+import { type CheckStatus, type Finding, PROBLEM_STATUSES } from './finding.ts';
+import { GANETI_CHECKS } from './ganeti.ts';
+import { PACEMAKER_CHECKS } from './pacemaker.ts';
 import { predictFailure, predictRecovery } from './prediction.ts';
-import { hasCode, NO_PACEMAKER, type Question } from './question.ts';
 
 interface CheckResult extends Finding {
   /** The stable name of the check, which monitoring and the documentation refer to. */
@@ -29,23 +29,23 @@ export interface CheckReport {
 
 /** All checks, grouped by subject. */
 export const CHECK_AREAS = {
-  Fencing: FENCING_QUESTIONS,
-  Failover: FAILOVER_QUESTIONS,
-  Pacemaker: PACEMAKER_QUESTIONS,
-  Ganeti: GANETI_QUESTIONS,
+  Fencing: FENCING_CHECKS,
+  Failover: FAILOVER_CHECKS,
+  Pacemaker: PACEMAKER_CHECKS,
+  Ganeti: GANETI_CHECKS,
 } as const;
 
 /** All checks, by id. */
-export const CHECK_QUESTIONS: Readonly<Record<string, Question>> = Object.fromEntries(
+export const ALL_CHECKS: Readonly<Record<string, CheckFunction>> = Object.fromEntries(
   Object.values(CHECK_AREAS).flatMap((questions) => Object.entries(questions)),
 );
 
 /** Evaluates every check. The overall status is the worst result, ranked as Nagios plugins rank them. */
-export function answerQuestions(facts: CheckFacts): CheckReport {
+export function evaluateChecks(facts: CheckFacts): CheckReport {
   const results: CheckResult[] = [];
   const onlyOnMaster: string[] = [];
 
-  for (const [id, assess] of Object.entries(CHECK_QUESTIONS)) {
+  for (const [id, assess] of Object.entries(ALL_CHECKS)) {
     const finding = assess(facts);
     if (finding === undefined) {
       onlyOnMaster.push(id);
@@ -54,12 +54,12 @@ export function answerQuestions(facts: CheckFacts): CheckReport {
     }
   }
 
-  const worst = PROBLEMS.find((problem) => results.some(({ status }) => status === problem));
+  const worst = PROBLEM_STATUSES.find((problem) => results.some(({ status }) => status === problem));
   return { status: worst ?? (onlyOnMaster.length === 0 ? 'ok' : 'unknown'), results, onlyOnMaster };
 }
 
 /** A check result that stands for all results with the same cause. */
-export interface Cause extends CheckResult {
+export interface CheckResultGroup extends CheckResult {
   /** The ids of all checks that have this cause. */
   readonly ids: readonly string[];
 }
@@ -70,11 +70,11 @@ export interface Cause extends CheckResult {
  * Unknown results share a cause if they have the same remedy. If Pacemaker does not answer, that is the cause
  * of every unknown result about Pacemaker and Corosync.
  */
-export function listCauses({ results }: CheckReport): readonly Cause[] {
+export function groupResultsByCause({ results }: CheckReport): readonly CheckResultGroup[] {
   const isOfPacemaker = ({ id, status }: CheckResult): boolean =>
-    status === 'unknown' && !(id in GANETI_QUESTIONS);
-  const down = results.find((result) => isOfPacemaker(result) && result.cause === NO_PACEMAKER);
-  const problems = PROBLEMS.flatMap((status) => results.filter((result) => result.status === status));
+    status === 'unknown' && !(id in GANETI_CHECKS);
+  const down = results.find((result) => isOfPacemaker(result) && result.cause === NO_PACEMAKER_CAUSE);
+  const problems = PROBLEM_STATUSES.flatMap((status) => results.filter((result) => result.status === status));
   const toKey = (result: CheckResult): string => {
     const { status, text, remedy, cause } = down !== undefined && isOfPacemaker(result) ? down : result;
     return status === 'unknown' && remedy.length > 0
@@ -87,7 +87,7 @@ export function listCauses({ results }: CheckReport): readonly Cause[] {
     problems.find(({ status }) => status === 'critical') ?? problems.find(({ id }) => id === 'failover');
   const groups = Map.groupBy(problems, (result) => toKey((result.isConsequence && root) || result));
 
-  const causes: Cause[] = [];
+  const causes: CheckResultGroup[] = [];
   for (const group of groups.values()) {
     const first =
       group.find((result) => result === down) ?? group.find((result) => !result.isConsequence) ?? group[0];
@@ -130,8 +130,8 @@ function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['prob
 
 /** Lists the health problems that may serve as the explanation of a failed check. */
 function listExplanations(
-  { problems }: FactsOnMaster,
-  risks: readonly (AtRisk | undefined)[],
+  { problems }: CheckFactsOnMaster,
+  risks: readonly (ProtectionRisk | undefined)[],
 ): readonly Problem[] {
   return problems.filter(({ code }) => {
     // The check has tried the lock itself. The daemon reports it only after a minute.
@@ -147,11 +147,11 @@ function listExplanations(
  * Selects the failed checks to report as health problems, leaving out what other problems already explain.
  */
 function selectUnreported(
-  facts: FactsOnMaster,
-  failed: readonly Cause[],
-  risks: readonly (AtRisk | undefined)[],
-): readonly Cause[] {
-  const isLastMember = listMembers(facts.snapshot).length < 2;
+  facts: CheckFactsOnMaster,
+  failed: readonly CheckResultGroup[],
+  risks: readonly (ProtectionRisk | undefined)[],
+): readonly CheckResultGroup[] {
+  const isLastMember = listOnlineMembers(facts.snapshot).length < 2;
   const independent = failed.filter(({ id, isDistrust }) => {
     const codes = INDEPENDENT[id];
     if (isDistrust || codes === undefined) return false;
@@ -165,13 +165,13 @@ function selectUnreported(
 
   const isExplained =
     failed.some(({ isDistrust }) => isDistrust) ||
-    listExplanations(facts, risks).some(is('fails-check', 'stops-repairs'));
+    listExplanations(facts, risks).some(matchReason('fails-check', 'stops-repairs'));
   return isExplained ? [] : failed.slice(0, 1);
 }
 
 /** Returns the protection of an instance for which the prediction has found no risk. */
 function findBestProtection(
-  { snapshot }: FactsOnMaster,
+  { snapshot }: CheckFactsOnMaster,
   report: CheckReport,
   hasPredictedRisk: boolean,
 ): Protection {
@@ -186,10 +186,10 @@ function findBestProtection(
  * Condenses a check into the verdict for the health assessment: its problems, and each instance's protection.
  */
 export function toVerdict(
-  facts: FactsOnMaster,
+  facts: CheckFactsOnMaster,
   report: CheckReport,
 ): Omit<CheckVerdict, 'basis' | 'askedMs'> {
-  const failed = listCauses(report).filter(({ status }) => status === 'critical');
+  const failed = groupResultsByCause(report).filter(({ status }) => status === 'critical');
   const due = report.results.filter(({ isDue }) => isDue);
 
   const risks = facts.schedules.map((failure) => predictFailure(facts, failure).risk);

@@ -1,16 +1,16 @@
 // Checks whether a failover would have to wait for a name server.
 
 import { HOSTS_FILE, NSSWITCH_FILE } from '../../cluster/rules/hosts-file.ts';
-import { listSome } from '../../env/format.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import type { Lookups } from '../lookups.ts';
-import type { FactsOnMaster } from './facts.ts';
-import { type Finding, needsSetup, ok, unknown, warningUnlessAccepted } from './finding.ts';
-import { nameNodes, splitAnswers } from './question.ts';
+import type { DnsReport } from '../lookups.ts';
+import { formatNodeNames, splitAnswers } from './check-function.ts';
+import type { CheckFactsOnMaster } from './facts.ts';
+import { type Finding, ok, unknown, warningUnlessAccepted, warnSetupNeeded } from './finding.ts';
 
 /** One way in which a node can depend on DNS. */
 interface DnsDependency {
-  readonly listNames: (lookups: Lookups) => readonly string[];
+  readonly listNames: (lookups: DnsReport) => readonly string[];
   readonly remedy: Remedy;
 }
 
@@ -32,14 +32,15 @@ const DEPENDENCIES: readonly DnsDependency[] = [
 /**
  * Checks that no node needs DNS for a failover, because the name server is often a guest of the dead node.
  */
-export function assessLookups(facts: FactsOnMaster): Finding {
+export function assessDnsDependencies(facts: CheckFactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(facts.master.readiness);
   const answers = known
     .map(({ node, lookups }) => lookups && { node, ...lookups })
     .filter((answer) => answer !== undefined);
 
   const wrong = answers.flatMap(({ node, outdated = [] }) => outdated.map((name) => `${name} on ${node}`));
-  if (wrong.length > 0) return needsSetup(`${HOSTS_FILE} has an outdated address for ${listSome(wrong)}`);
+  if (wrong.length > 0)
+    return warnSetupNeeded(`${HOSTS_FILE} has an outdated address for ${formatTruncatedList(wrong)}`);
 
   const texts: string[] = [];
   const remedies: Remedy[] = [];
@@ -47,8 +48,8 @@ export function assessLookups(facts: FactsOnMaster): Finding {
     const affected = answers.filter((lookups) => listNames(lookups).length > 0);
     if (affected.length === 0) continue;
 
-    const names = listSome([...new Set(affected.flatMap(listNames))]);
-    texts.push(`for ${names} on ${nameNodes(affected)}`);
+    const names = formatTruncatedList([...new Set(affected.flatMap(listNames))]);
+    texts.push(`for ${names} on ${formatNodeNames(affected)}`);
     remedies.push(remedy);
   }
   if (texts.length > 0) {
@@ -56,7 +57,7 @@ export function assessLookups(facts: FactsOnMaster): Finding {
     return warningUnlessAccepted(facts, 'dns', text, remedies.flat());
   }
 
-  const unread = nameNodes(known.filter(({ lookups }) => lookups === undefined));
+  const unread = formatNodeNames(known.filter(({ lookups }) => lookups === undefined));
   if (unread !== '') {
     return unknown(`ssconf cannot be read on ${unread}`, advise('Run', 'gnt-cluster redist-conf'));
   }

@@ -1,15 +1,15 @@
 // Checks whether a failover could lose a write, from the settings of the running DRBD devices on each node.
 
-import { NO_HELPER } from '../../drbd/helper.ts';
-import { listSome } from '../../env/format.ts';
-import { DRBD_HELPER } from '../../env/paths.ts';
+import { NO_OP_HELPER_PATH } from '../../drbd/helper.ts';
+import { formatTruncatedList } from '../../env/format.ts';
+import { DRBD_HELPER_PATH } from '../../env/paths.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { advise } from '../../problems/remedy.ts';
-import type { Readiness } from '../node-hook.ts';
+import type { ReadinessReport } from '../node-hook.ts';
 import { RUN_SETUP, SEE_PACEMAKER } from './advice.ts';
-import type { FactsOnMaster } from './facts.ts';
-import { critical, type Finding, findWorst, ok, unknown, warning } from './finding.ts';
-import { GANETI_UNREADABLE, splitAnswers } from './question.ts';
+import { GANETI_UNREADABLE, splitAnswers } from './check-function.ts';
+import type { CheckFactsOnMaster } from './facts.ts';
+import { critical, type Finding, mergeWorstFindings, ok, unknown, warning } from './finding.ts';
 
 /**
  * The split-brain policies that never overwrite a changed copy (Linux, drbd_receiver.c, drbd_asb_recover_1p).
@@ -23,7 +23,7 @@ const SAFE_POLICIES = ['discard-zero-changes', 'consensus', 'disconnect'];
 const RESTART = advise('Then restart each DRBD instance', 'gnt-instance reboot --type=full INSTANCE');
 
 /** Checks the fence-peer handler, the protocol and the split-brain policies of DRBD on all nodes. */
-export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
+export function assessDrbd({ master, snapshot }: CheckFactsOnMaster): Finding {
   const { drbd, drbdRecords, readiness } = master;
   if (drbd === undefined) return GANETI_UNREADABLE;
   if (!drbd.isEnabled) return ok('DRBD is not used');
@@ -48,14 +48,14 @@ export function assessDrbd({ master, snapshot }: FactsOnMaster): Finding {
   const good = isObserving
     ? 'DRBD has no fence-peer handler while ganeti-ha only observes, so a person decides about each failover'
     : `no DRBD device writes alone before the cluster has recorded it${exception}`;
-  return findWorst([...ofNodes, ofNewDevices, unresponsive]) ?? ok(good);
+  return mergeWorstFindings([...ofNodes, ofNewDevices, unresponsive]) ?? ok(good);
 }
 
 /**
  * A node's DRBD report. `isGuarded` is whether the CIB says that the node never writes alone without a
  * record.
  */
-type DrbdReadiness = NonNullable<Readiness['drbd']> & { readonly isGuarded: boolean };
+type DrbdReadiness = NonNullable<ReadinessReport['drbd']> & { readonly isGuarded: boolean };
 
 function assessNode(node: string, report: DrbdReadiness, isObserving: boolean): readonly Finding[] {
   const risky = listDevices(report, ({ splitBrainPolicies }) =>
@@ -85,7 +85,7 @@ function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean
   const fencing = listDevices(report, ({ hasPolicy }) => hasPolicy);
   const lacking = listDevices(report, ({ hasPolicy }) => !hasPolicy);
 
-  if (helper === NO_HELPER && fencing !== '') {
+  if (helper === NO_OP_HELPER_PATH && fencing !== '') {
     return critical(
       `${fencing} on ${node} would stay suspended after a broken mirror: DRBD calls ${helper}`,
       RUN_SETUP,
@@ -94,7 +94,7 @@ function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean
   if (isObserving || helper === undefined) return undefined;
 
   const effect = 'so a failover after a broken mirror needs manual confirmation';
-  if (helper !== DRBD_HELPER) {
+  if (helper !== DRBD_HELPER_PATH) {
     return warning(`DRBD on ${node} does not call the handler of ganeti-ha, ${effect}`, RUN_SETUP);
   }
   if (lacking !== '') return warning(`${lacking} on ${node} has no fencing policy, ${effect}`, RUN_SETUP);
@@ -110,5 +110,5 @@ function listDevices(
   { devices }: DrbdReadiness,
   isListed: (device: DrbdReadiness['devices'][number]) => boolean,
 ): string {
-  return listSome(devices.filter(isListed).map(({ minor }) => `drbd${minor}`));
+  return formatTruncatedList(devices.filter(isListed).map(({ minor }) => `drbd${minor}`));
 }

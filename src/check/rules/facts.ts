@@ -6,19 +6,19 @@ import type { Result } from '../../env/attempt.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import type { QueueProgress } from '../../ganeti/job-queue.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
-import type { Equipment, Needs } from '../../ganeti/needs.ts';
 import type { VerifyReport } from '../../ganeti/noded.ts';
 import type { JobFilter } from '../../ganeti/queries.ts';
+import type { NodeRequirements, RequirementsReport } from '../../ganeti/requirements.ts';
 import type { ClusterStatus } from '../../health/observe.ts';
 import type { CorosyncConfAnswer, CorosyncNode } from '../../pacemaker/corosync-conf.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import type { DetectionAnswer } from '../../pacemaker/detection.ts';
+import type { DetectionAnswer } from '../../pacemaker/failure-detection.ts';
 import type { FencingAnswer } from '../../pacemaker/fencing.ts';
-import type { ScheduleAnswer } from '../../pacemaker/scheduler.ts';
+import type { SchedulerPredictionAnswer } from '../../pacemaker/scheduler.ts';
 import type { Problem } from '../../problems/problem.ts';
 import type { Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
-import type { Readiness } from '../node-hook.ts';
+import type { ReadinessReport } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 
 /** Everything that `gnt-ha check` has collected to decide whether the next failure would be handled. */
@@ -36,20 +36,20 @@ export interface CheckFacts
   /** The simulated node failures, each with the reaction of Pacemaker's scheduler. */
   readonly schedules: readonly SimulatedFailure[];
   /** What Pacemaker would do on an isolated member without quorum. */
-  readonly isolated: ScheduleAnswer;
+  readonly isolated: SchedulerPredictionAnswer;
   readonly certificates: readonly { readonly file: string; readonly endsMs: number | undefined }[];
   /** The facts that only the master can collect, or undefined on any other node. */
-  readonly master: MasterFacts | undefined;
+  readonly master: MasterOnlyFacts | undefined;
 }
 
-export interface FactsOnMaster extends CheckFacts {
-  readonly master: MasterFacts;
+export interface CheckFactsOnMaster extends CheckFacts {
+  readonly master: MasterOnlyFacts;
 }
 
 export interface SimulatedFailure {
   /** Ganeti's names of the nodes that fail at the same time. */
   readonly failed: readonly string[];
-  readonly schedule: ScheduleAnswer;
+  readonly schedule: SchedulerPredictionAnswer;
 }
 
 /**
@@ -62,12 +62,12 @@ export type Answer<T> = Result<
 >;
 
 /** Converts a failed query into an unknown answer. */
-export function toUnknown({ message }: { readonly message: string }): Answer<never> {
+export function toUnknownAnswer({ message }: { readonly message: string }): Answer<never> {
   return { kind: 'unknown', message };
 }
 
 /** A Ganeti job filter that matches, or may match, the jobs of a recovery. */
-export interface FoundFilter extends JobFilter {
+export interface MatchingJobFilter extends JobFilter {
   /** Whether the filter is sure to match. It is not if it has a predicate that only luxid can evaluate. */
   readonly isCertain: boolean;
 }
@@ -76,25 +76,25 @@ export interface FoundFilter extends JobFilter {
 export type NodedReport = VerifyReport & { readonly programSize: number | 'missing' };
 
 /** The facts for `gnt-ha check` that only the master can collect. */
-export interface MasterFacts {
+export interface MasterOnlyFacts {
   /** The noded report of each node that is online in Ganeti, by Ganeti name. */
   readonly nodes: ReadonlyMap<string, Answer<NodedReport>>;
   /** The answer of the check hook on each online node, by Ganeti name. */
-  readonly readiness: ReadonlyMap<string, Answer<Readiness & Equipment>>;
+  readonly readiness: ReadonlyMap<string, Answer<ReadinessReport & RequirementsReport>>;
   /** The IP addresses at which each fence device reaches its BMC, by device id. */
   readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
   /**
    * What the master role and the instances need on a node, or undefined if Ganeti's configuration is
    * unreadable.
    */
-  readonly needs: Needs | undefined;
+  readonly needs: NodeRequirements | undefined;
   readonly repairs: Answer<RepairFacts>;
   readonly maxRunningJobs: Answer<number>;
   /** The outcome of the test job. The maintenance daemon runs none, so that it does not fill the job list. */
   readonly trialJob: Answer<JobOutcome | undefined> | undefined;
   readonly queue: Answer<QueueProgress>;
   /** A job filter that may hold back the jobs after a failure. */
-  readonly filter: Answer<FoundFilter | undefined>;
+  readonly filter: Answer<MatchingJobFilter | undefined>;
   /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
   readonly drbd: DrbdParameters | undefined;
   /** The DRBD records in the CIB, or undefined if Pacemaker does not answer. */
@@ -102,7 +102,7 @@ export interface MasterFacts {
 }
 
 /** The links through which Pacemaker runs the agents of the master role. */
-export const MASTER_AGENTS = ['ganeti-master', 'ganeti-master-promotable'].map(
+export const MASTER_AGENT_PATHS = ['ganeti-master', 'ganeti-master-promotable'].map(
   (name) => `/usr/lib/ocf/resource.d/ganeti/${name}`,
 );
 
@@ -113,12 +113,12 @@ export function listPacemakerNodes({ cluster }: Pick<NodesSnapshot, 'cluster'>):
 }
 
 /** Lists the Pacemaker names of the full members that are online, which are the only nodes that can fence. */
-export function listMembers(snapshot: Pick<NodesSnapshot, 'cluster'>): readonly string[] {
+export function listOnlineMembers(snapshot: Pick<NodesSnapshot, 'cluster'>): readonly string[] {
   return listPacemakerNodes(snapshot)
     .filter(({ type, online }) => type === 'member' && online)
     .map(({ name }) => name);
 }
 
-export function isOnMaster(facts: CheckFacts): facts is FactsOnMaster {
+export function isOnMaster(facts: CheckFacts): facts is CheckFactsOnMaster {
   return facts.master !== undefined;
 }

@@ -1,60 +1,60 @@
 // The checks of `gnt-ha check` that predict the recovery from each node's failure.
 
-import { successorsOf } from '../../cluster/rules/successors.ts';
-import { formatCount, listSome } from '../../env/format.ts';
+import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
+import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import { isAtRisk } from '../../health/rules/instances.ts';
-import { isAbsent } from '../../instances/rules/health.ts';
+import { isGuestAbsent } from '../../instances/rules/health.ts';
 import { Reason } from '../../problems/codes.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
-import { lacksTag, readPolicy } from '../../repair/rules/policy.ts';
+import { lacksFailoverPolicy, readPolicy } from '../../repair/rules/policy.ts';
 import {
+  createAcceptedRiskFilter,
   type InstancePrediction,
-  isRiskAccepted,
-  isUncertain,
+  isUncertainRisk,
   type Risk,
 } from '../../repair/rules/prediction.ts';
-import { CLUSTER, UNPROTECTED } from '../../repair/tags.ts';
+import { CLUSTER_POLICY_SOURCE, UNPROTECTED_TAG } from '../../repair/tags.ts';
 import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
-import type { CheckFacts, FactsOnMaster } from './facts.ts';
-import { critical, type Finding, findWorst, ok, unknown, warning } from './finding.ts';
 import {
-  assessCandidate,
-  type Prediction,
+  type CheckFunction,
+  checkOnMasterOnly,
+  GANETI_UNREADABLE,
+  hasCode,
+  reportHealthProblems,
+  reportPacemakerUnavailable,
+  splitAnswers,
+} from './check-function.ts';
+import type { CheckFacts, CheckFactsOnMaster } from './facts.ts';
+import { critical, type Finding, mergeWorstFindings, ok, unknown, warning } from './finding.ts';
+import {
+  assessMasterCandidate,
+  type FailurePrediction,
   predictFailure,
   predictRecovery,
   predictRepairs,
 } from './prediction.ts';
-import {
-  GANETI_UNREADABLE,
-  hasCode,
-  noPacemaker,
-  onMaster,
-  type Question,
-  selectProblems,
-  splitAnswers,
-} from './question.ts';
 
 /** The checks of what Pacemaker, the agents and the repair planner would do after a failure. */
-export const FAILOVER_QUESTIONS: Readonly<Record<string, Question>> = {
+export const FAILOVER_CHECKS: Readonly<Record<string, CheckFunction>> = {
   failover: withPredictions(assessFailover),
   offline: withPredictions(assessOffline),
   isolation: assessIsolation,
-  successor: onMaster(assessSuccessors),
-  instances: onMaster(assessInstances),
-  maintenance: onMaster(assessMaintenance),
-  simulations: onMaster(assessSimulations),
+  successor: checkOnMasterOnly(assessSuccessors),
+  instances: checkOnMasterOnly(assessInstances),
+  maintenance: checkOnMasterOnly(assessMaintenance),
+  simulations: checkOnMasterOnly(assessSimulations),
 };
 
-function withPredictions(assess: (predictions: readonly Prediction[]) => Finding): Question {
-  return onMaster((facts) => {
-    if (facts.snapshot.cluster.answer.kind === 'unavailable') return noPacemaker(facts);
+function withPredictions(assess: (predictions: readonly FailurePrediction[]) => Finding): CheckFunction {
+  return checkOnMasterOnly((facts) => {
+    if (facts.snapshot.cluster.answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
     return assess(facts.schedules.map((failure) => predictFailure(facts, failure)));
   });
 }
 
-function assessFailover(predictions: readonly Prediction[]): Finding {
-  const worst = findWorst(predictions.map(({ problem }) => problem));
+function assessFailover(predictions: readonly FailurePrediction[]): Finding {
+  const worst = mergeWorstFindings(predictions.map(({ problem }) => problem));
   if (worst !== undefined) return worst;
 
   const usesFencing = predictions.some(({ nodes }) => nodes.some(({ fencedBy }) => fencedBy.length > 0));
@@ -63,7 +63,7 @@ function assessFailover(predictions: readonly Prediction[]): Finding {
     : ok('the cluster would still have a master after a failure; fencing would not be used');
 }
 
-function assessOffline(predictions: readonly Prediction[]): Finding {
+function assessOffline(predictions: readonly FailurePrediction[]): Finding {
   const nodes = predictions.flatMap((prediction) => prediction.nodes);
   const remedy = advise('See the offline limit and the pauses in', 'gnt-ha status');
   const findings = nodes.map(({ node, blocked }) =>
@@ -71,7 +71,7 @@ function assessOffline(predictions: readonly Prediction[]): Finding {
       ? undefined
       : { ...critical(blocked, remedy), cause: { key: 'blocked', subject: node } },
   );
-  const worst = findWorst(findings);
+  const worst = mergeWorstFindings(findings);
   if (worst !== undefined) return worst;
 
   return predictions.some(({ problem }) => problem?.status === 'unknown')
@@ -94,22 +94,23 @@ function assessIsolation({ isolated }: CheckFacts): Finding {
  * Checks every possible successor of the master. `failover` covers only Pacemaker's current choice, which can
  * change.
  */
-function assessSuccessors(facts: FactsOnMaster): Finding {
+function assessSuccessors(facts: CheckFactsOnMaster): Finding {
   const { snapshot, placement } = facts;
   const { ssconf, cluster } = snapshot;
-  if (cluster.answer.kind === 'unavailable' || placement === undefined) return noPacemaker(facts);
+  if (cluster.answer.kind === 'unavailable' || placement === undefined)
+    return reportPacemakerUnavailable(facts);
 
-  const able = successorsOf(ssconf, cluster, placement)?.able ?? [];
-  const candidates = able.map((node) => assessCandidate(facts, node));
-  const worst = findWorst(candidates);
+  const able = findMasterSuccessors(ssconf, cluster, placement)?.able ?? [];
+  const candidates = able.map((node) => assessMasterCandidate(facts, node));
+  const worst = mergeWorstFindings(candidates);
   const isOneFit = candidates.includes(undefined);
   const remote = cluster.states
     .filter(({ node, pacemaker }) => pacemaker?.type === 'remote' && ssconf.masterCandidates.includes(node))
     .map(({ pacemaker }) => pacemaker?.name);
 
   return (
-    findWorst([
-      assessCandidate(facts, ssconf.masterNode),
+    mergeWorstFindings([
+      assessMasterCandidate(facts, ssconf.masterNode),
       able.length === 0 &&
         critical('no other node could take the master role', advise('For the cause, run', 'gnt-ha status')),
       worst?.status === 'critical' && isOneFit ? { ...worst, status: 'warning' } : worst,
@@ -128,7 +129,7 @@ const ALLOW_FAILOVER = 'gnt-ha setup --autorepair failover';
 export const RISK_REMEDIES: Readonly<Record<Risk, Remedy>> = {
   'local-disks': advise(
     'Use DRBD or shared storage. To accept the risk',
-    `gnt-instance add-tags INSTANCE ${UNPROTECTED}`,
+    `gnt-instance add-tags INSTANCE ${UNPROTECTED_TAG}`,
   ),
   'undeclared-storage': [
     ...advise('If all nodes reach the same volumes', 'gnt-ha setup --set repairs.storage+=PROVIDER:shared'),
@@ -150,17 +151,17 @@ export const RISK_REMEDIES: Readonly<Record<Risk, Remedy>> = {
   unknown: advise('Check that all nodes answer', 'gnt-node list'),
 };
 
-function assessInstances(facts: FactsOnMaster): Finding {
+function assessInstances(facts: CheckFactsOnMaster): Finding {
   const { repairs } = facts.master;
   if (repairs.kind === 'unknown') return unknown(repairs.message, advise('See', 'gnt-ha status --all'));
-  if (facts.snapshot.cluster.answer.kind === 'unavailable') return noPacemaker(facts);
+  if (facts.snapshot.cluster.answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
 
   const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, nodes));
   if (lists.includes(undefined)) return GANETI_UNREADABLE;
 
   const all = lists.filter((list) => list !== undefined).flat();
   const down = all.filter((prediction) => prediction.kind === 'stays-down');
-  const isAccepted = isRiskAccepted(repairs.value);
+  const isAccepted = createAcceptedRiskFilter(repairs.value);
   const unaccepted = down.filter((prediction) => !isAccepted(prediction));
   const problem = describeUnprotected(unaccepted) ?? findExposed(facts) ?? findStranded(repairs.value, all);
   if (problem !== undefined) return problem;
@@ -170,21 +171,23 @@ function assessInstances(facts: FactsOnMaster): Finding {
     return ok(`${formatCount(all.length - down.length, 'instance')} would start on another node${accepted}`);
   }
 
-  const isUntagged = lacksTag(readPolicy(repairs.value.clusterTags, CLUSTER, repairs.value.nowMs));
+  const isUntagged = lacksFailoverPolicy(
+    readPolicy(repairs.value.clusterTags, CLUSTER_POLICY_SOURCE, repairs.value.nowMs),
+  );
   return isUntagged
     ? ok(`no instance runs. A new one would not start on another node without: ${ALLOW_FAILOVER}`)
     : ok('no instance runs');
 }
 
 /** Reports the instances that are at risk because a step before their repair would fail. */
-function findExposed(facts: FactsOnMaster): Finding | undefined {
+function findExposed(facts: CheckFactsOnMaster): Finding | undefined {
   const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
   const exposed = recoveries.filter(({ protection }) => isAtRisk(protection));
   const [first] = exposed;
   if (first === undefined) return undefined;
 
   const toFinding = exposed.every(({ protection }) => protection === 'unknown') ? unknown : warning;
-  const names = listSome(exposed.map(({ instance }) => instance));
+  const names = formatTruncatedList(exposed.map(({ instance }) => instance));
   const text = `instances that may stay down: ${names} (${first.because})`;
   return { ...toFinding(text, advise('See', 'gnt-ha check --fail NODE')), isConsequence: true };
 }
@@ -193,12 +196,12 @@ function findExposed(facts: FactsOnMaster): Finding | undefined {
 function findStranded({ instances }: RepairFacts, all: readonly InstancePrediction[]): Finding | undefined {
   const predicted = new Set(all.map(({ instance }) => instance));
   const absent = instances
-    .filter(({ adminState, observed }) => adminState === 'up' && isAbsent(observed.state))
+    .filter(({ adminState, observed }) => adminState === 'up' && isGuestAbsent(observed.state))
     .map(({ name }) => name)
     .filter((name) => !predicted.has(name));
   if (absent.length === 0) return undefined;
 
-  const text = `instances that should run, but were not seen running: ${listSome(absent)}`;
+  const text = `instances that should run, but were not seen running: ${formatTruncatedList(absent)}`;
   return { ...warning(text, advise('Run', 'gnt-ha why INSTANCE')), isConsequence: true };
 }
 
@@ -206,15 +209,15 @@ function describeUnprotected(
   down: readonly Extract<InstancePrediction, { kind: 'stays-down' }>[],
 ): Finding | undefined {
   const known = down.filter(({ risk }) => risk !== 'unknown');
-  const verb = known.some(({ risk }) => !isUncertain(risk)) ? 'would' : 'may';
+  const verb = known.some(({ risk }) => !isUncertainRisk(risk)) ? 'would' : 'may';
   const first = known[0] ?? down[0];
   if (first === undefined) return undefined;
 
   const groups = [...Map.groupBy(down, ({ because }) => because)].map(([because, group]) => {
-    const names = listSome(group.map(({ instance }) => instance));
+    const names = formatTruncatedList(group.map(({ instance }) => instance));
     return `${names} (${because})`;
   });
-  const text = listSome(groups, '; ');
+  const text = formatTruncatedList(groups, '; ');
 
   return known.length === 0
     ? unknown(`instances that may stay down: ${text}`, RISK_REMEDIES.unknown)
@@ -224,14 +227,15 @@ function describeUnprotected(
 function assessMaintenance(facts: CheckFacts): Finding {
   if (facts.snapshot.ganeti === undefined) return unknown('luxid does not list the nodes', SEE_LUXID);
   return (
-    selectProblems(facts, hasCode(Reason.nodeInMaintenance)) ??
+    reportHealthProblems(facts, hasCode(Reason.nodeInMaintenance)) ??
     ok('no node is in maintenance or in a rehearsal')
   );
 }
 
-function assessSimulations({ master: { readiness } }: FactsOnMaster): Finding {
+function assessSimulations({ master: { readiness } }: CheckFactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(readiness);
   const files = known.flatMap(({ node, simulations }) => simulations.map((text) => `${node}: ${text}`));
-  if (files.length > 0) return critical(listSome(files, '; '), advise('Remove the simulation file'));
+  if (files.length > 0)
+    return critical(formatTruncatedList(files, '; '), advise('Remove the simulation file'));
   return unresponsive ?? ok('no node has a simulation file');
 }

@@ -1,25 +1,30 @@
 // Predicts how a node would be fenced, from the answers of the fencers and the fence devices.
 
 import { findNode } from '../../cluster/rules/node.ts';
-import { unlessThrown } from '../../env/attempt.ts';
-import { listSome } from '../../env/format.ts';
+import { tryOrUndefined } from '../../env/attempt.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import {
   type ConfiguredDevice,
   type FencingLevel,
   type FencingSetup,
   isWaitDevice,
 } from '../../fencing/devices.ts';
-import { aimAt, cutsPower, isInsideNode, maySwitchNode } from '../../fencing/rules.ts';
-import { WATCHDOG } from '../../fencing/watchdog.ts';
+import {
+  cutsPower,
+  mayDeviceFenceNode,
+  resolvePlugForNode,
+  sharesPowerWithNode,
+} from '../../fencing/rules.ts';
+import { WATCHDOG_DEVICE_ID } from '../../fencing/watchdog.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import { type Distrust, describeDistrust } from '../../pacemaker/distrust.ts';
+import { type DistrustedDevice, describeDistrust } from '../../pacemaker/distrust.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import type { Readiness } from '../node-hook.ts';
+import type { ReadinessReport } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
-import { CORRECT_DEVICE } from './advice.ts';
-import { type FactsOnMaster, listMembers, listPacemakerNodes } from './facts.ts';
-import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
-import { splitAnswers } from './question.ts';
+import { FIX_FENCE_DEVICE } from './advice.ts';
+import { splitAnswers } from './check-function.ts';
+import { type CheckFactsOnMaster, listOnlineMembers, listPacemakerNodes } from './facts.ts';
+import { critical, type Finding, mergeWorstFindings, unknown, warning } from './finding.ts';
 import {
   type DeviceFacts,
   type FencingMethods,
@@ -45,14 +50,14 @@ interface FencingFacts extends DeviceFacts {
   readonly setup: FencingSetup;
   readonly members: readonly string[];
   /** The reports of the nodes that answered, by Pacemaker name. */
-  readonly readiness: ReadonlyMap<string, Readiness>;
+  readonly readiness: ReadonlyMap<string, ReadinessReport>;
   /** What to do about the nodes that did not answer, if there are any. */
   readonly silenceRemedy: Remedy | undefined;
 }
 
 /** Extracts the facts about fencing from a check, with Pacemaker's node names. */
 export function collectFencingFacts(
-  { snapshot, master }: FactsOnMaster,
+  { snapshot, master }: CheckFactsOnMaster,
   { fencing: setup, distrusted }: PacemakerSetup,
 ): FencingFacts {
   const { known, unresponsive } = splitAnswers(master.readiness);
@@ -80,7 +85,7 @@ export function collectFencingFacts(
     setup,
     distrusted,
     methods: new Map(up.map((node) => [node.name, findMethods(node)])),
-    members: listMembers(snapshot),
+    members: listOnlineMembers(snapshot),
     readiness: new Map(known.map((answer) => [nameOf(answer.node), answer])),
     silenceRemedy: unresponsive?.remedy,
     bmcAddresses: master.bmcAddresses,
@@ -113,23 +118,27 @@ export function planFencing(
   const isReset = reliesOnWatchdog(setup, target, levels);
   const by = others.filter((member) => isReset || devices.some((id) => usableBy(member)?.includes(id)));
 
-  const harm = findWorst([
+  const harm = mergeWorstFindings([
     ...listHarmfulDevices(facts, name, usableLevels),
     isReset ? findSilentSbd(facts, name) : undefined,
   ]);
   const useful = usableLevels.filter((level) => canSwitchOff(listDevices(setup, level)));
   const hasMethod = useful.length > 0 || isReset;
   const unresponsive = others.filter((member) => usableBy(member) === undefined);
-  const answers = useful.map((level) => findWorst(level.map((id) => assessTrials(facts, name, id, failing))));
+  const answers = useful.map((level) =>
+    mergeWorstFindings(level.map((id) => assessTrials(facts, name, id, failing))),
+  );
 
   return {
     by,
-    devices: isReset && devices.length === 0 ? [WATCHDOG] : devices,
+    devices: isReset && devices.length === 0 ? [WATCHDOG_DEVICE_ID] : devices,
     deviceProblem: harm ?? (hasMethod ? undefined : describeMissing(facts, name, unresponsive)),
     // The watchdog counts as one more method, which has no test that could fail.
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
     needsPower:
-      !isReset && useful.length > 0 && useful.every((level) => listDevices(setup, level).some(isInsideNode)),
+      !isReset &&
+      useful.length > 0 &&
+      useful.every((level) => listDevices(setup, level).some(sharesPowerWithNode)),
   };
 }
 
@@ -153,8 +162,8 @@ function reliesOnWatchdog(
   { name, type }: PacemakerNode,
   levels: readonly (readonly string[])[],
 ): boolean {
-  const listed = findDevice(setup, WATCHDOG)?.options.pcmk_host_list?.split(/[\s;,]+/) ?? [name];
-  const isLevel = levels.length === 0 || levels.some((level) => level.includes(WATCHDOG));
+  const listed = findDevice(setup, WATCHDOG_DEVICE_ID)?.options.pcmk_host_list?.split(/[\s;,]+/) ?? [name];
+  const isLevel = levels.length === 0 || levels.some((level) => level.includes(WATCHDOG_DEVICE_ID));
   return setup.hasWatchdog && type === 'member' && listed.includes(name) && isLevel;
 }
 
@@ -181,7 +190,7 @@ function isLevelOf({ target }: FencingLevel, { name, attributes }: PacemakerNode
   const { 'target-pattern': pattern, 'target-attribute': attribute, 'target-value': value } = target;
   if (attribute !== undefined) return attributes[attribute] === value;
   if (pattern === undefined) return target.target === name;
-  return unlessThrown(() => new RegExp(pattern, 'i').test(name)) ?? false;
+  return tryOrUndefined(() => new RegExp(pattern, 'i').test(name)) ?? false;
 }
 
 function findDevice({ devices }: FencingSetup, id: string): ConfiguredDevice | undefined {
@@ -201,7 +210,7 @@ function canSwitchOff(level: readonly ConfiguredDevice[]): boolean {
 }
 
 /** Returns the finding for a fence device that ganeti-ha has banned. */
-export function reportDistrust(record: Distrust): Finding {
+export function reportDistrustedDevice(record: DistrustedDevice): Finding {
   const remedy = advise('Reset the BMC if it is faulty, or correct the device. See', 'gnt-ha why GNH389');
   return { ...critical(`${describeDistrust(record)}, so it does not count`, remedy), isDistrust: true };
 }
@@ -212,13 +221,13 @@ function describeMissing(
   silent: readonly string[],
 ): Finding {
   const banned = distrusted.find(({ device }) =>
-    listDevices(setup, [device]).some((found) => maySwitchNode(found, name)),
+    listDevices(setup, [device]).some((found) => mayDeviceFenceNode(found, name)),
   );
-  if (banned !== undefined) return reportDistrust(banned);
+  if (banned !== undefined) return reportDistrustedDevice(banned);
 
   return silent.length > 0
     ? unknown(
-        `the fencer of ${listSome(silent)} did not report whether it could fence ${name}`,
+        `the fencer of ${formatTruncatedList(silent)} did not report whether it could fence ${name}`,
         silenceRemedy ?? advise('Run there', 'systemctl status pacemaker'),
       )
     : critical(`no other member has a fence device, or a complete level, for ${name}`, [
@@ -234,7 +243,7 @@ function describeMissing(
 const CALLS_PER_FENCING = 3;
 
 /** The result of one member's test of a fence device. */
-type MemberTrial = Readiness['trials'][number]['result'] & { readonly by: string };
+type MemberTrial = ReadinessReport['trials'][number]['result'] & { readonly by: string };
 
 function listTrials({ readiness }: FencingFacts, name: string, id: string): readonly MemberTrial[] {
   return [...readiness].flatMap(([by, { trials }]) =>
@@ -275,7 +284,7 @@ function assessTrials(
   }
 
   if (trials.some(({ kind }) => kind === 'off') && !cutsPower(device)) {
-    return unknown(`${id} says that ${name} is cut off already`, CORRECT_DEVICE);
+    return unknown(`${id} says that ${name} is cut off already`, FIX_FENCE_DEVICE);
   }
 
   return assessDuration(device, name, trials);
@@ -287,7 +296,7 @@ function assessDuration(
   name: string,
   trials: readonly MemberTrial[],
 ): Finding | undefined {
-  const { options } = aimAt(device, name);
+  const { options } = resolvePlugForNode(device, name);
   const waitSeconds = (Number(options.delay) || 0) + (Number(options.power_wait) || 0) + POWER_WAIT_SECONDS;
   const callMs = Math.min(...trials.map((trial) => (trial.kind === 'on' ? trial.durationMs : 0)));
   const neededSeconds = Math.ceil(waitSeconds + (CALLS_PER_FENCING * callMs) / 1_000);
@@ -308,7 +317,7 @@ const POWER_WAIT_SECONDS = 2;
  * Merges the findings of a node's levels. A failing level is only a warning if Pacemaker can use another one.
  */
 function joinAnswers(answers: readonly (Finding | undefined)[]): Finding | undefined {
-  const worst = findWorst(answers);
+  const worst = mergeWorstFindings(answers);
   const isOneWorking = answers.some((answer) => answer === undefined || answer.status === 'warning');
   return worst?.status === 'critical' && isOneWorking ? { ...worst, status: 'warning' } : worst;
 }

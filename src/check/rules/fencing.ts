@@ -1,29 +1,49 @@
 // The checks of `gnt-ha check` that concern fencing.
 
-import { RUN_CLEANUP } from '../../cluster/rules/successors.ts';
-import { formatCount, formatMinute, listSome } from '../../env/format.ts';
+import { RUN_RESUME_REMEDY } from '../../cluster/rules/successors.ts';
+import { formatCount, formatMinute, formatTruncatedList } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
 import { canHoldFencing } from '../../fencing/devices.ts';
 import { findExposedSecret, findLoggedSecret } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { adviseFencingByHand, findLastFencing } from '../../pacemaker/fencing.ts';
-import { HOLD_TEXTS, MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
-import { isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
+import { HOLD_REASON_TEXTS, MAX_ATTEMPTS_SETTING } from '../../pacemaker/holds.ts';
+import { isObserveOnly, OBSERVE_MODE_REASON } from '../../permissions/rules/observe-only.ts';
 import { Reason } from '../../problems/codes.ts';
 import { advise } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
-import { adviseSetting, SEE_PACEMAKER } from './advice.ts';
-import { type CheckFacts, type FactsOnMaster, listPacemakerNodes } from './facts.ts';
-import { collectFencingFacts, type FencingPlan, planFencing, reportDistrust } from './fencing-plan.ts';
-import { critical, type Finding, findWorst, ok, unknown, warning, warningUnlessAccepted } from './finding.ts';
-import { CIB_UNREADABLE, hasCode, noPacemaker, onMaster, type Question, selectProblems } from './question.ts';
+import { advisePacemakerSetting, SEE_PACEMAKER } from './advice.ts';
+import {
+  type CheckFunction,
+  CIB_UNREADABLE,
+  checkOnMasterOnly,
+  hasCode,
+  reportHealthProblems,
+  reportPacemakerUnavailable,
+} from './check-function.ts';
+import { type CheckFacts, type CheckFactsOnMaster, listPacemakerNodes } from './facts.ts';
+import {
+  collectFencingFacts,
+  type FencingPlan,
+  planFencing,
+  reportDistrustedDevice,
+} from './fencing-plan.ts';
+import {
+  critical,
+  type Finding,
+  mergeWorstFindings,
+  ok,
+  unknown,
+  warning,
+  warningUnlessAccepted,
+} from './finding.ts';
 
 const NO_STARTUP_FENCING = warning(
   'startup-fencing is off. After a start of the cluster, Pacemaker assumes without fencing that a missing node is off, although that node may still be the master',
-  RUN_CLEANUP,
+  RUN_RESUME_REMEDY,
 );
 
-const NOT_ARMED = `${ONLY_OBSERVES}, so a failure is handled only after gnt-ha recover`;
+const NOT_ARMED = `${OBSERVE_MODE_REASON}, so a failure is handled only after gnt-ha recover`;
 const ARM = advise(
   `To arm the cluster, read ${DOCS_DIR}/tutorials/getting-started.md and run`,
   'gnt-ha setup --mode armed',
@@ -34,7 +54,7 @@ const ADD_FENCING = advise(
 );
 
 /** The checks of whether each node can be fenced. Without fencing, no dead node is marked offline. */
-export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
+export const FENCING_CHECKS: Readonly<Record<string, CheckFunction>> = {
   fencing: assessFencingEnabled,
   'fencing-device': withPlans(assessDevices),
   'fencing-answer': withPlans(assessAnswers),
@@ -47,12 +67,12 @@ export const FENCING_QUESTIONS: Readonly<Record<string, Question>> = {
 function assessFencingEnabled(facts: CheckFacts): Finding {
   const { setup, snapshot } = facts;
   const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable') return noPacemaker(facts);
+  if (answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
 
   const lacksMethod = setup?.fencing.devices.length === 0 && !setup.fencing.hasWatchdog;
   const remedy = lacksMethod ? ADD_FENCING : ARM;
   if (isObserveOnly(snapshot.ssconf.clusterTags)) {
-    const conflict = selectProblems(facts, hasCode(Reason.fencingOnInObserveMode), () => true);
+    const conflict = reportHealthProblems(facts, hasCode(Reason.fencingOnInObserveMode), () => true);
     return conflict ?? warning(NOT_ARMED, remedy);
   }
 
@@ -72,13 +92,13 @@ function withFencing(
 ): Finding {
   const { setup, snapshot } = facts;
   const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable') return noPacemaker(facts);
+  if (answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
   if (!answer.value.stonithEnabled) return ok('skipped, because fencing is off');
 
   return setup === undefined ? CIB_UNREADABLE : assess(answer.value, setup);
 }
 
-interface PlannedFacts extends FactsOnMaster {
+interface PlannedFacts extends CheckFactsOnMaster {
   readonly setup: PacemakerSetup;
   /** The fencing plan of each online node, by Pacemaker name. */
   readonly plans: ReadonlyMap<string, FencingPlan>;
@@ -88,8 +108,8 @@ interface PlannedFacts extends FactsOnMaster {
  * Wraps a check that needs the fencing plans. A node that is down has none: it cannot fail, and is rightly
  * off.
  */
-function withPlans(assess: (facts: PlannedFacts) => Finding): Question {
-  return onMaster((facts) =>
+function withPlans(assess: (facts: PlannedFacts) => Finding): CheckFunction {
+  return checkOnMasterOnly((facts) =>
     withFencing(facts, (_, setup) => {
       const known = collectFencingFacts(facts, setup);
       const up = listPacemakerNodes(facts.snapshot).filter(({ online }) => online);
@@ -101,15 +121,17 @@ function withPlans(assess: (facts: PlannedFacts) => Finding): Question {
 
 function assessDevices({ plans, setup }: PlannedFacts): Finding {
   const ofPlans = [...plans.values()].map(({ deviceProblem }) => deviceProblem);
-  const ofRecords = setup.distrusted.filter(({ node }) => plans.has(node)).map(reportDistrust);
-  return findWorst([...ofPlans, ...ofRecords]) ?? ok('another member could cut the power of each node');
+  const ofRecords = setup.distrusted.filter(({ node }) => plans.has(node)).map(reportDistrustedDevice);
+  return (
+    mergeWorstFindings([...ofPlans, ...ofRecords]) ?? ok('another member could cut the power of each node')
+  );
 }
 
 /**
  * The cause key of the warning about a stopped fence device, which also appears until a new device has
  * started.
  */
-export const STOPPED_DEVICE = 'stopped-device';
+export const STOPPED_DEVICE_CAUSE = 'stopped-device';
 
 const CHECK_DEVICE = advise(
   'Check its network, address and password. It is restarted within a minute after it answers again',
@@ -123,13 +145,13 @@ function assessMonitor(
 ): Finding | undefined {
   if (state === 'failed' || state === 'stopped') {
     const finding = warning(`Pacemaker has stopped ${id}, and no longer monitors it`, CHECK_DEVICE);
-    return { ...finding, cause: { key: STOPPED_DEVICE, subject: id } };
+    return { ...finding, cause: { key: STOPPED_DEVICE_CAUSE, subject: id } };
   }
   if (!unmonitored.includes(id)) return undefined;
 
   const finding = warning(
     `Pacemaker does not monitor ${id}`,
-    adviseSetting('add a monitor with interval=60s'),
+    advisePacemakerSetting('add a monitor with interval=60s'),
   );
   return { ...finding, cause: { key: 'unmonitored', subject: id } };
 }
@@ -142,7 +164,7 @@ function assessAnswers({ plans, setup, fencing }: PlannedFacts): Finding {
   const ofTrials = [...plans.values()].map(({ answerProblem }) => answerProblem);
 
   return (
-    findWorst([...ofTrials, ...ofMonitors, findUnknownDevices(plans)]) ??
+    mergeWorstFindings([...ofTrials, ...ofMonitors, findUnknownDevices(plans)]) ??
     ok(`${formatCount(used.length, 'fence device')} answered`)
   );
 }
@@ -152,7 +174,7 @@ function assessAnswers({ plans, setup, fencing }: PlannedFacts): Finding {
  */
 function findUnknownDevices(plans: PlannedFacts['plans']): Finding | undefined {
   const problems = [...plans.values()].map(({ deviceProblem }) => deviceProblem);
-  return findWorst(problems.filter((found) => found?.status === 'unknown'));
+  return mergeWorstFindings(problems.filter((found) => found?.status === 'unknown'));
 }
 
 function assessPowerLoss(facts: PlannedFacts): Finding {
@@ -164,7 +186,7 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
   return warningUnlessAccepted(
     facts,
     'bmc-only',
-    `only a BMC can fence ${listSome(nodes)}. If a node loses power, so does its BMC, and its instances stay down`,
+    `only a BMC can fence ${formatTruncatedList(nodes)}. If a node loses power, so does its BMC, and its instances stay down`,
     advise('Add a second device to fencing.devices, or run', 'gnt-ha setup --set fencing.watchdog=true'),
   );
 }
@@ -176,21 +198,21 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
   if (undelayed.length < nodes.length && setup.givesUpFencing) {
     return critical(
       'Pacemaker gives up a fencing that a pause holds back, so a dead node would stay unfenced after the pause',
-      adviseSetting(`set ${MAX_ATTEMPTS.property}=${MAX_ATTEMPTS.value}`),
+      advisePacemakerSetting(`set ${MAX_ATTEMPTS_SETTING.property}=${MAX_ATTEMPTS_SETTING.value}`),
     );
   }
 
   const held = fenceEvents.find(({ status, heldFor }) => status === 'pending' && heldFor !== undefined);
   if (held?.heldFor !== undefined) {
     return warning(
-      `the fencing of ${held.target} is held back ${HOLD_TEXTS[held.heldFor]}`,
+      `the fencing of ${held.target} is held back ${HOLD_REASON_TEXTS[held.heldFor]}`,
       advise('See', 'gnt-ha status'),
     );
   }
 
   const gaps: string[] = [];
   if (undelayed.length > 0 && !fencing.hasWatchdog) {
-    gaps.push(`${listSome(undelayed)} would be fenced at once, also during a pause`);
+    gaps.push(`${formatTruncatedList(undelayed)} would be fenced at once, also during a pause`);
   }
   if (setup.fencesForNodeAgent) gaps.push('a failed stop of ganeti-node gets its node fenced');
 
@@ -222,7 +244,9 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
     return warning(`${option} of ${device.id} is ${place}`, remedy);
   });
 
-  return findWorst(findings) ?? ok('no known secret of a fence device is in an argument list or a log');
+  return (
+    mergeWorstFindings(findings) ?? ok('no known secret of a fence device is in an argument list or a log')
+  );
 }
 
 function describeTime(ms: number | undefined): string {

@@ -1,6 +1,6 @@
 // The findings of `gnt-ha check`, and how several are joined into one.
 
-import { listSome } from '../../env/format.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import type { Health } from '../../health/rules/health.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { RUN_SETUP } from './advice.ts';
@@ -39,22 +39,22 @@ export interface Finding {
 }
 
 /** The statuses other than `ok`, the worst first, as Nagios plugins rank them. */
-export const PROBLEMS = ['critical', 'warning', 'unknown'] as const;
+export const PROBLEM_STATUSES = ['critical', 'warning', 'unknown'] as const;
 
 /**
  * Merges the findings that have the worst status into one, with the first remedy. Returns undefined if all
  * are ok.
  */
-export function findWorst(findings: readonly (Finding | false | undefined)[]): Finding | undefined {
+export function mergeWorstFindings(findings: readonly (Finding | false | undefined)[]): Finding | undefined {
   const all = findings.filter((finding) => typeof finding === 'object');
-  const worst = PROBLEMS.find((status) => all.some((finding) => finding.status === status));
+  const worst = PROBLEM_STATUSES.find((status) => all.some((finding) => finding.status === status));
   const found = all.filter(({ status }) => status === worst);
   const [first] = found;
   if (first === undefined) return undefined;
 
   const groups = Map.groupBy(found, ({ cause, text }) => cause?.key ?? text);
   const texts = [...groups.values()].map(describeGroup);
-  return { ...first, text: listSome(texts, '; ') };
+  return { ...first, text: formatTruncatedList(texts, '; ') };
 }
 
 /** Returns the text of the first finding with a common cause, followed by the subjects of the others. */
@@ -63,7 +63,7 @@ function describeGroup([first, ...rest]: readonly Finding[]): string {
   const others = new Set(subjects.filter((subject) => subject !== first?.cause?.subject));
 
   const text = first?.text ?? '';
-  return others.size === 0 ? text : `${text}. The same applies to ${listSome([...others])}`;
+  return others.size === 0 ? text : `${text}. The same applies to ${formatTruncatedList([...others])}`;
 }
 
 export function ok(text: string): Finding {
@@ -77,7 +77,7 @@ export function warning(text: string, remedy: Remedy): Finding {
 /**
  * The prefix of the cluster tags with which an administrator accepts a weakness, such as missing hardware.
  */
-export const ACCEPT_PREFIX = 'ocf:check:accept:';
+export const ACCEPT_TAG_PREFIX = 'ocf:check:accept:';
 
 /**
  * Returns a warning, or `ok` if a cluster tag accepts the weakness. A permanent warning would hide new ones.
@@ -88,7 +88,7 @@ export function warningUnlessAccepted(
   text: string,
   remedy: Remedy,
 ): Finding {
-  const tag = ACCEPT_PREFIX + weakness;
+  const tag = ACCEPT_TAG_PREFIX + weakness;
   return snapshot.ssconf.clusterTags.includes(tag)
     ? ok(`${text} (accepted)`)
     : warning(text, [...remedy, ...advise('To accept it', `gnt-ha setup --set accept+=${weakness}`)]);
@@ -103,6 +103,6 @@ export function unknown(text: string, remedy: Remedy): Finding {
 }
 
 /** Returns a warning that running `gnt-ha setup` clears. */
-export function needsSetup(text: string): Finding {
+export function warnSetupNeeded(text: string): Finding {
   return { ...warning(text, RUN_SETUP), isDue: true };
 }

@@ -1,50 +1,50 @@
 // The checks of `gnt-ha check` that concern Ganeti: job queue, daemon, clocks, certificates and versions.
 
-import { findDrift } from '../../cluster/rules/setting-tags.ts';
-import { formatCount, listSome } from '../../env/format.ts';
+import { findSettingsDrift } from '../../cluster/rules/setting-tags.ts';
+import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import { NOTIFY_DIR } from '../../env/paths.ts';
-import { RESTORE_HOOKS } from '../../ganeti/hooks.ts';
+import { RESTORE_HOOKS_REMEDY } from '../../ganeti/hooks.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import { Reason } from '../../problems/codes.ts';
-import { type Problem, remedyOf } from '../../problems/problem.ts';
-import { is } from '../../problems/reasons.ts';
+import { getRemedy, type Problem } from '../../problems/problem.ts';
+import { matchReason } from '../../problems/reasons.ts';
 import { advise } from '../../problems/remedy.ts';
-import type { Readiness } from '../node-hook.ts';
+import type { ReadinessReport } from '../node-hook.ts';
 import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
-import { assessLookups } from './dns.ts';
+import {
+  type CheckFunction,
+  checkOnMasterOnly,
+  formatNodeNames,
+  GANETI_UNREADABLE,
+  hasCode,
+  reportHealthProblems,
+  splitAnswers,
+} from './check-function.ts';
+import { assessDnsDependencies } from './dns.ts';
 import { assessDrbd } from './drbd.ts';
-import type { CheckFacts, FactsOnMaster, FoundFilter } from './facts.ts';
+import type { CheckFacts, CheckFactsOnMaster, MatchingJobFilter } from './facts.ts';
 import {
   critical,
   type Finding,
-  findWorst,
-  needsSetup,
+  mergeWorstFindings,
   ok,
   unknown,
   warning,
   warningUnlessAccepted,
+  warnSetupNeeded,
 } from './finding.ts';
-import {
-  GANETI_UNREADABLE,
-  hasCode,
-  nameNodes,
-  onMaster,
-  type Question,
-  selectProblems,
-  splitAnswers,
-} from './question.ts';
 
 /** The checks of whether Ganeti would run the jobs of a recovery. */
-export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
-  'job-queue': onMaster(assessQueue),
-  'maintenance-daemon': onMaster(assessDaemon),
-  clocks: onMaster(assessClocks),
-  dns: onMaster(assessLookups),
+export const GANETI_CHECKS: Readonly<Record<string, CheckFunction>> = {
+  'job-queue': checkOnMasterOnly(assessQueue),
+  'maintenance-daemon': checkOnMasterOnly(assessDaemon),
+  clocks: checkOnMasterOnly(assessClocks),
+  dns: checkOnMasterOnly(assessDnsDependencies),
   certificates: assessCertificates,
-  versions: onMaster(assessVersions),
-  drbd: onMaster(assessDrbd),
+  versions: checkOnMasterOnly(assessVersions),
+  drbd: checkOnMasterOnly(assessDrbd),
   tags: assessTags,
-  notifications: onMaster(assessNotifications),
+  notifications: checkOnMasterOnly(assessNotifications),
 };
 
 /**
@@ -52,11 +52,11 @@ export const GANETI_QUESTIONS: Readonly<Record<string, Question>> = {
  */
 const MIN_FREE_SLOTS = 2;
 
-function assessQueue(facts: FactsOnMaster): Finding {
+function assessQueue(facts: CheckFactsOnMaster): Finding {
   const { ganeti } = facts.snapshot;
   const { maxRunningJobs, trialJob, queue, filter } = facts.master;
 
-  const drained = selectProblems(facts, hasCode(Reason.queueDrained), () => true);
+  const drained = reportHealthProblems(facts, hasCode(Reason.queueDrained), () => true);
   if (drained !== undefined) return drained;
   if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, SEE_LUXID);
   if (ganeti === undefined) return unknown('luxid does not list its jobs', SEE_LUXID);
@@ -74,10 +74,10 @@ function assessQueue(facts: FactsOnMaster): Finding {
 
   const stalled = queue.kind === 'ok' && queue.value.kind === 'stalled' ? queue.value.problem : undefined;
   return (
-    findWorst([
+    mergeWorstFindings([
       filter.kind === 'ok' && filter.value ? assessFilter(filter.value) : undefined,
       trialJob?.kind === 'ok' ? assessTrialJob(trialJob.value) : undefined,
-      stalled && critical(`${stalled.code} ${stalled.text}`, remedyOf(stalled)),
+      stalled && critical(`${stalled.code} ${stalled.text}`, getRemedy(stalled)),
       ...[trialJob, queue, filter].map(
         (answer) => answer?.kind === 'unknown' && unknown(answer.message, SEE_LUXID),
       ),
@@ -85,7 +85,7 @@ function assessQueue(facts: FactsOnMaster): Finding {
   );
 }
 
-function assessFilter({ uuid, action, isCertain }: FoundFilter): Finding {
+function assessFilter({ uuid, action, isCertain }: MatchingJobFilter): Finding {
   const remedy = advise('See', `gnt-filter info ${uuid}`);
   if (!isCertain) {
     return unknown(`the job filter ${uuid} (${action}) may match the jobs after a failure`, remedy);
@@ -125,12 +125,12 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
  */
 function assessDaemon(facts: CheckFacts): Finding {
   const isSelected = (problem: Problem): boolean =>
-    (is('daemon', 'stops-repairs')(problem) || problem.code === Reason.repairsOff) &&
+    (matchReason('daemon', 'stops-repairs')(problem) || problem.code === Reason.repairsOff) &&
     !hasCode(Reason.monitorNotRunning, Reason.invalidRepairTag, Reason.notificationNotDelivered)(problem);
   const isFatal = (problem: Problem): boolean =>
-    is('stops-repairs')(problem) || problem.code === Reason.instanceRunsTwice;
+    matchReason('stops-repairs')(problem) || problem.code === Reason.instanceRunsTwice;
 
-  return selectProblems(facts, isSelected, isFatal) ?? ok('ganeti-maintd completes its passes');
+  return reportHealthProblems(facts, isSelected, isFatal) ?? ok('ganeti-maintd completes its passes');
 }
 
 /** The largest clock difference that Ganeti accepts (constants.NODE_MAX_CLOCK_SKEW). */
@@ -139,13 +139,15 @@ const MAX_SKEW_MS = 150_000;
 /** The clock difference above which time synchronization is assumed to be broken. */
 const SUSPICIOUS_SKEW_MS = 10_000;
 
-function assessClocks({ master: { nodes } }: FactsOnMaster): Finding {
+function assessClocks({ master: { nodes } }: CheckFactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(nodes);
   const skewed = known.filter(({ clockMs }) => Math.abs(clockMs) > SUSPICIOUS_SKEW_MS);
   if (skewed.length === 0) return unresponsive ?? ok('the clocks of all nodes agree');
 
-  const skewText = listSome(skewed.map(({ node, clockMs }) => `${node} ${Math.round(clockMs / 1000)} s`));
-  const remedy = advise(`Check the time synchronization on ${nameNodes(skewed)}`, 'timedatectl');
+  const skewText = formatTruncatedList(
+    skewed.map(({ node, clockMs }) => `${node} ${Math.round(clockMs / 1000)} s`),
+  );
+  const remedy = advise(`Check the time synchronization on ${formatNodeNames(skewed)}`, 'timedatectl');
   return skewed.some(({ clockMs }) => Math.abs(clockMs) > MAX_SKEW_MS)
     ? critical(`clocks differ from the master's by more than Ganeti accepts: ${skewText}`, remedy)
     : warning(`clocks differ from the master's: ${skewText}`, remedy);
@@ -176,7 +178,7 @@ function assessCertificates({ certificates, master, snapshot: { nowMs } }: Check
     return certificate && assess(`${node}: ${certificate.text}`, RENEW.nodes);
   });
 
-  const problem = findWorst([...shared, ...ofNodes, unresponsive]);
+  const problem = mergeWorstFindings([...shared, ...ofNodes, unresponsive]);
   return problem ?? ok(`no certificate expires in the next ${WARN_DAYS} days`);
 }
 
@@ -191,7 +193,7 @@ const RENEW = {
 
 const OLDEST_GANETI = 3;
 
-function assessVersions({ master, fencing }: FactsOnMaster): Finding {
+function assessVersions({ master, fencing }: CheckFactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(master.nodes);
   const hooks = splitAnswers(master.readiness);
 
@@ -203,7 +205,7 @@ function assessVersions({ master, fencing }: FactsOnMaster): Finding {
     );
   }
 
-  const bare = nameNodes(known.filter(({ programSize }) => programSize === 'missing'));
+  const bare = formatNodeNames(known.filter(({ programSize }) => programSize === 'missing'));
   if (bare !== '') {
     return critical(`ganeti-ha is not installed on ${bare}`, advise('Install the package there'));
   }
@@ -215,7 +217,7 @@ function assessVersions({ master, fencing }: FactsOnMaster): Finding {
     findDifference('ganeti-ha', hooks.known, ({ version }) => version) ??
     findDifference('ganeti-ha', known, ({ programSize }) => `a build of ${programSize} bytes`) ??
     findDifference('Pacemaker', pacemakers, ({ featureSet }) => `feature set ${featureSet}`) ??
-    findWorst([
+    mergeWorstFindings([
       findMissingHooks(hooks.known),
       findMissedSetup(hooks.known),
       unresponsive ?? hooks.unresponsive,
@@ -231,7 +233,7 @@ function findDifference<T extends { readonly node: string }>(
   versionOf: (answer: T) => string,
 ): Finding | undefined {
   const sides = [...Map.groupBy(answers, versionOf)].map(
-    ([version, same]) => `${version} on ${nameNodes(same)}`,
+    ([version, same]) => `${version} on ${formatNodeNames(same)}`,
   );
   if (sides.length < 2) return undefined;
 
@@ -245,22 +247,24 @@ function findDifference<T extends { readonly node: string }>(
  * Reports missing hooks. Nothing else would notice a missing gate, because Ganeti runs jobs without hooks
  * too.
  */
-function findMissingHooks(known: readonly (Readiness & { node: string })[]): Finding | undefined {
+function findMissingHooks(known: readonly (ReadinessReport & { node: string })[]): Finding | undefined {
   const lacking = known.filter(({ missingHooks }) => missingHooks?.length);
   if (lacking.length === 0) return undefined;
 
   const hooks = new Set(lacking.flatMap(({ missingHooks = [] }) => missingHooks));
-  const text = `hooks of ganeti-ha are missing or changed on ${nameNodes(lacking)}: ${listSome([...hooks])}`;
-  return { ...warning(text, RESTORE_HOOKS), isDue: true };
+  const text = `hooks of ganeti-ha are missing or changed on ${formatNodeNames(lacking)}: ${formatTruncatedList([...hooks])}`;
+  return { ...warning(text, RESTORE_HOOKS_REMEDY), isDue: true };
 }
 
 /** Reports the nodes that have missed the last setup, as offline nodes do. */
-function findMissedSetup(known: readonly (Readiness & { node: string })[]): Finding | undefined {
+function findMissedSetup(known: readonly (ReadinessReport & { node: string })[]): Finding | undefined {
   const newestMs = Math.max(...known.map(({ setupMs = 0 }) => setupMs));
-  const behind = nameNodes(known.filter(({ setupMs }) => setupMs !== undefined && setupMs < newestMs));
+  const behind = formatNodeNames(known.filter(({ setupMs }) => setupMs !== undefined && setupMs < newestMs));
   if (behind === '') return undefined;
 
-  return needsSetup(`the last setup has not reached ${behind}, so fencing may use an old password there`);
+  return warnSetupNeeded(
+    `the last setup has not reached ${behind}, so fencing may use an old password there`,
+  );
 }
 
 /** Reports cluster tags and configuration files that have changed since the last setup, if there was one. */
@@ -271,10 +275,10 @@ function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
   const newest = answers
     .toSorted((a, b) => (b.setupMs ?? 0) - (a.setupMs ?? 0))
     .find(({ setupTags }) => setupTags);
-  const drift = newest?.setupTags && findDrift(newest.setupTags, snapshot.ssconf.clusterTags);
+  const drift = newest?.setupTags && findSettingsDrift(newest.setupTags, snapshot.ssconf.clusterTags);
   if (drift) return warning(drift.text, [...drift.remedy, ...advise('To revert it', 'gnt-ha setup')]);
 
-  const edited = nameNodes(answers.filter(({ isFileEdited }) => isFileEdited));
+  const edited = formatNodeNames(answers.filter(({ isFileEdited }) => isFileEdited));
   if (edited === '') return undefined;
 
   return warning(
@@ -287,16 +291,16 @@ function assessTags(facts: CheckFacts): Finding {
   const notAscii = facts.master?.needs?.notAscii ?? [];
   if (notAscii.length > 0) {
     return critical(
-      `Ganeti's configuration has non-ASCII characters, so jobs and master failovers fail: ${listSome(notAscii)}`,
+      `Ganeti's configuration has non-ASCII characters, so jobs and master failovers fail: ${formatTruncatedList(notAscii)}`,
       advise(
         'Back up config.data, stop the master role, and remove them from that file on all master candidates',
       ),
     );
   }
 
-  const problem = findWorst([
+  const problem = mergeWorstFindings([
     assessDrift(facts),
-    selectProblems(facts, hasCode(Reason.invalidClusterTag, Reason.invalidRepairTag)),
+    reportHealthProblems(facts, hasCode(Reason.invalidClusterTag, Reason.invalidRepairTag)),
   ]);
   if (problem !== undefined) return problem;
 
@@ -305,13 +309,13 @@ function assessTags(facts: CheckFacts): Finding {
 }
 
 /** Checks that every node can send notifications, because any of them may be the only survivor. */
-function assessNotifications(facts: FactsOnMaster): Finding {
+function assessNotifications(facts: CheckFactsOnMaster): Finding {
   const { known, unresponsive } = splitAnswers(facts.master.readiness);
   if (known.length === 0 && unresponsive) return unresponsive;
 
   const refusals = known.flatMap(({ node, notify }) => notify.refusals.map((text) => `${node}: ${text}`));
   if (refusals.length > 0) {
-    return warning(listSome(refusals, '; '), advise('After the fix', 'gnt-ha check --notify'));
+    return warning(formatTruncatedList(refusals, '; '), advise('After the fix', 'gnt-ha check --notify'));
   }
 
   const all = [...new Set(known.flatMap(({ notify }) => notify.receivers))];
@@ -320,20 +324,20 @@ function assessNotifications(facts: FactsOnMaster): Finding {
     return warningUnlessAccepted(facts, 'no-notifications', 'no notifications are configured', remedy);
   }
 
-  const lacking = nameNodes(known.filter(({ notify }) => notify.receivers.length < all.length));
+  const lacking = formatNodeNames(known.filter(({ notify }) => notify.receivers.length < all.length));
   const copy = advise(
     `Copy your own scripts in ${NOTIFY_DIR} to all nodes. For the others, run`,
     'gnt-ha setup',
   );
-  const noCron = nameNodes(known.filter(({ notify }) => !notify.hasCron));
+  const noCron = formatNodeNames(known.filter(({ notify }) => !notify.hasCron));
   const startCron = advise('Install cron there, and run', 'systemctl enable --now cron');
 
   return (
-    findWorst([
+    mergeWorstFindings([
       lacking !== '' && warning(`some receivers are missing on ${lacking}`, copy),
       noCron !== '' && warning(`cron does not run on ${noCron} to report a loss of quorum`, startCron),
-      selectProblems(facts, hasCode(Reason.notificationNotDelivered)),
+      reportHealthProblems(facts, hasCode(Reason.notificationNotDelivered)),
       unresponsive,
-    ]) ?? ok(`each node would notify ${listSome(all)}`)
+    ]) ?? ok(`each node would notify ${formatTruncatedList(all)}`)
   );
 }

@@ -1,14 +1,14 @@
 // Checks Corosync's links, and the addresses that setup has copied from Ganeti.
 
 import { ganetiNameOf } from '../../cluster/rules/node.ts';
-import { listSome } from '../../env/format.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import { addressFamily } from '../../ganeti/addresses.ts';
-import { addressesOf } from '../../ganeti/ssconf.ts';
-import { COROSYNC_CONF, listOutdatedLinks } from '../../pacemaker/corosync-conf.ts';
+import { listNodeAddresses } from '../../ganeti/ssconf.ts';
+import { COROSYNC_CONF_FILE, listOutdatedLinks } from '../../pacemaker/corosync-conf.ts';
 import { advise } from '../../problems/remedy.ts';
 import { SEE_COROSYNC } from './advice.ts';
 import { type CheckFacts, listPacemakerNodes } from './facts.ts';
-import { type Finding, needsSetup, ok, unknown, warning, warningUnlessAccepted } from './finding.ts';
+import { type Finding, ok, unknown, warning, warningUnlessAccepted, warnSetupNeeded } from './finding.ts';
 
 /** Checks that Corosync has redundant working links. A healthy member is fenced if its last link fails. */
 export function assessLinks(facts: CheckFacts): Finding {
@@ -27,7 +27,10 @@ export function assessLinks(facts: CheckFacts): Finding {
   if (broken.length > 0) {
     return (
       findLost(facts) ??
-      warning(`a link of Corosync to ${listSome(broken)} is down`, advise('See', 'journalctl -u corosync'))
+      warning(
+        `a link of Corosync to ${formatTruncatedList(broken)} is down`,
+        advise('See', 'journalctl -u corosync'),
+      )
     );
   }
 
@@ -54,7 +57,7 @@ function findName({ snapshot }: CheckFacts, id: string): string {
 function findOutdated({ corosyncNodes, setup, snapshot }: CheckFacts): Finding | undefined {
   const { cluster, ssconf } = snapshot;
   const inGaneti = (name: string): readonly string[] =>
-    addressesOf(ganetiNameOf(cluster, name) ?? '', ssconf);
+    listNodeAddresses(ganetiNameOf(cluster, name) ?? '', ssconf);
 
   const outdated = corosyncNodes.flatMap((entry) =>
     listOutdatedLinks(entry, inGaneti(entry.name)).map(({ from }) => `${from} of ${entry.name}`),
@@ -65,8 +68,8 @@ function findOutdated({ corosyncNodes, setup, snapshot }: CheckFacts): Finding |
   }
   if (outdated.length === 0) return undefined;
 
-  return needsSetup(
-    `the cluster still uses addresses that the nodes no longer have in Ganeti: ${listSome(outdated)}`,
+  return warnSetupNeeded(
+    `the cluster still uses addresses that the nodes no longer have in Ganeti: ${formatTruncatedList(outdated)}`,
   );
 }
 
@@ -87,7 +90,7 @@ function findLost(facts: CheckFacts): Finding | undefined {
   if (lost.length === 0) return undefined;
 
   return warning(
-    `a link of Corosync is down, because no working interface has its address: ${listSome(lost)}`,
-    advise(`Repair that interface. If the address has changed, correct it in ${COROSYNC_CONF}`),
+    `a link of Corosync is down, because no working interface has its address: ${formatTruncatedList(lost)}`,
+    advise(`Repair that interface. If the address has changed, correct it in ${COROSYNC_CONF_FILE}`),
   );
 }

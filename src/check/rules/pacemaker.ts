@@ -1,36 +1,36 @@
 // The checks of `gnt-ha check` that concern Pacemaker: resources, constraints, quorum and the master role.
 
-import { countTolerableFailures, listMayBeOff } from '../../cluster/rules/quorum.ts';
+import { countTolerableFailures, listNodesThatMayBeOff } from '../../cluster/rules/quorum.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
-import { areMastersSame, RUN_CLEANUP } from '../../cluster/rules/successors.ts';
-import { formatCount, listSome } from '../../env/format.ts';
+import { isRoleOnGanetiMaster, RUN_RESUME_REMEDY } from '../../cluster/rules/successors.ts';
+import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
-import { COROSYNC_CONF } from '../../pacemaker/corosync-conf.ts';
+import { COROSYNC_CONF_FILE } from '../../pacemaker/corosync-conf.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { is } from '../../problems/reasons.ts';
+import { matchReason } from '../../problems/reasons.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
-import { adviseSetting, RUN_SETUP, SEE_COROSYNC } from './advice.ts';
-import type { CheckFacts } from './facts.ts';
-import { critical, type Finding, findWorst, ok, unknown, warning } from './finding.ts';
-import { assessLinks } from './links.ts';
+import { advisePacemakerSetting, RUN_SETUP, SEE_COROSYNC } from './advice.ts';
 import {
+  type CheckFunction,
   CIB_UNREADABLE,
   hasCode,
-  noPacemaker,
-  type Question,
-  selectProblems,
-  withSetup,
-} from './question.ts';
+  reportHealthProblems,
+  reportPacemakerUnavailable,
+  withPacemakerSetup,
+} from './check-function.ts';
+import type { CheckFacts } from './facts.ts';
+import { critical, type Finding, mergeWorstFindings, ok, unknown, warning } from './finding.ts';
+import { assessLinks } from './links.ts';
 
 /** The checks of whether Pacemaker is configured as documented, and would keep quorum. */
-export const PACEMAKER_QUESTIONS: Readonly<Record<string, Question>> = {
-  agents: (facts) => findUnmanaged(facts) ?? withSetup(assessAgents)(facts),
-  'clone-notify': withSetup(assessNotify),
-  timeouts: withSetup(assessTimeouts),
+export const PACEMAKER_CHECKS: Readonly<Record<string, CheckFunction>> = {
+  agents: (facts) => findUnmanaged(facts) ?? withPacemakerSetup(assessAgents)(facts),
+  'clone-notify': withPacemakerSetup(assessNotify),
+  timeouts: withPacemakerSetup(assessTimeouts),
   monitors: assessMonitors,
-  constraints: withSetup(assessConstraints),
+  constraints: withPacemakerSetup(assessConstraints),
   quorum: assessQuorum,
   'two-nodes': assessTwoNodes,
   detection: assessDetection,
@@ -55,7 +55,7 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
       advise('To try the agent again now', 'gnt-ha resume'),
     );
   }
-  return critical(`Pacemaker does not manage ${resource}`, RUN_CLEANUP);
+  return critical(`Pacemaker does not manage ${resource}`, RUN_RESUME_REMEDY);
 }
 
 function assessAgents({ agents }: PacemakerSetup): Finding {
@@ -82,7 +82,7 @@ function assessAgents({ agents }: PacemakerSetup): Finding {
 }
 
 /**
- * Checks that clone notifications are on, or off if there are remote nodes (see `NO_NOTIFY_CONFIGURATION`).
+ * Checks that clone notifications are on, or off if there are remote nodes (see `DISABLE_CLONE_NOTIFY_XML`).
  */
 function assessNotify({ agents, hasRemoteNodes }: PacemakerSetup): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
@@ -97,24 +97,25 @@ function assessNotify({ agents, hasRemoteNodes }: PacemakerSetup): Finding {
   const text = hasRemoteNodes
     ? `${agent.id} has notify=true. With remote nodes, this can delay a failover by two minutes`
     : `${agent.id} has no notify=true, so a dead node is marked offline up to 20 s later`;
-  return warning(text, adviseSetting(`set notify=${!hasRemoteNodes}`));
+  return warning(text, advisePacemakerSetting(`set notify=${!hasRemoteNodes}`));
 }
 
 function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
   const ofAgents = agents.map(({ primitive, type, monitored, short }) => {
     if (!monitored) {
-      return critical(`${primitive} has no monitor`, adviseSetting('add one with interval=20s'));
+      return critical(`${primitive} has no monitor`, advisePacemakerSetting('add one with interval=20s'));
     }
     if (!short) return unknown(`the metadata of ${type} cannot be read`, advise('Install ganeti-ha again'));
 
     const texts = short.map((op) => `${op.operation} ${op.seconds} s instead of ${op.neededSeconds} s`);
     const text = `timeouts of ${primitive} are too short: ${texts.join(', ')}`;
-    return short.length > 0 && warning(text, adviseSetting('raise them'));
+    return short.length > 0 && warning(text, advisePacemakerSetting('raise them'));
   });
 
-  const text = `Pacemaker never retries ${listSome(neverRetried)} after a failed start`;
-  const ofRetries = neverRetried.length > 0 && warning(text, adviseSetting('set failure-timeout=10min'));
-  return findWorst([...ofAgents, ofRetries]) ?? ok('all operations have enough time');
+  const text = `Pacemaker never retries ${formatTruncatedList(neverRetried)} after a failed start`;
+  const ofRetries =
+    neverRetried.length > 0 && warning(text, advisePacemakerSetting('set failure-timeout=10min'));
+  return mergeWorstFindings([...ofAgents, ofRetries]) ?? ok('all operations have enough time');
 }
 
 /** Whether a problem that an agent has published belongs to a check other than `monitors`. */
@@ -128,14 +129,15 @@ const isCoveredElsewhere = hasCode(
 
 /** Reports lost monitors, and the problems that the agents have published. */
 function assessMonitors(facts: CheckFacts): Finding {
-  if (facts.lostMonitors === null) return noPacemaker(facts);
+  if (facts.lostMonitors === null) return reportPacemakerUnavailable(facts);
 
-  const isFromAgent = is('monitor', 'action', 'event');
+  const isFromAgent = matchReason('monitor', 'action', 'event');
   const isSelected = (problem: Problem): boolean =>
     problem.code === Reason.monitorNotRunning || (isFromAgent(problem) && !isCoveredElsewhere(problem));
 
   return (
-    selectProblems(facts, isSelected) ?? ok('Pacemaker has lost no monitor, and no monitor reports a problem')
+    reportHealthProblems(facts, isSelected) ??
+    ok('Pacemaker has lost no monitor, and no monitor reports a problem')
   );
 }
 
@@ -159,17 +161,17 @@ function assessConstraints({ agents, constraints }: PacemakerSetup): Finding {
 
   return gaps.length === 0
     ? ok('order, colocation and rules are as documented')
-    : warning(gaps.join('; '), adviseSetting('correct the constraints'));
+    : warning(gaps.join('; '), advisePacemakerSetting('correct the constraints'));
 }
 
 function assessQuorum(facts: CheckFacts): Finding {
   const { answer } = facts.snapshot.cluster;
-  if (answer.kind === 'unavailable') return noPacemaker(facts);
+  if (answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
 
   const { votes, snapshot } = facts;
   if (votes.kind === 'unknown') return unknown(votes.message, SEE_COROSYNC);
 
-  const off = listMayBeOff(snapshot);
+  const off = listNodesThatMayBeOff(snapshot);
   const down = answer.value.nodes
     .filter(({ type, online, pending }) => type === 'member' && !online && !pending)
     .map(({ name }) => name);
@@ -195,7 +197,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   const { nodes, twoNode, others } = corosync.value;
   const edit = (setting: string): Remedy =>
     advise(
-      `Set ${setting} in the section quorum of ${COROSYNC_CONF} on all nodes. Then restart Corosync on one node after the other`,
+      `Set ${setting} in the section quorum of ${COROSYNC_CONF_FILE} on all nodes. Then restart Corosync on one node after the other`,
     );
 
   if (nodes > 2 && twoNode) {
@@ -226,7 +228,7 @@ function assessDetection({ detection }: CheckFacts): Finding {
 
 function assessNames(facts: CheckFacts): Finding {
   const { answer, states } = facts.snapshot.cluster;
-  if (answer.kind === 'unavailable') return noPacemaker(facts);
+  if (answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
 
   const wrong = states.map(({ unmapped }) => unmapped).filter((unmapped) => unmapped !== undefined);
   const [first] = wrong;
@@ -238,14 +240,14 @@ function assessNames(facts: CheckFacts): Finding {
 function assessMaster(facts: CheckFacts): Finding {
   const { ssconf, cluster } = facts.snapshot;
   const { roleHolders } = facts;
-  if (roleHolders === null) return noPacemaker(facts);
+  if (roleHolders === null) return reportPacemakerUnavailable(facts);
 
-  const areSame = areMastersSame(ssconf, cluster, roleHolders);
+  const areSame = isRoleOnGanetiMaster(ssconf, cluster, roleHolders);
   if (areSame === null) {
     return unknown(`${ssconf.masterNode} has no name in Pacemaker`, advise('See the check "names"'));
   }
 
-  const problem = selectProblems(facts, hasCode(Reason.masterDisputed, Reason.noMaster), () => true);
+  const problem = reportHealthProblems(facts, hasCode(Reason.masterDisputed, Reason.noMaster), () => true);
   if (problem !== undefined) return problem;
 
   return areSame
@@ -266,5 +268,7 @@ function assessPause(facts: CheckFacts): Finding {
     return unknown(overrides.message, advise('See', 'gnt-ha resume --dry-run'));
   }
 
-  return selectProblems(facts, hasCode(Reason.paused), () => true) ?? ok('no pause, no maintenance mode');
+  return (
+    reportHealthProblems(facts, hasCode(Reason.paused), () => true) ?? ok('no pause, no maintenance mode')
+  );
 }

@@ -2,36 +2,44 @@
 // start.
 
 import { examineMaster } from '../../cluster/rules/newer-master.ts';
-import { assumeState, findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
-import { keepsQuorumWithout, listMayBeOff } from '../../cluster/rules/quorum.ts';
+import { findNode, ganetiNameOf, withAssumedState } from '../../cluster/rules/node.ts';
+import { keepsQuorumWithout, listNodesThatMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
-import { obstaclesText, successorsOf } from '../../cluster/rules/successors.ts';
-import { explainSilence, listReports, otherOnlineCandidates } from '../../cluster/rules/votes.ts';
-import { listSome } from '../../env/format.ts';
-import { ALL_RISKS, type AtRisk, type Protection } from '../../health/rules/instances.ts';
-import { checkExcludedVoters, decideNoVoting, type NoVoting } from '../../master/rules/no-voting.ts';
-import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
-import type { Schedule } from '../../pacemaker/scheduler.ts';
+import { describeSuccessorObstacles, findMasterSuccessors } from '../../cluster/rules/successors.ts';
+import {
+  explainSilentConfd,
+  listOtherOnlineCandidates,
+  listReportedMasters,
+} from '../../cluster/rules/votes.ts';
+import { formatTruncatedList } from '../../env/format.ts';
+import { ALL_RISKS, type Protection, type ProtectionRisk } from '../../health/rules/instances.ts';
+import { checkExcludedVoters, decideNoVoting, type NoVotingDecision } from '../../master/rules/no-voting.ts';
+import { buildOfflineFacts, decideOffline } from '../../nodes/rules/offline.ts';
+import type { SchedulerPrediction } from '../../pacemaker/scheduler.ts';
 import { withConditions } from '../../permissions/rules/situation.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
-import { is } from '../../problems/reasons.ts';
+import { matchReason } from '../../problems/reasons.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import { type InstancePrediction, isRiskAccepted, predictInstances } from '../../repair/rules/prediction.ts';
-import { adviseSilent } from './advice.ts';
+import {
+  createAcceptedRiskFilter,
+  type InstancePrediction,
+  predictInstances,
+} from '../../repair/rules/prediction.ts';
+import { adviseOnUnresponsiveNodes } from './advice.ts';
+import { GANETI_UNREADABLE, hasCode, splitAnswers } from './check-function.ts';
 import {
   type CheckFacts,
-  type FactsOnMaster,
-  MASTER_AGENTS,
-  type MasterFacts,
+  type CheckFactsOnMaster,
+  MASTER_AGENT_PATHS,
+  type MasterOnlyFacts,
   type SimulatedFailure,
 } from './facts.ts';
 import { collectFencingFacts, planFencing } from './fencing-plan.ts';
-import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
-import { GANETI_UNREADABLE, hasCode, splitAnswers } from './question.ts';
+import { critical, type Finding, mergeWorstFindings, unknown, warning } from './finding.ts';
 
 /** The predicted handling of a failure, up to marking the nodes offline. All node names are Ganeti's. */
-export interface Prediction {
+export interface FailurePrediction {
   readonly nodes: readonly NodePrediction[];
   /** The master after the failure, or null if there would be none or it is unknown. */
   readonly master: string | null;
@@ -40,7 +48,7 @@ export interface Prediction {
   /** Whether Pacemaker and the nodes have answered. If not, a step that is missing here may still happen. */
   readonly isCertain: boolean;
   /** The first step of the recovery that would fail, or undefined if the nodes would be marked offline. */
-  readonly risk: AtRisk | undefined;
+  readonly risk: ProtectionRisk | undefined;
 }
 
 interface NodePrediction {
@@ -60,13 +68,16 @@ const SEE_SETTINGS = advise('To list manual changes in Pacemaker, run', 'gnt-ha 
 /**
  * Predicts whether the failed nodes would be fenced and marked offline, and which node would be the master.
  */
-export function predictFailure(facts: FactsOnMaster, { failed, schedule }: SimulatedFailure): Prediction {
+export function predictFailure(
+  facts: CheckFactsOnMaster,
+  { failed, schedule }: SimulatedFailure,
+): FailurePrediction {
   if (schedule.kind === 'unknown') {
     return predictNothing(failed, unknown(schedule.message, SEE_SETTINGS), 'unknown');
   }
 
   const { snapshot, votes } = facts;
-  const gone = [...failed, ...listMayBeOff(snapshot)];
+  const gone = [...failed, ...listNodesThatMayBeOff(snapshot)];
   if (votes.kind === 'ok' && !keepsQuorumWithout(votes.value, snapshot.cluster, gone)) {
     const problem = critical(
       `without ${failed.join(', ')} there is no quorum`,
@@ -91,10 +102,12 @@ export function predictFailure(facts: FactsOnMaster, { failed, schedule }: Simul
   return {
     nodes,
     master: next.master,
-    problem: findWorst(problems),
+    problem: mergeWorstFindings(problems),
     isCertain: problems.every((problem) => problem?.status !== 'unknown'),
     risk:
-      toRisk(findWorst(fencingProblems), 'no-fencing') ?? toRisk(next.problem, 'no-master') ?? offlineRisk,
+      toRisk(mergeWorstFindings(fencingProblems), 'no-fencing') ??
+      toRisk(next.problem, 'no-master') ??
+      offlineRisk,
   };
 }
 
@@ -105,7 +118,7 @@ function predictOffline(
   master: string | null,
 ): readonly NodePrediction[] {
   const decisions = decideOffline({
-    ...buildOfflineInput(after, after.cluster.states),
+    ...buildOfflineFacts(after, after.cluster.states),
     master: master ?? undefined,
   });
 
@@ -117,11 +130,15 @@ function predictOffline(
   });
 }
 
-function toRisk(problem: Finding | undefined, risk: AtRisk): AtRisk | undefined {
+function toRisk(problem: Finding | undefined, risk: ProtectionRisk): ProtectionRisk | undefined {
   return problem && (problem.status === 'unknown' ? 'unknown' : risk);
 }
 
-function predictNothing(failed: readonly string[], problem: Finding, risk: AtRisk): Prediction {
+function predictNothing(
+  failed: readonly string[],
+  problem: Finding,
+  risk: ProtectionRisk,
+): FailurePrediction {
   const nothing = { fencedBy: [], devices: [], isMarkedOffline: false, blocked: undefined };
   const nodes = failed.map((node) => ({ node, ...nothing }));
   return { nodes, master: null, problem, isCertain: problem.status !== 'unknown', risk };
@@ -132,8 +149,8 @@ interface NodeFencingPrediction extends Pick<NodePrediction, 'node' | 'fencedBy'
 }
 
 function predictFencing(
-  facts: FactsOnMaster,
-  { failed, schedule }: { readonly failed: readonly string[]; readonly schedule: Schedule },
+  facts: CheckFactsOnMaster,
+  { failed, schedule }: { readonly failed: readonly string[]; readonly schedule: SchedulerPrediction },
   node: string,
 ): NodeFencingPrediction {
   const { snapshot, setup } = facts;
@@ -148,7 +165,7 @@ function predictFencing(
 
   const { state, pacemaker: target } = findNode(cluster, node);
   if (target?.online !== true || target.pending || state !== 'member') {
-    const toFinding = listMayBeOff(snapshot).includes(node) ? warning : critical;
+    const toFinding = listNodesThatMayBeOff(snapshot).includes(node) ? warning : critical;
     const text = `Pacemaker does not run on ${node}, so it would not notice a failure there`;
     return unfenced(toFinding(text, advise('See', `gnt-ha why ${node}`)));
   }
@@ -167,7 +184,7 @@ function predictFencing(
     .map((name) => findNode(cluster, name).pacemaker?.name)
     .filter((name) => name !== undefined);
   const plan = planFencing(collectFencingFacts(facts, setup), target, failing);
-  const worst = findWorst([plan.deviceProblem, plan.answerProblem]);
+  const worst = mergeWorstFindings([plan.deviceProblem, plan.answerProblem]);
   if (worst !== undefined && worst.status !== 'warning') {
     const verb = worst.status === 'critical' ? 'would' : 'may';
     return unfenced({ ...worst, text: `the fencing of ${node} ${verb} fail: ${worst.text}` });
@@ -185,9 +202,10 @@ function assumeFailed(snapshot: NodesSnapshot, failed: readonly NodeFencingPredi
 
     const { node, fencedBy, problem } = prediction;
     const isConfirmed = problem === undefined && isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence');
-    if (fencedBy.length > 0 || isConfirmed) return assumeState(state, 'fenced', `${node} would be fenced`);
+    if (fencedBy.length > 0 || isConfirmed)
+      return withAssumedState(state, 'fenced', `${node} would be fenced`);
 
-    return assumeState(state, problem === undefined ? 'lost' : 'unknown', `${node} would be lost`);
+    return withAssumedState(state, problem === undefined ? 'lost' : 'unknown', `${node} would be lost`);
   });
 
   return { ...snapshot, cluster: { ...snapshot.cluster, states } };
@@ -197,7 +215,7 @@ function assumeFailed(snapshot: NodesSnapshot, failed: readonly NodeFencingPredi
 function listNextMasters(
   { placement }: CheckFacts,
   { ssconf, cluster }: NodesSnapshot,
-  { masters }: Schedule,
+  { masters }: SchedulerPrediction,
   failed: readonly string[],
 ): readonly string[] {
   if (!isForbiddenByMode(ssconf.clusterTags, 'take-master-role') || !failed.includes(ssconf.masterNode)) {
@@ -205,17 +223,17 @@ function listNextMasters(
   }
 
   // In observe mode, the scheduler knows of no successor until `gnt-ha recover` runs.
-  const next = successorsOf(ssconf, cluster, placement)?.able.find((node) => !failed.includes(node));
+  const next = findMasterSuccessors(ssconf, cluster, placement)?.able.find((node) => !failed.includes(node));
   const name = findNode(cluster, next ?? '').pacemaker?.name;
   return name === undefined ? [] : [name];
 }
 
-type MasterPrediction = Pick<Prediction, 'master' | 'problem'>;
+type MasterPrediction = Pick<FailurePrediction, 'master' | 'problem'>;
 
 function predictMaster(
-  facts: FactsOnMaster,
+  facts: CheckFactsOnMaster,
   after: NodesSnapshot,
-  schedule: Schedule,
+  schedule: SchedulerPrediction,
   failed: readonly string[],
 ): MasterPrediction {
   const { cluster, ssconf } = after;
@@ -227,9 +245,9 @@ function predictMaster(
   });
 
   if (next === undefined || failed.includes(next) || more.length > 0) {
-    const successors = successorsOf(ssconf, cluster, facts.placement);
+    const successors = findMasterSuccessors(ssconf, cluster, facts.placement);
     return successors?.able.every((node) => failed.includes(node)) === true
-      ? none(obstaclesText(successors), successors.remedy ?? SEE_SETTINGS)
+      ? none(describeSuccessorObstacles(successors), successors.remedy ?? SEE_SETTINGS)
       : none('Pacemaker would start the role on no node', SEE_SETTINGS);
   }
 
@@ -243,7 +261,7 @@ function predictMaster(
   }
   if (next === ssconf.masterNode) return { master: next, problem: undefined };
 
-  const unfit = assessCandidate(facts, next);
+  const unfit = assessMasterCandidate(facts, next);
   if (unfit?.status === 'critical') {
     return none(`Pacemaker would choose ${next}, but ${unfit.text}`, unfit.remedy);
   }
@@ -261,13 +279,13 @@ function predictMaster(
  * vote.
  */
 function predictVote(
-  { master }: FactsOnMaster,
+  { master }: CheckFactsOnMaster,
   { cluster, ssconf }: NodesSnapshot,
   candidate: string,
-): NoVoting {
+): NoVotingDecision {
   const proposal = decideNoVoting(cluster, ssconf, candidate);
   const readiness = master.readiness.get(candidate);
-  // `assessCandidate` reports a candidate that has not answered.
+  // `assessMasterCandidate` reports a candidate that has not answered.
   if (readiness?.kind !== 'ok') {
     return proposal;
   }
@@ -283,14 +301,18 @@ function predictVote(
 const REDISTRIBUTE = advise('Run', 'gnt-cluster redist-conf');
 
 /** Returns why a node could not take the master role, judging by its own report, or undefined if it could. */
-export function assessCandidate({ snapshot, master }: FactsOnMaster, node: string): Finding | undefined {
+export function assessMasterCandidate(
+  { snapshot, master }: CheckFactsOnMaster,
+  node: string,
+): Finding | undefined {
   const { readiness, needs } = master;
   if (!snapshot.ssconf.masterCandidates.includes(node)) {
     return critical(`${node} is not a master candidate`, advise('See the check "constraints"'));
   }
 
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
-  if (answer.kind === 'unknown') return unknown(`${node}: ${answer.message}`, adviseSilent([answer]));
+  if (answer.kind === 'unknown')
+    return unknown(`${node}: ${answer.message}`, adviseOnUnresponsiveNodes([answer]));
   if (needs === undefined) return GANETI_UNREADABLE;
 
   const answers = snapshot.peers?.peerAnswers ?? [];
@@ -298,7 +320,9 @@ export function assessCandidate({ snapshot, master }: FactsOnMaster, node: strin
   if (lacksConfig) return critical(`${node} cannot read its copy of Ganeti's configuration`, REDISTRIBUTE);
 
   const { obstacles, missing, serial } = answer.value;
-  const lacking = missing.filter((path) => MASTER_AGENTS.includes(path) || needs.ofMaster.includes(path));
+  const lacking = missing.filter(
+    (path) => MASTER_AGENT_PATHS.includes(path) || needs.ofMaster.includes(path),
+  );
   const [obstacle] = [...obstacles, ...lacking.map((path) => `has no ${path}`)];
   if (obstacle !== undefined) {
     return {
@@ -333,12 +357,12 @@ function describeDissent(
 ): Finding {
   // `redist-conf` overwrites the configuration of every candidate, and that of a silent one may be the
   // newest.
-  const answered = listReports(peers?.peerAnswers ?? []).map(({ peer }) => peer);
-  const hasHeardAll = otherOnlineCandidates(ssconf).every((candidate) => answered.includes(candidate));
+  const answered = listReportedMasters(peers?.peerAnswers ?? []).map(({ peer }) => peer);
+  const hasHeardAll = listOtherOnlineCandidates(ssconf).every((candidate) => answered.includes(candidate));
   const isRightfulMaster = hasHeardAll && examineMaster(ssconf.masterNode, peers)['newer-master'] === false;
 
   return critical(
-    `${node} disagrees with ${listSome(dissenters)} about which node is the master`,
+    `${node} disagrees with ${formatTruncatedList(dissenters)} about which node is the master`,
     isRightfulMaster ? REDISTRIBUTE : advise('See', 'gnt-ha why GNH109'),
   );
 }
@@ -355,8 +379,8 @@ function findSilentCandidates(snapshot: NodesSnapshot, node: string): Finding | 
   });
   if (silent.length === 0 || node === snapshot.ssconf.masterNode) return undefined;
 
-  const { cause, remedy } = explainSilence(silent);
-  const names = listSome(silent.map(({ peer }) => peer));
+  const { cause, remedy } = explainSilentConfd(silent);
+  const names = formatTruncatedList(silent.map(({ peer }) => peer));
   const detail = cause === undefined ? ` on ${names}` : `, because ${cause}`;
   return critical(`${node} would get no answer from ConfD${detail}`, remedy);
 }
@@ -364,14 +388,14 @@ function findSilentCandidates(snapshot: NodesSnapshot, node: string): Finding | 
 /**
  * The cache of `predictRepairs`, by check and failure. Three callers need each plan, and 32 plans take 0.5 s.
  */
-const repairCache = new WeakMap<MasterFacts, Map<string, readonly InstancePrediction[]>>();
+const repairCache = new WeakMap<MasterOnlyFacts, Map<string, readonly InstancePrediction[]>>();
 
 /**
  * Predicts the repairs of the instances once the failed nodes are offline. Returns undefined if facts are
  * missing.
  */
 export function predictRepairs(
-  { problems, master }: FactsOnMaster,
+  { problems, master }: CheckFactsOnMaster,
   failed: readonly string[],
 ): readonly InstancePrediction[] | undefined {
   const { repairs, readiness, needs } = master;
@@ -394,18 +418,19 @@ export function predictRepairs(
 }
 
 /** The predicted course of a whole recovery. All node names are Ganeti's. */
-interface RecoveryPrediction extends Pick<Prediction, 'master' | 'isCertain'> {
+interface RecoveryPrediction extends Pick<FailurePrediction, 'master' | 'isCertain'> {
   readonly nodes: readonly Omit<NodePrediction, 'blocked'>[];
   /** What would become of each affected instance, or null if that is unknown. */
   readonly instances: readonly InstanceRecovery[] | null;
 }
 
 /** Predicts the whole recovery from a failure: fencing, the master role, marking offline, and the repairs. */
-export function predictRecovery(facts: FactsOnMaster, failure: SimulatedFailure): RecoveryPrediction {
+export function predictRecovery(facts: CheckFactsOnMaster, failure: SimulatedFailure): RecoveryPrediction {
   const { repairs } = facts.master;
   const { nodes, master: next, isCertain, risk } = predictFailure(facts, failure);
-  const sharedRisk = risk ?? (facts.problems.some(is('stops-repairs')) ? 'repairs-stopped' : undefined);
-  const isAccepted = repairs.kind === 'ok' ? isRiskAccepted(repairs.value) : () => false;
+  const sharedRisk =
+    risk ?? (facts.problems.some(matchReason('stops-repairs')) ? 'repairs-stopped' : undefined);
+  const isAccepted = repairs.kind === 'ok' ? createAcceptedRiskFilter(repairs.value) : () => false;
 
   const instances = predictRepairs(facts, failure.failed)?.map((prediction): InstanceRecovery => {
     const { instance, from } = prediction;

@@ -2,19 +2,23 @@
 
 import type { ConfiguredDevice, FencingSetup } from '../../fencing/devices.ts';
 import {
-  aimAt,
   cutsPower,
   findAmbiguousTarget,
-  findForeignBmc,
+  findBmcMismatch,
   findSharedTarget,
-  maySwitchNode,
+  mayDeviceFenceNode,
   type ResolvedDevice,
+  resolvePlugForNode,
 } from '../../fencing/rules.ts';
-import { SBD_SETTINGS, WATCHDOG } from '../../fencing/watchdog.ts';
-import { type DeviceFault, type Distrust, distrustId } from '../../pacemaker/distrust.ts';
+import { SBD_SETTINGS_FILE, WATCHDOG_DEVICE_ID } from '../../fencing/watchdog.ts';
+import {
+  type DeviceFault,
+  type DistrustedDevice,
+  formatDistrustConstraintId,
+} from '../../pacemaker/distrust.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import type { Readiness } from '../node-hook.ts';
-import { CORRECT_DEVICE } from './advice.ts';
+import type { ReadinessReport } from '../node-hook.ts';
+import { FIX_FENCE_DEVICE } from './advice.ts';
 
 /** The ways in which Pacemaker would fence a node if no device were distrusted. */
 export interface FencingMethods {
@@ -29,14 +33,14 @@ export interface DeviceFacts {
   /** The fencing methods of each node that is up. */
   readonly methods: ReadonlyMap<string, FencingMethods>;
   /** The report of each node that has answered. */
-  readonly readiness: ReadonlyMap<string, Pick<Readiness, 'trials' | 'bmcAddresses' | 'sbd'>>;
+  readonly readiness: ReadonlyMap<string, Pick<ReadinessReport, 'trials' | 'bmcAddresses' | 'sbd'>>;
   /** The addresses with which each device reaches its BMC. */
   readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
-  readonly distrusted: readonly Distrust[];
+  readonly distrusted: readonly DistrustedDevice[];
 }
 
 /** A fault of a fence device, with its description and remedy. */
-export interface WrongDevice extends Distrust {
+export interface WrongDevice extends DistrustedDevice {
   readonly text: string;
   readonly remedy: Remedy;
 }
@@ -71,7 +75,7 @@ function examineLevel(facts: DeviceFacts, node: string, level: readonly string[]
     node,
     device: id,
     text: `${id} does not cut the power, so the instances of ${node} could run twice`,
-    remedy: CORRECT_DEVICE,
+    remedy: FIX_FENCE_DEVICE,
   }));
 }
 
@@ -79,7 +83,7 @@ function examineSwitch(facts: DeviceFacts, node: string, device: ConfiguredDevic
   const { id } = device;
   const found: WrongDevice[] = [];
   const note = (fault: DeviceFault, text: string | undefined): void => {
-    if (text !== undefined) found.push({ fault, node, device: id, text, remedy: CORRECT_DEVICE });
+    if (text !== undefined) found.push({ fault, node, device: id, text, remedy: FIX_FENCE_DEVICE });
   };
 
   if (hasReported(facts, { node, device: id }, 'off')) {
@@ -93,7 +97,7 @@ function examineSwitch(facts: DeviceFacts, node: string, device: ConfiguredDevic
   const isConfirmed = listOwners(facts, id).join() === node;
   const shared = isConfirmed ? undefined : findNodeWithSameTarget(facts, node, device);
   note('unclear-target', findAmbiguousTarget(device) ?? shared);
-  note('foreign-bmc', findForeignBmc(node, listAddresses(facts, id), listOwnAddresses(facts, node)));
+  note('foreign-bmc', findBmcMismatch(node, listAddresses(facts, id), listOwnAddresses(facts, node)));
   return found;
 }
 
@@ -108,9 +112,11 @@ function listOwners(facts: DeviceFacts, device: string): readonly string[] {
 /** Whether the device of a record still exists, and is still configured for the node of that record. */
 export function isStillConfigured(
   { devices }: DeviceFacts['setup'],
-  { fault, node, device }: Distrust,
+  { fault, node, device }: DistrustedDevice,
 ): boolean {
-  return fault === 'no-reset' || devices.some((found) => found.id === device && maySwitchNode(found, node));
+  return (
+    fault === 'no-reset' || devices.some((found) => found.id === device && mayDeviceFenceNode(found, node))
+  );
 }
 
 /**
@@ -123,7 +129,7 @@ function findNodeWithSameTarget(
   device: ConfiguredDevice,
 ): string | undefined {
   const aim = (target: string, aimed: ConfiguredDevice): ResolvedDevice => ({
-    ...aimAt(aimed, target),
+    ...resolvePlugForNode(aimed, target),
     addresses: listAddresses(facts, aimed.id),
   });
   const aimAll = (target: string, ids: readonly string[]): readonly ResolvedDevice[] =>
@@ -146,7 +152,7 @@ function examineWatchdog({ readiness }: DeviceFacts, node: string): WrongDevice 
   const sbd = readiness.get(node)?.sbd;
   if (sbd?.isRunning === undefined) return undefined;
 
-  const record = { fault: 'no-reset', node, device: WATCHDOG } as const;
+  const record = { fault: 'no-reset', node, device: WATCHDOG_DEVICE_ID } as const;
   if (!sbd.isRunning) {
     return {
       ...record,
@@ -163,14 +169,14 @@ function examineWatchdog({ readiness }: DeviceFacts, node: string): WrongDevice 
     ...record,
     text: `sbd on ${node} uses ${sbd.path}, which is not a watchdog. If that node hangs, its instances could run twice`,
     remedy: advise(
-      `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS}. Then restart Corosync there`,
+      `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS_FILE}. Then restart Corosync there`,
     ),
   };
 }
 
 function hasReported(
   { readiness }: DeviceFacts,
-  { node, device }: Omit<Distrust, 'fault'>,
+  { node, device }: Omit<DistrustedDevice, 'fault'>,
   power: 'on' | 'off',
 ): boolean {
   const trials = [...readiness.values()].flatMap((answer) => answer.trials);
@@ -189,7 +195,7 @@ function listOwnAddresses({ readiness }: DeviceFacts, node: string): readonly st
 
 export interface DistrustPlan {
   readonly added: readonly WrongDevice[];
-  readonly ended: readonly Distrust[];
+  readonly ended: readonly DistrustedDevice[];
 }
 
 /**
@@ -199,16 +205,20 @@ export interface DistrustPlan {
  */
 export function planDistrust(facts: DeviceFacts, nodes: readonly string[]): DistrustPlan {
   const wrong = nodes.flatMap((node) => listWrongDevices(facts, node));
-  const wrongIds = wrong.map(distrustId);
-  const storedIds = facts.distrusted.map(distrustId);
-  const notFound = facts.distrusted.filter((record) => !wrongIds.includes(distrustId(record)));
+  const wrongIds = wrong.map(formatDistrustConstraintId);
+  const storedIds = facts.distrusted.map(formatDistrustConstraintId);
+  const notFound = facts.distrusted.filter(
+    (record) => !wrongIds.includes(formatDistrustConstraintId(record)),
+  );
 
   // An address that no node reports may still lead to the right BMC, through a proxy or NAT.
-  const isProven = ({ fault, device }: Distrust): boolean =>
+  const isProven = ({ fault, device }: DistrustedDevice): boolean =>
     fault !== 'foreign-bmc' || listOwners(facts, device).length > 0;
 
   return {
-    added: wrong.filter((record) => isProven(record) && !storedIds.includes(distrustId(record))),
+    added: wrong.filter(
+      (record) => isProven(record) && !storedIds.includes(formatDistrustConstraintId(record)),
+    ),
     ended: notFound.filter((record) => !nodes.includes(record.node) || isDisproved(facts, record)),
   };
 }
@@ -217,7 +227,7 @@ export function planDistrust(facts: DeviceFacts, nodes: readonly string[]): Dist
  * Whether a fault that this check has not found is known to be over. A missing answer does not show that.
  * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
  */
-function isDisproved(facts: DeviceFacts, record: Distrust): boolean {
+function isDisproved(facts: DeviceFacts, record: DistrustedDevice): boolean {
   const { fault, node, device } = record;
   if (!isStillConfigured(facts.setup, record)) return true;
   if (!facts.methods.has(node)) return false;

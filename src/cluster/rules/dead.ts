@@ -7,7 +7,7 @@ import { advise, type Remedy } from '../../problems/remedy.ts';
 import { hasReason, type ObservedNodeState } from './node-state.ts';
 
 /** The time after a fencing within which the offline job and its follow-up jobs change the node in Ganeti. */
-export const OFFLINING_MS = 120_000;
+export const MAX_FENCING_TO_OFFLINE_MS = 120_000;
 
 /** A node that does not answer. */
 export interface SilentNode {
@@ -32,11 +32,11 @@ export interface SilentNode {
  * Scenario: `an-offline-node-that-was-not-fenced-keeps-its-guests`.
  */
 export function isDead({ state, isOffline, isOfflineSinceProof, needsFencingProof }: SilentNode): boolean {
-  if (isOff(state)) return true;
+  if (isPoweredOffByFencing(state)) return true;
   if (!isOffline) return false;
 
   // Scenario: `a-fenced-node-that-stays-offline-stays-dead`.
-  const isEmptySinceFencing = isOfflineSinceProof === true && hasOldProof(state);
+  const isEmptySinceFencing = isOfflineSinceProof === true && hasStaleFencingProof(state);
   const isOfflineFlagEnough = !needsFencingProof && state?.state !== 'member';
   return isEmptySinceFencing || isOfflineFlagEnough;
 }
@@ -46,7 +46,7 @@ export function isDead({ state, isOffline, isOfflineSinceProof, needsFencingProo
  * on, so Ganeti may start a guest there, and each repair needs the node's own answer that it runs none.
  * Scenario: `a-node-that-falls-silent-after-its-power-cycle-is-not-dead`.
  */
-export function isOff(state: ObservedNodeState | undefined): boolean {
+export function isPoweredOffByFencing(state: ObservedNodeState | undefined): boolean {
   return state?.state === 'fenced' && !hasReason(state, 'power-cycled');
 }
 
@@ -62,12 +62,12 @@ export function hasRebootedEmpty(before: string | undefined, now: BootAnswer): b
 }
 
 /** Whether the node was fenced, but this host cannot rule out that it has booted and left again since. */
-export function hasOldProof(state: ObservedNodeState | undefined): boolean {
+export function hasStaleFencingProof(state: ObservedNodeState | undefined): boolean {
   return state?.reasons.some(({ rule }) => rule === 'fencing-not-observed') === true;
 }
 
 /** Returns the commands with which an administrator can establish that the named node is off. */
-export function adviseProof(name: string): Remedy {
+export function adviseFenceOrRecover(name: string): Remedy {
   return [
     ...advise('To cut its power', `gnt-ha fence ${name}`),
     ...advise('Only if its power is off already', `gnt-ha recover ${name}`),

@@ -2,11 +2,11 @@
 
 import { formatTime } from '../../env/format.ts';
 import type { Evidence } from '../../state/event-log.ts';
-import { type KnownEvent, observationsOf } from './fencing-proof.ts';
+import { findNodeObservations, type RememberedFencing } from './fencing-proof.ts';
 import {
   type CrmMonNode,
   collectNodeFacts,
-  type HistoryEvent,
+  type FenceHistoryEntry,
   type NodeFacts,
   type NodeStateInput,
 } from './node-state.ts';
@@ -38,7 +38,7 @@ function collectNodeEvidence(node: string, input: EvidenceInput): readonly Evide
     evidence.push({ source, what: fact, atMs });
   };
 
-  const fencedMs = observationsOf(input.observations, name)?.rejoinedAfterFencingMs;
+  const fencedMs = findNodeObservations(input.observations, name)?.rejoinedAfterFencingMs;
   if (fencedMs !== undefined && Math.abs(nowMs - fencedMs) < REJOIN_EVIDENCE_MS) {
     addFact('own-memory', 'this host knows of a fencing, and the node has rejoined since', fencedMs);
   }
@@ -64,16 +64,16 @@ function collectNodeEvidence(node: string, input: EvidenceInput): readonly Evide
   return evidence.sort((first, second) => first.atMs - second.atMs);
 }
 
-function listKnownEvents({ fencing }: NodeFacts): readonly KnownEvent[] {
+function listKnownEvents({ fencing }: NodeFacts): readonly RememberedFencing[] {
   return fencing.kind === 'none' ? [] : fencing.events;
 }
 
 /** Returns the fencings of a node that this host remembers, and all attempts since the last success. */
 function listRelevantEvents(
   name: string,
-  history: readonly HistoryEvent[],
+  history: readonly FenceHistoryEntry[],
   facts: NodeFacts,
-): readonly HistoryEvent[] {
+): readonly FenceHistoryEntry[] {
   const knownIds = new Set(listKnownEvents(facts).map(({ id }) => id));
   const events = history.filter(({ target }) => target === name);
 
@@ -82,7 +82,7 @@ function listRelevantEvents(
   return events.filter((event) => knownIds.has(event.id) || sinceSuccess.includes(event));
 }
 
-function describeHistoryEvent(event: HistoryEvent): string {
+function describeHistoryEvent(event: FenceHistoryEntry): string {
   const { action, target, status, client, origin, delegate, exitReason } = event;
   const verb = action === 'reboot' ? 'reboot' : `power ${action}`;
   const outcome = { success: 'succeeded', failed: 'failed', pending: 'is in progress' }[status] ?? status;
@@ -94,7 +94,13 @@ function describeHistoryEvent(event: HistoryEvent): string {
   return parts.join('; ');
 }
 
-function describeKnownEvent({ action, wasObserved, doubt, goneSince, answeredMs }: KnownEvent): string {
+function describeKnownEvent({
+  action,
+  wasObserved,
+  doubt,
+  goneSince,
+  answeredMs,
+}: RememberedFencing): string {
   let text = wasObserved
     ? `this host observed the fencing (${action})`
     : `this host knows of the fencing (${action}), but: ${doubt ?? 'it did not observe it'}`;

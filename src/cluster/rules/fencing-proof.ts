@@ -4,8 +4,8 @@ import { formatTime } from '../../env/format.ts';
 import type { FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import {
-  afterUnseenLeave,
   distrustWatchdog,
+  distrustWatchdogUnlessJustLeft,
   findWatchdogDoubt,
   rememberWatchdog,
   WATCHDOG_DOUBT,
@@ -17,7 +17,7 @@ import {
  * without comparing the clocks of different hosts. Plain JSON, kept by each host. A new master relies on its
  * own.
  */
-export interface Observations {
+export interface FencingObservations {
   readonly version: 1;
   /** When this host last read the fencing history, in milliseconds, by its own clock. */
   readonly atMs: number;
@@ -35,7 +35,7 @@ interface NodeObservations {
   /** Ids of events that are older than the current or last membership of the node, oldest first. */
   readonly olderEvents: readonly string[];
   /** Successful off and reboot events that are not among the older events. */
-  readonly events: readonly KnownEvent[];
+  readonly events: readonly RememberedFencing[];
   /** When this host first saw the last fencing after which the node rejoined. */
   readonly rejoinedAfterFencingMs?: number;
   /** Whether sbd was watching the node. The field is set only if Pacemaker relies on a watchdog. */
@@ -43,10 +43,10 @@ interface NodeObservations {
 }
 
 /** The action of an event that confirms a power cycle through noded. Pacemaker's history calls it `off`. */
-export const POWER_CYCLE = 'power cycle';
+export const POWER_CYCLE_ACTION = 'power cycle';
 
 /** A successful fencing, as this host remembers it. */
-export interface KnownEvent extends Pick<FenceEvent, 'id' | 'action'> {
+export interface RememberedFencing extends Pick<FenceEvent, 'id' | 'action'> {
   readonly firstSeenMs: number;
   /** When the fencing ended by the fencer's clock, if that is before `firstSeenMs`. Only messages use it. */
   readonly completedMs?: number;
@@ -64,8 +64,8 @@ export interface KnownEvent extends Pick<FenceEvent, 'id' | 'action'> {
 }
 
 /** Returns the observations of one node by its name in Pacemaker, or undefined if there are none. */
-export function observationsOf(
-  observations: Observations | undefined,
+export function findNodeObservations(
+  observations: FencingObservations | undefined,
   name: string,
 ): NodeObservations | undefined {
   // A node may be called `constructor`, which every object inherits.
@@ -76,7 +76,7 @@ export function observationsOf(
 /** The membership and the fencing history at one moment. */
 export interface FencingSnapshot {
   readonly nodes: readonly SeenNode[];
-  readonly fenceEvents: readonly SeenEvent[];
+  readonly fenceEvents: readonly FenceEventSummary[];
   /** Whether the fencer answered. If not, an empty `fenceEvents` does not mean that no node was fenced. */
   readonly fenceHistoryKnown: boolean;
   /**
@@ -100,7 +100,8 @@ type SeenNode = Pick<PacemakerNode, 'name' | 'online' | 'pending'> &
   Partial<Pick<PacemakerNode, 'type' | 'expectedUp' | 'shutdown'>>;
 
 /** The fields of an entry in Pacemaker's fencing history that the proof depends on. */
-export interface SeenEvent extends Pick<FenceEvent, 'id' | 'target' | 'action' | 'completedMs' | 'delegate'> {
+export interface FenceEventSummary
+  extends Pick<FenceEvent, 'id' | 'target' | 'action' | 'completedMs' | 'delegate'> {
   readonly status: string;
   readonly client?: string;
 }
@@ -108,20 +109,20 @@ export interface SeenEvent extends Pick<FenceEvent, 'id' | 'target' | 'action' |
 /** Whether the observations of this host prove that a node was fenced after it was last a member. */
 export type FencingEvidence =
   | { readonly kind: 'none' }
-  | { readonly kind: 'proof'; readonly events: readonly KnownEvent[]; readonly text: string }
+  | { readonly kind: 'proof'; readonly events: readonly RememberedFencing[]; readonly text: string }
   /** The node answered over the network after its fencing. */
-  | { readonly kind: 'contradicted'; readonly events: readonly KnownEvent[]; readonly text: string }
-  | { readonly kind: 'not-observed'; readonly events: readonly KnownEvent[]; readonly text: string };
+  | { readonly kind: 'contradicted'; readonly events: readonly RememberedFencing[]; readonly text: string }
+  | { readonly kind: 'not-observed'; readonly events: readonly RememberedFencing[]; readonly text: string };
 
 /**
  * Returns what this host's observations prove about the fencing of a node. The node may be a member again:
  * `determineNodeState` checks the membership first.
  */
 export function findFencingEvidence(
-  observations: Observations | undefined,
+  observations: FencingObservations | undefined,
   pacemakerName: string,
 ): FencingEvidence {
-  const events = observationsOf(observations, pacemakerName)?.events ?? [];
+  const events = findNodeObservations(observations, pacemakerName)?.events ?? [];
 
   const proofs = events.filter(({ wasObserved, answeredMs }) => wasObserved && answeredMs === undefined);
   const [proof] = proofs;
@@ -146,7 +147,7 @@ export function findFencingEvidence(
 }
 
 /** Describes a fencing, with the same time as in `gnt-ha report` even if this host saw the event late. */
-function describeEvent({ action, firstSeenMs, completedMs }: KnownEvent): string {
+function describeEvent({ action, firstSeenMs, completedMs }: RememberedFencing): string {
   const time = formatTime(completedMs ?? firstSeenMs);
   return action === 'off' ? `fenced at ${time}` : `fenced by a ${action} at ${time}`;
 }
@@ -174,7 +175,7 @@ const OLD_EVENT_MS = 300_000;
  * (6.6 s by default) takes one less and is missed, but fencing stopped its instances.
  */
 function findUnobservedInterval(
-  previous: Observations | undefined,
+  previous: FencingObservations | undefined,
   memory: NodeObservations | undefined,
   ring: number | undefined,
   nowMs: number,
@@ -200,7 +201,7 @@ function findUnobservedInterval(
  * Scenario: `a-node-that-returns-during-its-fencing-needs-a-second-one`.
  */
 function findPossibleRejoin(
-  previous: Observations | undefined,
+  previous: FencingObservations | undefined,
   ring: number | undefined,
 ): string | undefined {
   return countRingChanges(previous?.ring, ring) === 0
@@ -214,8 +215,8 @@ function findPossibleRejoin(
  * te_trigger_stonith_history_sync).
  */
 function findAgeDoubt(
-  event: SeenEvent,
-  previous: Observations | undefined,
+  event: FenceEventSummary,
+  previous: FencingObservations | undefined,
   nowMs: number,
 ): string | undefined {
   if (event.completedMs === undefined) return 'its time is not known';
@@ -251,10 +252,10 @@ const MAX_OLDER_EVENTS = 600;
  * wrong: a gap can make a proof invalid.
  */
 export function addObservation(
-  previous: Observations | undefined,
+  previous: FencingObservations | undefined,
   snapshot: FencingSnapshot,
   nowMs: number,
-): Observations {
+): FencingObservations {
   if (!snapshot.fenceHistoryKnown) return updateWithoutHistory(previous, snapshot, nowMs);
 
   const seenNames = snapshot.nodes.map(({ name }) => name).filter((name) => name !== '');
@@ -284,10 +285,10 @@ function determinePresence(name: string, snapshot: FencingSnapshot): Presence {
  * rejoined still become older events. New nodes are not added.
  */
 function updateWithoutHistory(
-  previous: Observations | undefined,
+  previous: FencingObservations | undefined,
   snapshot: FencingSnapshot,
   nowMs: number,
-): Observations {
+): FencingObservations {
   if (previous === undefined) return { version: 1, atMs: nowMs, startedMs: nowMs, nodes: {} };
 
   const nodes = Object.entries(previous.nodes).map(([name, memory]) => {
@@ -300,11 +301,11 @@ function updateWithoutHistory(
 /** Returns the observations of one node after a snapshot that includes the fencing history. */
 function updateNode(
   name: string,
-  previous: Observations | undefined,
+  previous: FencingObservations | undefined,
   snapshot: FencingSnapshot,
   nowMs: number,
 ): NodeObservations {
-  const memory = observationsOf(previous, name);
+  const memory = findNodeObservations(previous, name);
   const presence = determinePresence(name, snapshot);
   const isRemote = snapshot.nodes.some((node) => node.name === name && node.type === 'remote');
 
@@ -317,7 +318,9 @@ function updateNode(
 
   // Work out whether a watchdog can be trusted to have reset the node.
   const hasLeftUnseen = memory?.member === true && presence === 'gone' && !isRemote;
-  let lastWatchdog = hasLeftUnseen ? afterUnseenLeave(memory.watchdog, snapshot) : memory?.watchdog;
+  let lastWatchdog = hasLeftUnseen
+    ? distrustWatchdogUnlessJustLeft(memory.watchdog, snapshot)
+    : memory?.watchdog;
   if (snapshot.brokenWatchdogs?.includes(name)) lastWatchdog = distrustWatchdog(lastWatchdog);
 
   const knownIds = new Set([...(memory?.olderEvents ?? []), ...keptEvents.map(({ id }) => id)]);
@@ -356,7 +359,7 @@ function updateEvents(memory: NodeObservations, presence: Presence, nowMs: numbe
       return { ...memory, events: memory.events.map((event) => ({ ...event, goneSince: true })) };
     case 'member': {
       // The age is an absolute value, so that a clock that was set back cannot keep an old event valid.
-      const isOld = (event: KnownEvent): boolean =>
+      const isOld = (event: RememberedFencing): boolean =>
         event.goneSince || Math.abs(nowMs - event.firstSeenMs) >= REJOINED_AFTER_MS;
       const oldIds = memory.events.filter(isOld).map(({ id }) => id);
       const lastFencingMs = memory.events.findLast(isOld)?.firstSeenMs;
@@ -371,14 +374,14 @@ function updateEvents(memory: NodeObservations, presence: Presence, nowMs: numbe
   }
 }
 
-function toKnownEvent(event: SeenEvent, doubt: string | undefined, nowMs: number): KnownEvent {
+function toKnownEvent(event: FenceEventSummary, doubt: string | undefined, nowMs: number): RememberedFencing {
   const { completedMs = nowMs } = event;
   const hasEndedEarlier = completedMs >= 0 && completedMs < nowMs;
   const isPowerCycle = findRequesterOf(event.client ?? '') === 'powercycle';
 
   return {
     id: event.id,
-    action: isPowerCycle ? POWER_CYCLE : event.action,
+    action: isPowerCycle ? POWER_CYCLE_ACTION : event.action,
     firstSeenMs: nowMs,
     ...(hasEndedEarlier && { completedMs: Math.floor(completedMs) }),
     wasObserved: doubt === undefined,
@@ -388,15 +391,15 @@ function toKnownEvent(event: SeenEvent, doubt: string | undefined, nowMs: number
 }
 
 /** Attaches a doubt to an event, so that it no longer proves the node down. An earlier doubt is kept. */
-function withDoubt(event: KnownEvent, doubt: string | undefined): KnownEvent {
+function withDoubt(event: RememberedFencing, doubt: string | undefined): RememberedFencing {
   return doubt === undefined || !event.wasObserved ? event : { ...event, wasObserved: false, doubt };
 }
 
-function withoutDoubt({ doubt: _resolved, ...event }: KnownEvent): KnownEvent {
+function withoutDoubt({ doubt: _resolved, ...event }: RememberedFencing): RememberedFencing {
   return { ...event, wasObserved: true };
 }
 
-function isSuccessfulFencing(event: SeenEvent, name: string): boolean {
+function isSuccessfulFencing(event: FenceEventSummary, name: string): boolean {
   return (
     event.target === name &&
     event.status === 'success' &&
@@ -412,7 +415,11 @@ function isSuccessfulFencing(event: SeenEvent, name: string): boolean {
  * @param names The nodes' names in Pacemaker.
  * @returns The same object if nothing changed.
  */
-export function markAnswered(memory: Observations, names: readonly string[], askedMs: number): Observations {
+export function markAnsweredAfterFencing(
+  memory: FencingObservations,
+  names: readonly string[],
+  askedMs: number,
+): FencingObservations {
   let isMarked = false;
 
   const nodes = Object.entries(memory.nodes).map(([name, node]) => {

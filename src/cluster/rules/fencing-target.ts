@@ -8,7 +8,7 @@ import { keepsQuorumWithout } from './quorum.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
 
 /** The facts about the cluster that decide whether one of its nodes may be fenced. */
-export interface TargetFacts {
+export interface FencingTargetFacts {
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'states'>;
   /** Ganeti's nodes that are in maintenance. They may be switched off at any time. */
   readonly resting: readonly string[];
@@ -17,7 +17,10 @@ export interface TargetFacts {
 }
 
 /** Returns what the permissions table must know about a Ganeti node before that node is fenced. */
-export function describeTarget(node: string, { cluster, votes, resting }: TargetFacts): FencingTarget {
+export function toFencingTarget(
+  node: string,
+  { cluster, votes, resting }: FencingTargetFacts,
+): FencingTarget {
   const { pacemaker, unmapped } = findNode(cluster, node);
   const isMember = pacemaker !== undefined && (pacemaker.online || pacemaker.pending);
   const keepsQuorum = votes?.kind === 'ok' && keepsQuorumWithout(votes.value, cluster, [node, ...resting]);

@@ -3,12 +3,12 @@
 
 import type { RoleAnswer } from '../../ganeti/confd.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import { GIVEN_WAY_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import { YIELDED_TO_MASTER_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
-import { OFFLINING_MS } from './dead.ts';
+import { MAX_FENCING_TO_OFFLINE_MS } from './dead.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { NodesSnapshot } from './snapshot.ts';
 import type { RivalConfiguration } from './votes.ts';
@@ -22,8 +22,8 @@ export function rejectsOwnMaster({ masterNode, masterCandidates }: Ssconf): bool
 }
 
 /** Whether the node says that it follows one of these masters, and that it runs no guest. */
-export function hasGivenWay({ pacemaker }: ClusterNode, ...masters: readonly string[]): boolean {
-  return masters.some((master) => pacemaker?.attributes[GIVEN_WAY_ATTRIBUTE] === master);
+export function hasGivenWayToMaster({ pacemaker }: ClusterNode, ...masters: readonly string[]): boolean {
+  return masters.some((master) => pacemaker?.attributes[YIELDED_TO_MASTER_ATTRIBUTE] === master);
 }
 
 /**
@@ -44,7 +44,7 @@ export function mayServeOtherMaster(
   const isMember = node.state === 'member';
   const isOffline = ssconf.offlineNodes.includes(node.node);
   const wasFenced = node.state === 'fenced' || (isOffline && isUnchangedSinceFencing(node, changedMs));
-  const isKnownEmpty = isMember ? hasGivenWay(node, ...ssconf.nodeList) : wasFenced;
+  const isKnownEmpty = isMember ? hasGivenWayToMaster(node, ...ssconf.nodeList) : wasFenced;
 
   if (isKnownEmpty) {
     return false;
@@ -65,7 +65,7 @@ export function mayServeOtherMaster(
  */
 function isUnchangedSinceFencing({ fencings }: ClusterNode, changedMs = Infinity): boolean {
   return fencings.some(({ status, completedMs = 0 }) => {
-    return status === 'success' && changedMs < completedMs + OFFLINING_MS;
+    return status === 'success' && changedMs < completedMs + MAX_FENCING_TO_OFFLINE_MS;
   });
 }
 
@@ -103,7 +103,8 @@ export function listForks(facts: ForkFacts, me: string, holders: readonly string
   }
 
   return forked.map((rival) => {
-    const isDecided = isMasterWorking || hasGivenWay(findNode(cluster, rival.node), ssconf.masterNode);
+    const isDecided =
+      isMasterWorking || hasGivenWayToMaster(findNode(cluster, rival.node), ssconf.masterNode);
     return isDecided ? describeFork(rival.node, ssconf.masterNode) : describeUndecidedFork(rival, ssconf);
   });
 }
@@ -117,7 +118,7 @@ const SYMPTOMS: readonly Problem['code'][] = [
 ];
 
 /** Whether the problem is only a symptom of one of these forks. */
-export function followsFromFork({ code, node }: Problem, forks: readonly Problem[]): boolean {
+export function isSymptomOfFork({ code, node }: Problem, forks: readonly Problem[]): boolean {
   return SYMPTOMS.includes(code) && forks.some((fork) => fork.node === node);
 }
 

@@ -3,7 +3,7 @@
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
-import { ATTEMPT_MS, type Hold, type HoldReason, isHeldNow } from '../../pacemaker/holds.ts';
+import { type FencingHold, HOLD_PER_ATTEMPT_MS, type HoldReason, isHeldNow } from '../../pacemaker/holds.ts';
 
 /** The input of `decideHold`. */
 export interface HoldFacts {
@@ -111,8 +111,8 @@ export function isMissingSinceRestart(
  * absence. A record from the same Corosync ring always counts, so that a wrong clock cannot make the wait
  * endless.
  */
-export function findWaitedMs(hold: Hold | undefined, ring: number, nowMs: number): number | undefined {
+export function findWaitedMs(hold: FencingHold | undefined, ring: number, nowMs: number): number | undefined {
   if (hold === undefined || hold.state === 'returned') return undefined;
   if (isHeldNow(hold, nowMs)) return hold.waitedMs + Math.abs(nowMs - hold.writtenMs);
-  return hold.ring === ring ? hold.waitedMs + ATTEMPT_MS : undefined;
+  return hold.ring === ring ? hold.waitedMs + HOLD_PER_ATTEMPT_MS : undefined;
 }

@@ -8,7 +8,7 @@ export const NSSWITCH_FILE = '/etc/nsswitch.conf';
  * The comment at the end of each line that setup writes to /etc/hosts. Marking a block would not work,
  * because Ganeti (lib/utils/nodesetup.py) and administrators replace and remove single lines.
  */
-export const OWN_MARK = '#gnt-ha-setup';
+export const SETUP_LINE_MARKER = '#gnt-ha-setup';
 
 /** One line of a hosts(5) file. */
 export interface HostsEntry {
@@ -27,7 +27,7 @@ export function parseHosts(text: string): readonly HostsEntry[] {
     const [address = '', ...names] = line.replace(/#.*/, '').trim().toLowerCase().split(/\s+/);
     if (address === '' || address === '0.0.0.0') continue;
 
-    entries.push({ address, names, isOwn: line.endsWith(` ${OWN_MARK}`) });
+    entries.push({ address, names, isOwn: line.endsWith(` ${SETUP_LINE_MARKER}`) });
   }
   return entries;
 }
@@ -38,7 +38,7 @@ export function parseHosts(text: string): readonly HostsEntry[] {
  * @param like An address of the required family. Ganeti's daemons look up only the cluster's family
  *   (Daemon.hs, getFQDN), so with a line of the other family they still need the name server.
  */
-export function isListed(entries: readonly HostsEntry[], name: string, like?: string): boolean {
+export function isInHostsFile(entries: readonly HostsEntry[], name: string, like?: string): boolean {
   return entries.some(
     ({ address, names }) =>
       names.includes(name.toLowerCase()) &&
@@ -55,7 +55,7 @@ export function isHostName(text: string): boolean {
 const SERVERS = ['dns', 'ldap', 'nis', 'nisplus', 'sss', 'wins'];
 
 /** Whether this nsswitch.conf(5) asks a server before /etc/hosts. Without a `hosts` line, it does not. */
-export function asksServerFirst(text: string): boolean {
+export function isNameServerAskedFirst(text: string): boolean {
   const sources = /^\s*hosts\s*:([^#\n]*)/m.exec(text)?.[1]?.split(/\s+/) ?? [];
   const first = sources.find((source) => ['files', 'resolve', ...SERVERS].includes(source));
   return first !== undefined && SERVERS.includes(first);

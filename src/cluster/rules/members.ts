@@ -6,7 +6,7 @@ import type { ClusterNode } from './node.ts';
 /** Whether the node is a member, and not joining, leaving, in standby, in maintenance or due for fencing. */
 export function isHealthy(node: ClusterNode): boolean {
   const { standby, maintenance, unclean } = node.pacemaker ?? {};
-  return isFullMember(node) && isStaying(node) && !(standby || maintenance || unclean);
+  return isFullMember(node) && isStayingInCluster(node) && !(standby || maintenance || unclean);
 }
 
 /** Whether the node is a member and has finished joining. */
@@ -15,7 +15,7 @@ export function isFullMember({ state, pacemaker }: ClusterNode): boolean {
 }
 
 /** Whether the node is a member that has not begun to shut down. */
-export function isStaying(node: ClusterNode | undefined): boolean {
+export function isStayingInCluster(node: ClusterNode | undefined): boolean {
   return node?.state === 'member' && !isGoingDown(node) && node.pacemaker?.shutdown !== true;
 }
 
@@ -25,7 +25,7 @@ export function isGoingDown(node: ClusterNode | undefined): boolean {
 }
 
 /** Since when each node has been healthy, as this host saw it. Plain JSON, lost with a reboot. */
-export interface ConditionRecord {
+export interface HealthySinceRecord {
   /** When this host last observed the cluster, in milliseconds, by its own clock. */
   readonly atMs: number;
   /** Corosync's ring sequence number at `atMs`. */
@@ -42,23 +42,23 @@ const MAX_UNOBSERVED_MS = 180_000;
  * or left, because the ring number is the only sign that a node was away in between. They also restart if the
  * clock was set back.
  */
-export function updateConditions(
-  previous: ConditionRecord | undefined,
+export function updateHealthySince(
+  previous: HealthySinceRecord | undefined,
   healthy: readonly string[],
   ring: number | undefined,
   nowMs: number,
-): ConditionRecord {
+): HealthySinceRecord {
   const elapsedMs = nowMs - (previous?.atMs ?? 0);
   const isSameRing = ring !== undefined && previous?.ring === ring;
   const isRecent = elapsedMs >= 0 && elapsedMs <= MAX_UNOBSERVED_MS;
   const continued = isSameRing && isRecent ? previous : undefined;
 
-  const nodes = healthy.map((node) => [node, Math.min(healthySinceMs(continued, node) ?? nowMs, nowMs)]);
+  const nodes = healthy.map((node) => [node, Math.min(findHealthySinceMs(continued, node) ?? nowMs, nowMs)]);
   return { atMs: nowMs, ring, nodes: Object.fromEntries(nodes) };
 }
 
 /** Returns since when a node has been healthy, or undefined if it is not healthy. */
-export function healthySinceMs(record: ConditionRecord | undefined, node: string): number | undefined {
+export function findHealthySinceMs(record: HealthySinceRecord | undefined, node: string): number | undefined {
   // A node may be called `constructor`, which every object inherits.
   return record !== undefined && Object.hasOwn(record.nodes, node) ? record.nodes[node] : undefined;
 }

@@ -1,7 +1,7 @@
 // Derives the condition `newer-master` of the permissions table from the answers of the master candidates.
 
-import type { Findings } from '../../permissions/rules/situation.ts';
-import { type Configurations, checkPeerAgreement } from './votes.ts';
+import type { ConditionFindings } from '../../permissions/rules/situation.ts';
+import { type ConfigSerialPoll, checkPeerAgreement } from './votes.ts';
 
 /**
  * Examines whether another node has replaced `master`. `peers` is undefined if the candidates were not asked.
@@ -12,9 +12,9 @@ import { type Configurations, checkPeerAgreement } from './votes.ts';
  */
 export function examineMaster(
   master: string,
-  peers: Configurations | undefined,
+  peers: ConfigSerialPoll | undefined,
   needs: 'any-claim' | 'proof' = 'any-claim',
-): Findings<'newer-master'> {
+): ConditionFindings<'newer-master'> {
   if (peers === undefined) return { 'newer-master': undefined };
 
   const { newer, isReplaced } = checkPeerAgreement({ me: master, ssconfMaster: master, ...peers });

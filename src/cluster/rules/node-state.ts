@@ -3,13 +3,13 @@
 import type { Result } from '../../env/attempt.ts';
 import { GOING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { ClusterState, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
+import { HOLD_REASON_TEXTS } from '../../pacemaker/holds.ts';
 import {
+  type FenceEventSummary,
   type FencingEvidence,
+  type FencingObservations,
   findFencingEvidence,
-  type Observations,
-  POWER_CYCLE,
-  type SeenEvent,
+  POWER_CYCLE_ACTION,
 } from './fencing-proof.ts';
 
 /** The state of a node. `left` follows a clean shutdown; a `lost` node has vanished and is not fenced yet. */
@@ -17,12 +17,12 @@ export type NodeStateName = 'member' | 'left' | 'fenced' | 'lost' | 'unknown';
 
 /** Why a node has this state: `rule` for programs, `text` for people. */
 interface StateReason {
-  readonly rule: StateRule;
+  readonly rule: NodeStateReasonName;
   readonly text: string;
 }
 
 /** The machine-readable name of a reason for a node's state. */
-export type StateRule =
+export type NodeStateReasonName =
   | 'no-cluster-state'
   | 'not-mapped'
   | 'ambiguous-name'
@@ -164,7 +164,9 @@ function determineFenced(
 
   const notified = facts.notifiedFenced ? '; the notification confirms it' : '';
   const reason: StateReason = {
-    rule: proof.events.every(({ action }) => action === POWER_CYCLE) ? 'power-cycled' : 'fencing-proven',
+    rule: proof.events.every(({ action }) => action === POWER_CYCLE_ACTION)
+      ? 'power-cycled'
+      : 'fencing-proven',
     text: `${proof.text}${notified}, and it has not come back`,
   };
   return { node, state: 'fenced', reasons: [reason, ...additionalReasons(seen)] };
@@ -303,7 +305,7 @@ type FlagRule = 'online' | 'pending' | 'standby' | 'shutting-down' | 'going-down
 /** Whether one of these rules has led to the state. */
 export function hasReason(
   { reasons }: ObservedNodeState,
-  ...rules: readonly Exclude<StateRule, FlagRule>[]
+  ...rules: readonly Exclude<NodeStateReasonName, FlagRule>[]
 ): boolean {
   return reasons.some(({ rule }) => rules.some((wanted) => wanted === rule));
 }
@@ -314,7 +316,7 @@ export function explainNodeState({ reasons }: ObservedNodeState): string {
 }
 
 /** Whether the node has vanished without proof that it is off, so it may still run guests and daemons. */
-export function isUnproven(observed: ObservedNodeState): boolean {
+export function hasVanishedWithoutProof(observed: ObservedNodeState): boolean {
   if (observed.state !== 'unknown') return observed.state === 'lost';
 
   return hasReason(
@@ -328,17 +330,18 @@ export function isUnproven(observed: ObservedNodeState): boolean {
   );
 }
 
-function unknownState(node: string, rule: StateRule, text: string): ObservedNodeState {
+function unknownState(node: string, rule: NodeStateReasonName, text: string): ObservedNodeState {
   return { node, state: 'unknown', reasons: [{ rule, text }] };
 }
 
 interface PacemakerSnapshot extends ClusterOptions {
   readonly nodes: readonly CrmMonNode[];
-  readonly fenceEvents: readonly HistoryEvent[];
+  readonly fenceEvents: readonly FenceHistoryEntry[];
 }
 
 /** An entry in Pacemaker's fencing history, with the details that messages show. */
-export type HistoryEvent = SeenEvent & Partial<Pick<FenceEvent, 'exitReason' | 'heldFor' | 'origin'>>;
+export type FenceHistoryEntry = FenceEventSummary &
+  Partial<Pick<FenceEvent, 'exitReason' | 'heldFor' | 'origin'>>;
 
 /** The facts from which the states of all nodes are determined. */
 export interface NodeStateInput {
@@ -349,7 +352,7 @@ export interface NodeStateInput {
   /** Pacemaker's names of the members in Corosync; undefined if Corosync was not asked or did not answer. */
   readonly corosyncMembers: readonly string[] | undefined;
   /** The observations of this host, already updated with the snapshot in `cluster`. */
-  readonly observations: Observations | undefined;
+  readonly observations: FencingObservations | undefined;
   /** Pacemaker names of the nodes that were fenced according to the notification of this call. */
   readonly notifiedFenced: readonly string[];
   /** Pacemaker names of the nodes whose watchdog is known not to work. */
@@ -409,12 +412,12 @@ function limitRemoteEvidence(fencing: FencingEvidence, seen: CrmMonNode | undefi
  */
 function findUnfinishedFencing(
   name: string,
-  history: readonly HistoryEvent[],
+  history: readonly FenceHistoryEntry[],
 ): UnfinishedFencing | undefined {
   const events = history.filter(({ target }) => target === name);
   const pending = events.find(({ status }) => status === 'pending');
   if (pending?.heldFor !== undefined) {
-    return { kind: 'first-try', text: `its fencing is held back ${HOLD_TEXTS[pending.heldFor]}` };
+    return { kind: 'first-try', text: `its fencing is held back ${HOLD_REASON_TEXTS[pending.heldFor]}` };
   }
 
   const lastSuccessIndex = events.findIndex(({ status }) => status === 'success');

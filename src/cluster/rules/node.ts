@@ -1,8 +1,13 @@
 // The record of one node. It joins the node's two names, so other code never searches Pacemaker's answer for
 // a node.
 
-import { mapNames, type NameMap, type NameMatch, pacemakerNameOf } from '../../ganeti/names.ts';
-import type { ClusterAnswer, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import {
+  mapGanetiToPacemakerNames,
+  type NameMatch,
+  type NodeNameMap,
+  pacemakerNameOf,
+} from '../../ganeti/names.ts';
+import type { ClusterStateAnswer, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import type { NodeStateName, ObservedNodeState } from './node-state.ts';
 
 /** What is known about one Ganeti node at one moment. Plain data. `node` is Ganeti's name. */
@@ -25,8 +30,8 @@ interface Nodes {
 /** Adds to each state what Pacemaker's answer says about its node. */
 export function toClusterNodes(
   states: readonly ObservedNodeState[],
-  answer: ClusterAnswer,
-  { byGaneti }: NameMap,
+  answer: ClusterStateAnswer,
+  { byGaneti }: NodeNameMap,
 ): readonly ClusterNode[] {
   const nodes = answer.kind === 'ok' ? answer.value.nodes : [];
   const fenceEvents = answer.kind === 'ok' ? answer.value.fenceEvents : [];
@@ -58,7 +63,7 @@ export function ganetiNameOf({ states }: Nodes, name: string | undefined): strin
 }
 
 /** Returns a node's record as it would be after a failure, for use in predictions. */
-export function assumeState(node: ClusterNode, state: NodeStateName, text: string): ClusterNode {
+export function withAssumedState(node: ClusterNode, state: NodeStateName, text: string): ClusterNode {
   return {
     ...node,
     state,
@@ -75,6 +80,6 @@ export function findPacemakerNode(
   ganetiNodes: readonly string[],
   node: string,
 ): PacemakerNode | undefined {
-  const name = pacemakerNameOf(mapNames(entries, ganetiNodes), node);
+  const name = pacemakerNameOf(mapGanetiToPacemakerNames(entries, ganetiNodes), node);
   return entries.find((entry) => entry.name === name);
 }

@@ -1,19 +1,19 @@
 // Checks the stored observations of fencings before they are used.
 
 import { parseJson } from '../../ganeti/json.ts';
-import type { Observations } from './fencing-proof.ts';
+import type { FencingObservations } from './fencing-proof.ts';
 import { isWatchdogMemory } from './watchdog-proof.ts';
 
 /**
- * Reads the JSON of `Observations`. Returns undefined for invalid text or another version. It is safe to
+ * Reads the JSON of `FencingObservations`. Returns undefined for invalid text or another version. It is safe to
  * start without observations: this can only remove proofs.
  */
-export function parseObservations(text: string): Observations | undefined {
+export function parseObservations(text: string): FencingObservations | undefined {
   const value = parseJson(text);
   return isObservations(value) ? value : undefined;
 }
 
-function isObservations(value: unknown): value is Observations {
+function isObservations(value: unknown): value is FencingObservations {
   return (
     isRecord(value) &&
     value.version === 1 &&

@@ -2,7 +2,7 @@
 
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
-import { listIgnoredTags, readSetting, tagsOfSetting } from './setting-tags.ts';
+import { filterTagsOfSetting, listIgnoredTags, readSetting } from './setting-tags.ts';
 
 /**
  * The length of the sliding window to which the offline limit applies. Failures further apart are separate
@@ -25,7 +25,7 @@ function parseLimit(text: string | undefined): OfflineLimit | undefined {
 }
 
 /** The settings that govern a pass over all nodes. */
-export interface Settings {
+export interface NodePassSettings {
   /** The state that a node must have reached before it is marked offline. */
   readonly evidence: 'fenced' | 'lost';
   /** The configured offline limit, or undefined for the default. */
@@ -41,9 +41,9 @@ export interface Settings {
 }
 
 /** Returns the settings of a pass over all nodes, from the cluster tags. */
-export function resolveSettings(tags: readonly string[], nodeCount: number): Settings {
+export function resolveSettings(tags: readonly string[], nodeCount: number): NodePassSettings {
   return {
-    evidence: requiredEvidence(tags),
+    evidence: readRequiredEvidence(tags),
     limit: parseLimit(readSetting(tags, 'nodes.max-offline', nodeCount)),
     cooldownMs: 1000 * readSetting(tags, 'nodes.cooldown'),
     usePoweroff: !isForbiddenByMode(tags, 'power-job') && readSetting(tags, 'nodes.use-poweroff'),
@@ -53,7 +53,7 @@ export function resolveSettings(tags: readonly string[], nodeCount: number): Set
 }
 
 /** Returns what must be known before a node is marked offline. */
-export function requiredEvidence(tags: readonly string[]): 'fenced' | 'lost' {
+export function readRequiredEvidence(tags: readonly string[]): 'fenced' | 'lost' {
   return isObserveOnly(tags) ? 'fenced' : readSetting(tags, 'evidence');
 }
 
@@ -63,7 +63,7 @@ export function isFullMode(tags: readonly string[], role: 'master' | 'node'): bo
 }
 
 /** How long the fencing of a node that may return is held back. */
-export function returnWaitMs(tags: readonly string[]): number {
+export function readReturnWaitMs(tags: readonly string[]): number {
   return 1000 * readSetting(tags, 'nodes.return-wait');
 }
 
@@ -71,7 +71,7 @@ export function returnWaitMs(tags: readonly string[]): number {
 const MAX_MIGRATION_SECONDS = 1_500;
 
 /** How long a node that goes down waits for its instances to migrate, or undefined if they stay on it. */
-export function shutdownMigrationMs(tags: readonly string[]): number | undefined {
+export function readShutdownMigrationTimeoutMs(tags: readonly string[]): number | undefined {
   if (readSetting(tags, 'nodes.on-shutdown') !== 'migrate') return undefined;
   return 1000 * Math.min(MAX_MIGRATION_SECONDS, readSetting(tags, 'nodes.shutdown-timeout'));
 }
@@ -79,13 +79,13 @@ export function shutdownMigrationMs(tags: readonly string[]): number | undefined
 /**
  * How long a node that was shut down may stay silent before it is fenced, or undefined if it is never fenced.
  */
-export function shutdownFencingMs(tags: readonly string[]): number | undefined {
+export function readShutdownFencingDelayMs(tags: readonly string[]): number | undefined {
   if (readSetting(tags, 'nodes.on-shutdown') !== 'failover') return undefined;
 
   // Do not replace an invalid timeout with the default: the administrator may have meant a longer one, for
   // example for a firmware update.
   const isValid = (tag: string): boolean => listIgnoredTags([tag]).length === 0;
-  if (!tagsOfSetting(tags, 'nodes.shutdown-timeout').every(isValid)) return undefined;
+  if (!filterTagsOfSetting(tags, 'nodes.shutdown-timeout').every(isValid)) return undefined;
 
   return 1000 * readSetting(tags, 'nodes.shutdown-timeout');
 }

@@ -1,11 +1,11 @@
 // The states that an administrator has chosen, and that lower the protection until somebody ends them.
 
-import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
-import { isObserveOnly, OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
+import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
+import { isObserveOnly, OBSERVE_ONLY_TAG } from '../../permissions/rules/observe-only.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
-import { isInMaintenance, rehearsalTag, shutdownTag } from '../../state/maintenance-tags.ts';
+import { isInMaintenance, REHEARSAL_TAG, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
 import { readSetting } from './setting-tags.ts';
 import type { NodesSnapshot } from './snapshot.ts';
 
@@ -26,7 +26,7 @@ export function listLoweredProtection({
   const problems: Problem[] = [];
 
   for (const { name, tags = [] } of ganeti?.nodes ?? []) {
-    if (tags.includes(rehearsalTag)) {
+    if (tags.includes(REHEARSAL_TAG)) {
       problems.push(describeOpenRehearsal(name));
     } else if (isInMaintenance(tags)) {
       problems.push(describeNodeInMaintenance(name, tags));
@@ -49,7 +49,7 @@ function describeOpenRehearsal(node: string): Problem {
 function describeNodeInMaintenance(node: string, tags: readonly string[]): Problem {
   const text = `${node} is in maintenance, so it takes no instance of a failed node.`;
   const problem: Problem = { code: Reason.nodeInMaintenance, node, text };
-  if (!tags.includes(shutdownTag)) return { ...problem, cause: 'maintenance' };
+  if (!tags.includes(SHUTDOWN_TAG)) return { ...problem, cause: 'maintenance' };
 
   const remedy = advise(
     'Its shutdown began the maintenance, which ends after its boot. If it does not, run',
@@ -60,15 +60,15 @@ function describeNodeInMaintenance(node: string, tags: readonly string[]): Probl
 
 const FENCING_ON: Problem = {
   code: Reason.fencingOnInObserveMode,
-  text: `Fencing is on, but the cluster has the tag ${OBSERVE_ONLY}.`,
+  text: `Fencing is on, but the cluster has the tag ${OBSERVE_ONLY_TAG}.`,
 };
 
 /**
  * Returns a problem if Pacemaker's fencing does not match the mode. Fencing must be off in observe mode, and
  * on otherwise, unless the administrator has waived the proof of a death.
  */
-export function findFencingOff(
-  answer: ClusterAnswer | undefined,
+export function findFencingModeMismatch(
+  answer: ClusterStateAnswer | undefined,
   evidence: NodesSnapshot['settings']['evidence'],
   clusterTags: readonly string[],
 ): readonly Problem[] {

@@ -3,9 +3,15 @@
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import { EVIDENCE, SETTINGS, type Setting, type SettingKey, type SettingRule } from './settings.ts';
+import {
+  OFFLINE_EVIDENCE_SETTING,
+  SETTINGS,
+  type Setting,
+  type SettingKey,
+  type SettingRule,
+} from './settings.ts';
 
-const ROWS = { ...SETTINGS, evidence: EVIDENCE };
+const ROWS = { ...SETTINGS, evidence: OFFLINE_EVIDENCE_SETTING };
 
 type RowKey = keyof typeof ROWS;
 
@@ -42,14 +48,14 @@ export function readSetting(tags: readonly string[], key: RowKey, nodeCount = 1)
 }
 
 /** Returns the tags that store a valid value. The default needs none. */
-export function tagsForSetting(key: SettingKey, value: SettingValue): readonly string[] {
+export function encodeSettingAsTags(key: SettingKey, value: SettingValue): readonly string[] {
   const row: Setting = ROWS[key];
   if (value === undefined || value === row.default) return [];
   return row.type === 'flag' ? [row.tag] : [value].flat().map((item) => `${row.tag}${item}`);
 }
 
 /** Returns those of `tags` that belong to a setting, including those with an invalid value. */
-export function tagsOfSetting(tags: readonly string[], key: RowKey): readonly string[] {
+export function filterTagsOfSetting(tags: readonly string[], key: RowKey): readonly string[] {
   const row: Setting = ROWS[key];
   const matching = tags.filter((tag) => (row.type === 'flag' ? tag === row.tag : tag.startsWith(row.tag)));
   if (key !== 'repairs.policy') return matching;
@@ -71,7 +77,10 @@ interface SettingsDrift {
  * @param applied The tags that the last setup wrote.
  * @param present The tags that the cluster has now.
  */
-export function findDrift(applied: readonly string[], present: readonly string[]): SettingsDrift | undefined {
+export function findSettingsDrift(
+  applied: readonly string[],
+  present: readonly string[],
+): SettingsDrift | undefined {
   const keys = SETTING_KEYS.filter((key) => formatValues(applied, key) !== formatValues(present, key));
   if (keys.length === 0) return undefined;
 
@@ -110,7 +119,7 @@ export function isValidValue(row: SettingRule, text: string): boolean {
 }
 
 /** Describes the valid values of a setting, as a phrase that follows "must be". */
-export function describeValues(row: SettingRule): string {
+export function describeValidValues(row: SettingRule): string {
   switch (row.type) {
     case 'flag':
       return `${row.tagged} or ${row.default}`;
@@ -137,7 +146,7 @@ function listValues(tags: readonly string[], key: RowKey, nodeCount: number): re
     return key === 'nodes.max-offline' ? (readFraction(text) ?? Number(text) / nodeCount) : 0;
   };
 
-  return tagsOfSetting(tags, key)
+  return filterTagsOfSetting(tags, key)
     .map((tag) => tag.slice(row.tag.length))
     .filter((text) => isValidValue(row, text))
     .sort()
@@ -146,7 +155,7 @@ function listValues(tags: readonly string[], key: RowKey, nodeCount: number): re
 
 /** Returns the setting that a cluster tag belongs to. */
 export function findSettingOfTag(tag: string): RowKey | undefined {
-  return (Object.keys(ROWS) as RowKey[]).find((key) => tagsOfSetting([tag], key).length > 0);
+  return (Object.keys(ROWS) as RowKey[]).find((key) => filterTagsOfSetting([tag], key).length > 0);
 }
 
 /** Matches the prefixes of our setting tags. An unknown tag with such a prefix is probably misspelled. */
@@ -181,7 +190,7 @@ function explainIgnoredTag(tags: readonly string[], tag: string, nodeCount: numb
   if (row.type === 'flag') return undefined;
 
   const text = tag.slice(row.tag.length);
-  if (!isValidValue(row, text)) return `its value must be ${describeValues(row)}`;
+  if (!isValidValue(row, text)) return `its value must be ${describeValidValues(row)}`;
 
   const [safest] = listValues(tags, key, nodeCount);
   return row.type === 'list' || text === safest ? undefined : `${row.tag}${safest} overrides it`;

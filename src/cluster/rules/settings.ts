@@ -260,7 +260,7 @@ export type SettingKey = keyof typeof SETTINGS;
  * The setting that allows marking a lost node offline without fencing. It is meant for clusters without fence
  * devices, which are configured by hand, so the configuration file has no key for it.
  */
-export const EVIDENCE = {
+export const OFFLINE_EVIDENCE_SETTING = {
   tag: 'ocf:node-offline:evidence:',
   type: 'choice',
   values: ['fenced', 'lost'],

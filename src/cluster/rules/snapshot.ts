@@ -3,16 +3,16 @@
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { ConfigValues, GanetiNode } from '../../ganeti/queries.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
+import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import type { Overrides } from '../../permissions/rules/overrides.ts';
 import { assessSituation, type SituationFrom } from '../../permissions/rules/situation.ts';
 import type { Purpose } from '../../permissions/rules/table.ts';
 import type { Evidence, LogEntry } from '../../state/event-log.ts';
-import type { ConditionRecord } from './members.ts';
+import type { HealthySinceRecord } from './members.ts';
 import { type ClusterNode, findNode } from './node.ts';
 import type { NetworkAnswer, NodeStateName } from './node-state.ts';
-import type { Settings } from './pass-settings.ts';
-import type { Configurations, RivalConfiguration } from './votes.ts';
+import type { NodePassSettings } from './pass-settings.ts';
+import type { ConfigSerialPoll, RivalConfiguration } from './votes.ts';
 
 /** The cluster at one moment: Pacemaker's answer, and the resulting state of each Ganeti node. */
 export interface ClusterSnapshot {
@@ -20,7 +20,7 @@ export interface ClusterSnapshot {
   readonly observedMs: number;
   /** Corosync's ring sequence number at `observedMs`. It changes whenever the membership does. */
   readonly ring: number | undefined;
-  readonly answer: ClusterAnswer;
+  readonly answer: ClusterStateAnswer;
   /** Pacemaker's names of its nodes that are not in Ganeti, such as a host that only adds a vote. */
   readonly notInGaneti: readonly string[];
   /** One record for each Ganeti node. See `findNode`. */
@@ -37,7 +37,7 @@ export interface GanetiSnapshot extends ConfigValues {
 }
 
 /** What a rejoined node and Ganeti answered before the node is set online. */
-export interface NodeCheck {
+export interface RejoinedNodeCheck {
   /** The node's name in Ganeti. */
   readonly node: string;
   /** What noded on the node answered. */
@@ -65,32 +65,32 @@ export interface NodesSnapshot {
   readonly trigger: string | undefined;
   /** The time of the snapshot, in milliseconds since the epoch. */
   readonly nowMs: number;
-  /** How far the clock was set forward, see `clockSetForward`. */
+  /** How far the clock was set forward, see `measureForwardClockStep`. */
   readonly setForwardMs: number;
   /** Whether this host is the master. Other hosts have access to neither luxid nor the master's event log. */
   readonly onMaster: boolean;
   readonly ssconf: Ssconf;
-  readonly settings: Settings;
+  readonly settings: NodePassSettings;
   readonly cluster: ClusterSnapshot;
   readonly overrides: Overrides;
   /** The event log of this host, as far back as a pass reads it. */
   readonly entries: readonly LogEntry[];
   /** Since when each node has been healthy. */
-  readonly conditions: ConditionRecord | undefined;
+  readonly conditions: HealthySinceRecord | undefined;
   readonly ganeti: GanetiSnapshot | undefined;
   /** What ConfD on the other candidates answered. Only the master asks them. */
-  readonly peers?: Configurations;
+  readonly peers?: ConfigSerialPoll;
   /** The configurations that may belong to a fork. Only the health check on the master fetches them. */
   readonly rivals?: readonly RivalConfiguration[];
   /** Whether the master IP is missing here and may be activated. Only a pass checks this. */
   readonly isMasterIpMissing?: boolean;
   readonly network: readonly NetworkAnswer[];
   /** What rejoined nodes answered before they were to be set online. */
-  readonly checks: readonly NodeCheck[];
+  readonly checks: readonly RejoinedNodeCheck[];
 }
 
 /** Derives the situation for the permissions table from a snapshot, by default for automatic actions. */
-export function situationOf(
+export function situationFromSnapshot(
   { ssconf, cluster, overrides, nowMs }: Pick<NodesSnapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
   purpose: Purpose = 'automatic',
 ): SituationFrom<'cluster' | 'overrides'> {
@@ -120,7 +120,7 @@ export function findNodeState(cluster: Pick<ClusterSnapshot, 'states'>, node: st
   return findNode(cluster, node).state;
 }
 
-export function nodesWithState(
+export function findNodesWithState(
   { states }: Pick<ClusterSnapshot, 'states'>,
   ...wanted: readonly NodeStateName[]
 ): ReadonlySet<string> {

@@ -6,8 +6,8 @@ import type { AgentInstance, ResourceBan, ResourcePlacement } from '../../pacema
 import type { ClusterState, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import { findUnwritable } from './marks.ts';
 import { findNode } from './node.ts';
+import { findUnwritableDirectory } from './sickness-attributes.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
 
 /** The nodes to which Pacemaker could move the master role if the master failed. Names are Ganeti's. */
@@ -34,13 +34,13 @@ type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' |
 const CANDIDATE_RULE = / (?:location-ganeti-master|master-on-candidates)-rule$/;
 
 /** The remedy that clears Pacemaker's recorded failures, and any setting that holds a resource back. */
-export const RUN_CLEANUP = advise('Run', 'gnt-ha resume');
+export const RUN_RESUME_REMEDY = advise('Run', 'gnt-ha resume');
 
 /**
  * Returns which nodes could take the master role, and why the others could not. The result is undefined if
  * Pacemaker did not answer, or has no resource for the role.
  */
-export function successorsOf(
+export function findMasterSuccessors(
   ssconf: SsconfFacts,
   cluster: Pick<ClusterSnapshot, 'answer' | 'states'>,
   placement: ResourcePlacement | undefined,
@@ -73,7 +73,7 @@ export function successorsOf(
   }
 
   const stopped = explainStoppedRole(role, answer.value);
-  if (stopped !== null) return { able: [], unable, stopped, remedy: RUN_CLEANUP };
+  if (stopped !== null) return { able: [], unable, stopped, remedy: RUN_RESUME_REMEDY };
   if (able.length > 0) return { able, unable, stopped, remedy: null };
 
   const isMasterUp = findNode(cluster, ssconf.masterNode).state === 'member';
@@ -96,7 +96,7 @@ function explainStoppedRole(role: AgentInstance, { maintenanceMode, nodes }: Clu
  *
  * @param roleHolders The nodes that have the role according to Pacemaker.
  */
-export function areMastersSame(
+export function isRoleOnGanetiMaster(
   { masterNode }: Pick<Ssconf, 'masterNode'>,
   cluster: Pick<ClusterSnapshot, 'states'>,
   roleHolders: readonly string[] | undefined,
@@ -109,7 +109,7 @@ export function areMastersSame(
 }
 
 /** Describes why the other nodes cannot take the master role. */
-export function obstaclesText({ unable, stopped }: Successors): string {
+export function describeSuccessorObstacles({ unable, stopped }: Successors): string {
   const listed = unable.map(({ node, why }) => `${node} ${why}`).join('; ');
   return stopped ?? (listed || 'there is no other node');
 }
@@ -132,7 +132,7 @@ function findNodeObstacle(
   if (offlineNodes.includes(node)) return notInService('offline in Ganeti');
   if (!masterCandidates.includes(node)) return { kind: 'no-candidate', why: 'no master candidate' };
 
-  const folder = findUnwritable(seen);
+  const folder = findUnwritableDirectory(seen);
   return folder === undefined ? undefined : notInService(`cannot write below ${folder}`);
 }
 
@@ -157,7 +157,7 @@ function remedyFor(unable: readonly SuccessorObstacle[], deadMaster: string | un
   const isHeldBack = unable.some(
     ({ kind, why }) => kind === 'failed' || (kind === 'banned' && !CANDIDATE_RULE.test(why)),
   );
-  if (isHeldBack) return RUN_CLEANUP;
+  if (isHeldBack) return RUN_RESUME_REMEDY;
 
   const nonCandidate = unable.find(({ kind }) => kind === 'no-candidate');
   if (nonCandidate === undefined) return advise('See', 'gnt-ha why GNH347');

@@ -27,17 +27,17 @@ export type PeerQuestion = { readonly nodes: readonly string[]; readonly timeout
 );
 
 /** The answers of one round of questions. */
-export interface Peers {
+export interface PeerReplies {
   readonly peerAnswers: readonly PeerAnswer[];
   readonly noded: ReadonlyMap<string, MasterAnswer>;
   readonly role: RoleAnswer;
 }
 
 /** The answers of ConfD, and the serial to compare them with. */
-export type Configurations = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'>;
+export type ConfigSerialPoll = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'>;
 
 /** The answers of other nodes, together with this node's configuration serial. */
-export type Poll = Configurations & Peers;
+export type PeerPoll = ConfigSerialPoll & PeerReplies;
 
 /** A member that has never followed this master, and whose configuration names another master. */
 export interface RivalConfiguration {
@@ -49,7 +49,10 @@ export interface RivalConfiguration {
 }
 
 /** The master that noded on `node` names, or undefined if it did not answer, or rejected our certificate. */
-export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): string | undefined {
+export function findMasterNamedByNoded(
+  { noded }: Pick<PeerReplies, 'noded'>,
+  node: string,
+): string | undefined {
   const answer = noded.get(node);
   return answer?.kind === 'names' ? answer.master : undefined;
 }
@@ -57,7 +60,7 @@ export function masterByNoded({ noded }: Pick<Peers, 'noded'>, node: string): st
 /**
  * Returns the remedy for nodes whose ConfD is silent, and a clause with the cause if clock skew was found.
  */
-export function explainSilence(silent: readonly PeerAnswer[]): { cause?: string; remedy: Remedy } {
+export function explainSilentConfd(silent: readonly PeerAnswer[]): { cause?: string; remedy: Remedy } {
   const causes: string[] = [];
 
   for (const { peer, report } of silent) {
@@ -73,7 +76,7 @@ export function explainSilence(silent: readonly PeerAnswer[]): { cause?: string;
     : { cause: causes.join(', and '), remedy: advise('Correct the wrong clock', 'timedatectl') };
 }
 
-export function without(nodes: readonly string[], ...excluded: readonly string[]): readonly string[] {
+export function excludeNodes(nodes: readonly string[], ...excluded: readonly string[]): readonly string[] {
   return nodes.filter((node) => !excluded.includes(node));
 }
 
@@ -108,11 +111,14 @@ interface MasterVotes {
 export type PeerAgreement = MasterVotes &
   (
     | { readonly kind: 'confirmed' | 'undecided' }
-    | (Contradiction & { readonly kind: 'contradicted'; readonly why: 'majority' | 'newer-configuration' })
+    | (VotesForOtherMaster & {
+        readonly kind: 'contradicted';
+        readonly why: 'majority' | 'newer-configuration';
+      })
   );
 
 /** The nodes that name another master, and the master in the newest of their configurations. */
-export interface Contradiction {
+export interface VotesForOtherMaster {
   readonly by: readonly string[];
   readonly master: string;
 }
@@ -131,7 +137,7 @@ interface MasterReport {
  */
 export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   const others = input.peerAnswers.filter(({ peer }) => peer !== input.me);
-  const answers = listReports(others);
+  const answers = listReportedMasters(others);
   const agreeing = answers.filter(({ master }) => master === input.ssconfMaster);
   const objecting = answers.filter(({ master }) => master !== input.ssconfMaster);
   const unresponsive = others.filter(({ report }) => report.kind !== 'answered').map(({ peer }) => peer);
@@ -142,10 +148,10 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   const supporting = agreeing.length + (input.mySerial === undefined ? 0 : 1);
   const newestSupporting = Math.max(input.mySerial ?? -1, ...agreeing.map(({ serial }) => serial));
 
-  const newest = newestOf(objecting);
+  const newest = findHighestSerialReport(objecting);
   const newer = objecting.filter(({ serial }) => serial > newestSupporting);
   if (newest !== undefined && newer.length > 0 && supporting > 0) {
-    const by = candidatesOf(newer);
+    const by = listPeerNames(newer);
     return { ...votes, kind: 'contradicted', why: 'newer-configuration', by, master: newest.master };
   }
 
@@ -170,7 +176,7 @@ function countVotes(
   objecting: readonly MasterReport[],
   { ssconfMaster, mySerial, peerAnswers }: PeerAgreementInput,
 ): Omit<MasterVotes, 'unresponsive'> {
-  const confirming = candidatesOf(agreeing);
+  const confirming = listPeerNames(agreeing);
   const newer = objecting.filter(({ serial }) => mySerial === undefined || serial > mySerial);
 
   // A returning candidate has no configuration after `gnt-ha readmit` has ended a fork there.
@@ -180,7 +186,7 @@ function countVotes(
 
   return {
     confirming,
-    contradicting: candidatesOf(objecting),
+    contradicting: listPeerNames(objecting),
     isUnanimous: objecting.length === 0 && confirming.includes(ssconfMaster),
     outdated: [...objecting.filter((report) => !newer.includes(report)), ...unconfigured],
     newer,
@@ -197,7 +203,11 @@ function countVotes(
  * @param rivals The nodes that name another master.
  * @param role The role of this node according to the rivals.
  */
-export function mayBeReplaced(rivals: readonly MasterReport[], role: Peers['role'], mySerial = 0): boolean {
+export function mayMasterBeReplaced(
+  rivals: readonly MasterReport[],
+  role: PeerReplies['role'],
+  mySerial = 0,
+): boolean {
   // An old master reaches the same serial when it is set online, and any higher one through its own jobs.
   const isAnyRivalCurrent = rivals.some(({ serial }) => serial >= mySerial);
   const isOfflineThere = role.kind === 'ok' && role.value.role === 'offline';
@@ -217,7 +227,7 @@ function isReplaced(newer: readonly MasterReport[], isConfirmed: boolean): boole
 /**
  * Whether a newer configuration has this node offline. Its daemons must then stop even if they won the vote.
  */
-export function isDeposed({ role, mySerial = 0 }: Pick<Poll, 'role' | 'mySerial'>): boolean {
+export function isDeposed({ role, mySerial = 0 }: Pick<PeerPoll, 'role' | 'mySerial'>): boolean {
   return role.kind === 'ok' && role.value.role === 'offline' && role.value.serial > mySerial;
 }
 
@@ -227,7 +237,7 @@ export function isDeposed({ role, mySerial = 0 }: Pick<Poll, 'role' | 'mySerial'
  * as the oldest.
  * Scenario: `the-working-master-keeps-its-role-against-a-returning-master-that-is-still-online`.
  */
-export function listReports(peerAnswers: readonly PeerAnswer[]): readonly MasterReport[] {
+export function listReportedMasters(peerAnswers: readonly PeerAnswer[]): readonly MasterReport[] {
   const reports: MasterReport[] = [];
 
   for (const { peer, report, isReturning } of peerAnswers) {
@@ -247,7 +257,7 @@ export function findNewerConfigurations(
   me: string,
   peerAnswers: readonly PeerAnswer[],
 ): readonly MasterReport[] {
-  return listReports(peerAnswers).filter(({ peer, serial }) => peer !== me && serial > mySerial);
+  return listReportedMasters(peerAnswers).filter(({ peer, serial }) => peer !== me && serial > mySerial);
 }
 
 /**
@@ -259,7 +269,9 @@ export function findNewestConfiguration(
   me: string,
   peerAnswers: readonly PeerAnswer[],
 ): { readonly peer: string; readonly what: string } | undefined {
-  const newest = newestOf(findNewerConfigurations(mySerial ?? Number.NEGATIVE_INFINITY, me, peerAnswers));
+  const newest = findHighestSerialReport(
+    findNewerConfigurations(mySerial ?? Number.NEGATIVE_INFINITY, me, peerAnswers),
+  );
   if (newest === undefined) return undefined;
 
   const { peer, serial } = newest;
@@ -281,24 +293,29 @@ export function canWinVote(allNodes: number, livingNodes: number): boolean {
  * Returns the master that more than half of all nodes name in their ssconf, or undefined. This is Ganeti's
  * own vote (src/Ganeti/Daemon/Utils.hs). This node has a vote only if its noded was asked too.
  */
-export function majorityMaster(peers: Pick<Peers, 'noded'>, nodeList: readonly string[]): string | undefined {
-  const votes = nodeList.map((node) => masterByNoded(peers, node)).filter((vote) => vote !== undefined);
+export function findMajorityMaster(
+  peers: Pick<PeerReplies, 'noded'>,
+  nodeList: readonly string[],
+): string | undefined {
+  const votes = nodeList
+    .map((node) => findMasterNamedByNoded(peers, node))
+    .filter((vote) => vote !== undefined);
   const countVotesFor = (master: string): number => votes.filter((vote) => vote === master).length;
   return votes.find((master) => canWinVote(nodeList.length, countVotesFor(master)));
 }
 
 /** Returns the report with the highest configuration serial. */
-export function newestOf(answers: readonly MasterReport[]): MasterReport | undefined {
+export function findHighestSerialReport(answers: readonly MasterReport[]): MasterReport | undefined {
   return answers.toSorted((first, second) => second.serial - first.serial)[0];
 }
 
 /** Returns the names of the nodes that sent these reports. */
-export function candidatesOf(answers: readonly MasterReport[]): readonly string[] {
+export function listPeerNames(answers: readonly MasterReport[]): readonly string[] {
   return answers.map(({ peer }) => peer);
 }
 
 /** Describes which nodes name which master, for example "h1, h2 name h3". */
-export function masterReportText({ by, master }: Contradiction): string {
+export function describeVotesForOtherMaster({ by, master }: VotesForOtherMaster): string {
   return `${by.join(', ')} ${by.length === 1 ? 'names' : 'name'} ${master}`;
 }
 
@@ -306,10 +323,10 @@ export function masterReportText({ by, master }: Contradiction): string {
  * Returns the master candidates other than the master that are online in Ganeti. Lost nodes are included,
  * because they may come back in standby, where no agent runs.
  */
-export function otherOnlineCandidates({
+export function listOtherOnlineCandidates({
   masterCandidates,
   masterNode,
   offlineNodes,
 }: Ssconf): readonly string[] {
-  return without(masterCandidates, masterNode, ...offlineNodes);
+  return excludeNodes(masterCandidates, masterNode, ...offlineNodes);
 }

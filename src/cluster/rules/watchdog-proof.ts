@@ -57,7 +57,7 @@ const MONITOR_MS = 25_000;
  * then fences it when that mode ends, before any monitor starts again. However, a fencing that ends within
  * the watchdog timeout of the membership change must have been done by a device.
  */
-export function afterUnseenLeave(
+export function distrustWatchdogUnlessJustLeft(
   before: WatchdogMemory | undefined,
   { watchdogSeconds = 0, ringAgeMs = Number.POSITIVE_INFINITY }: WatchdogSnapshot,
 ): WatchdogMemory | undefined {

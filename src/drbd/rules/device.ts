@@ -70,14 +70,14 @@ export function isResyncing({ connection }: Device): boolean {
 }
 
 /** Whether a disk state, of either end, means that DRBD has detached from the backing volume. */
-export function hasFailed(disk: string): boolean {
+export function hasDiskFailed(disk: string): boolean {
   return disk === 'Diskless' || disk === 'Failed';
 }
 
 /** Whether this end may hold acknowledged writes that its peer lacks, and the peer may not know that. */
-export function isAhead(device: Device): boolean {
+export function isAheadOfPeer(device: Device): boolean {
   if (device.disk !== 'UpToDate') return false;
-  if (isConnected(device)) return hasFailed(device.peerDisk);
+  if (isConnected(device)) return hasDiskFailed(device.peerDisk);
 
   return device.role === 'Primary' && !device.isSuspended;
 }
@@ -135,6 +135,6 @@ function parseEndpoint(block: string, section: string): string | undefined {
 }
 
 /** Whether the peer of a device has this IP address. */
-export function hasPeer({ link }: DeviceSettings, address: string): boolean {
+export function hasPeerAddress({ link }: DeviceSettings, address: string): boolean {
   return link?.remote.replace(/^ipv[46]:\[?(.*?)\]?:\d+$/, '$1') === address;
 }

@@ -1,6 +1,6 @@
 // The DRBD records and guards, and their format as cluster properties. See docs/internals/drbd-records.md.
 
-import { isoSeconds } from '../../env/format.ts';
+import { formatIsoSeconds } from '../../env/format.ts';
 
 /** A record that one copy of a disk may have writes that the other lacks, which makes the other outdated. */
 export interface AheadRecord {
@@ -44,23 +44,23 @@ const GUARD_PREFIX = 'ganeti-ha-drbd-guard-';
 const AHEAD_PREFIX = 'ganeti-ha-drbd-ahead-';
 
 /** Returns the name of the cluster property that holds a node's guard. */
-export function guardProperty(node: string): string {
+export function toGuardPropertyName(node: string): string {
   return GUARD_PREFIX + node;
 }
 
 /**
  * Returns the name of a record's property. The name includes the node, so peers never overwrite each other.
  */
-export function aheadProperty({ volume, node }: Pick<AheadRecord, 'volume' | 'node'>): string {
+export function toAheadPropertyName({ volume, node }: Pick<AheadRecord, 'volume' | 'node'>): string {
   const safeVolume = volume.replaceAll(/[^\w.-]/g, '_');
   return `${AHEAD_PREFIX}${safeVolume}-${node}`;
 }
 
 /** Returns the name and the value of the cluster property that stores a record. */
-export function formatAhead(record: AheadRecord): readonly [string, string] {
+export function formatAheadRecord(record: AheadRecord): readonly [string, string] {
   const { volume, node, sinceMs, isGivenUp } = record;
   const state = isGivenUp ? 'given-up' : 'ahead';
-  return [aheadProperty(record), `${state} ${isoSeconds(sinceMs)} ${volume} ${node}`];
+  return [toAheadPropertyName(record), `${state} ${formatIsoSeconds(sinceMs)} ${volume} ${node}`];
 }
 
 function parseAhead(value: string): AheadRecord {
@@ -94,7 +94,11 @@ export function findRecord({ ahead }: DrbdRecords, volume: string, node: string)
 }
 
 /** Returns the record of another node that makes the copy of `volume` on `node` outdated. */
-export function findRival({ ahead }: DrbdRecords, volume: string, node: string): AheadRecord | undefined {
+export function findPeerRecord(
+  { ahead }: DrbdRecords,
+  volume: string,
+  node: string,
+): AheadRecord | undefined {
   return ahead.find((record) => record.volume === volume && record.node !== node && !record.isGivenUp);
 }
 

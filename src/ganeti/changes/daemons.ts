@@ -7,9 +7,9 @@ import {
   type Daemon,
   type DaemonResult,
   type DaemonState,
-  isDaemon,
+  isDaemonProcess,
   isManagedBySystemd,
-  isSuspended,
+  isProcessSuspended,
   readDaemonState,
   removeStalePidFile,
 } from '../daemons.ts';
@@ -90,14 +90,14 @@ async function stopProcess(env: Env, daemon: Daemon, budgetMs: number): Promise<
   removeStalePidFile(env, daemon);
 
   // A suspended process does not react to a normal stop, except under systemd, which resumes it first.
-  const ignoresNormalStop = pid !== undefined && !usesSystemd && isSuspended(env, pid);
+  const ignoresNormalStop = pid !== undefined && !usesSystemd && isProcessSuspended(env, pid);
   if (ignoresNormalStop) return await killProcess(env, pid, daemon, endMs, '');
 
   const timeoutMs = Math.min(budgetMs / 2, NORMAL_STOP_TIMEOUT_MS);
   const normalStop = await runDaemonUtil(env, ['stop', daemon], timeoutMs);
   if (before.kind === 'stopped' && normalStop.kind === 'done') return { kind: 'done', how: '' };
   if (pid === undefined) return normalStop;
-  if (!isDaemon(env, pid, daemon)) return { kind: 'done', how: `stopped ${daemon}` };
+  if (!isDaemonProcess(env, pid, daemon)) return { kind: 'done', how: `stopped ${daemon}` };
 
   const details = normalStop.kind === 'failed' ? ` (${normalStop.message})` : '';
   env.host.signal(pid, 'SIGTERM');
@@ -118,7 +118,7 @@ async function killProcess(
   endMs: number,
   details: string,
 ): Promise<DaemonResult> {
-  if (isDaemon(env, pid, daemon)) env.host.signal(pid, 'SIGKILL');
+  if (isDaemonProcess(env, pid, daemon)) env.host.signal(pid, 'SIGKILL');
 
   const untilMs = Math.max(endMs, env.clock.monotonic() + SIGNAL_TIMEOUT_MS);
   const isGone = await waitUntilGone(env, pid, daemon, untilMs);
@@ -166,7 +166,7 @@ export async function restartDaemon(env: Env, daemon: Daemon, budgetMs = 20_000)
 }
 
 async function waitUntilGone(env: Env, pid: number, daemon: Daemon, untilMs: number): Promise<boolean> {
-  while (isDaemon(env, pid, daemon)) {
+  while (isDaemonProcess(env, pid, daemon)) {
     if (env.clock.monotonic() >= untilMs) return false;
     await env.clock.sleep(POLL_MS);
   }

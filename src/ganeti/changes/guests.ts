@@ -2,17 +2,17 @@
 
 import type { Env } from '../../env/env.ts';
 import { readText } from '../../env/process.ts';
-import { askQemu, runQmpCommands } from '../qmp.ts';
+import { queryQemuState, runQmpCommands } from '../qmp.ts';
 
 /**
  * Resumes a guest whose QEMU status is `paused`, and returns whether it runs afterwards. Any other status is
  * left alone, because `cont` would also resume the stale copy that a migration leaves on its source.
  */
-export async function continueQemu(env: Env, name: string): Promise<boolean> {
-  const before = await askQemu(env, name);
+export async function resumePausedQemu(env: Env, name: string): Promise<boolean> {
+  const before = await queryQemuState(env, name);
   if (before?.status === 'paused') await runQmpCommands(env, name, ['cont']);
 
-  const after = await askQemu(env, name);
+  const after = await queryQemuState(env, name);
   return after?.status === 'running';
 }
 
@@ -22,7 +22,7 @@ const TRANSFERS_DIR = '/var/run/ganeti/import-export';
  * Aborts the transfers that write a backup of an instance to this node, like noded's `impexp_abort`
  * (lib/backend.py).
  */
-export function endBackup({ files, host }: Env, instance: string): void {
+export function abortBackupTransfers({ files, host }: Env, instance: string): void {
   for (const transfer of files.list(TRANSFERS_DIR)) {
     const pid = Number(readText({ files }, `${TRANSFERS_DIR}/${transfer}/pid`));
     const words = files.read(`/proc/${pid}/cmdline`).value?.split('\0') ?? [];

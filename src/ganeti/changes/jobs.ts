@@ -2,11 +2,17 @@
 
 import * as v from 'valibot';
 import type { Env, Files } from '../../env/env.ts';
-import { messageOf } from '../../env/format.ts';
+import { errorMessageOf } from '../../env/format.ts';
 import { GANETI_RUN_DIR } from '../../env/paths.ts';
 import { readText } from '../../env/process.ts';
 import { waitForJobs } from '../job-wait.ts';
-import { type JobOutcome, listStartedJobs, queryJobOutcomes, readJobFile, type Submission } from '../jobs.ts';
+import {
+  type JobOutcome,
+  type JobSubmissionResult,
+  listStartedJobs,
+  queryJobOutcomes,
+  readJobFile,
+} from '../jobs.ts';
 import { asList } from '../json.ts';
 import { type LuxiCall, LuxiError, parseAnswer } from '../luxi.ts';
 import { delay, type Opcode } from '../opcodes.ts';
@@ -35,7 +41,7 @@ const SUBMISSIONS = v.array(
 export async function sendJobs(
   call: LuxiCall,
   jobs: readonly (readonly Opcode[])[],
-): Promise<readonly Submission[]> {
+): Promise<readonly JobSubmissionResult[]> {
   if (jobs.length === 0) return [];
 
   const answer = parseAnswer('SubmitManyJobs', SUBMISSIONS, await call('SubmitManyJobs', [jobs]));
@@ -161,7 +167,7 @@ export async function runTrialJob(call: LuxiCall, env: Env, timeoutMs: number): 
     await call('ArchiveJob', [id]);
   } catch (error) {
     // A broken queue may refuse both requests, and its refusal must not hide the outcome.
-    env.log('warning', `job ${id} stays in the queue: ${messageOf(error)}`);
+    env.log('warning', `job ${id} stays in the queue: ${errorMessageOf(error)}`);
   }
 
   return outcome;

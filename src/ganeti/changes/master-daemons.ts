@@ -10,9 +10,9 @@ import {
   isManagedBySystemd,
   isRootProcess,
   MASTER_DAEMONS,
-  MAX_PROCESSES,
-  processAgeMs,
+  MAX_SCANNED_PROCESSES,
   readDaemonState,
+  readProcessAgeMs,
   VOTING_DAEMONS,
 } from '../daemons.ts';
 import { asList, asRecord, parseJson } from '../json.ts';
@@ -126,7 +126,7 @@ export const MASTER_IP_TIMEOUT_MS = 8000;
 export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<DaemonResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const luxid = readDaemonState(env, 'ganeti-luxid');
-  const ageMs = luxid.kind === 'running' ? processAgeMs(env, luxid.pid) : undefined;
+  const ageMs = luxid.kind === 'running' ? readProcessAgeMs(env, luxid.pid) : undefined;
 
   const stopped = await stopLeftoverMasterDaemons(env, budgetMs / 2);
 
@@ -136,7 +136,7 @@ export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<Da
     await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS - ageMs, remainingMs(env, endMs) / 2));
   }
 
-  return combineResults([stopped, await deactivateMasterIp(env, remainingMs(env, endMs))]);
+  return combineDaemonResults([stopped, await deactivateMasterIp(env, remainingMs(env, endMs))]);
 }
 
 /**
@@ -151,7 +151,7 @@ export async function stopLeftoverMasterDaemons(env: Env, budgetMs = 16_000): Pr
   // Most stops of the role leave the daemons running, and must not pay for loading this module.
   const { killLocalJobs } = await import('./jobs.ts');
   killLocalJobs(env);
-  return combineResults(results);
+  return combineDaemonResults(results);
 }
 
 /** Returns the remaining time in milliseconds. It is at least 1 s, so that the last step is always tried. */
@@ -162,7 +162,7 @@ export function remainingMs(env: Env, endMs: number): number {
 /**
  * Merges the results of several steps: into their failures if there are any, or else into all that was done.
  */
-export function combineResults(results: readonly DaemonResult[]): DaemonResult {
+export function combineDaemonResults(results: readonly DaemonResult[]): DaemonResult {
   const failures = results.filter((result) => result.kind === 'failed').map(({ message }) => message);
   if (failures.length > 0) return failure(failures.join('; '));
 
@@ -184,7 +184,7 @@ const START_ARGUMENT = /\0(?:start|restart|force-reload)\0/;
  * run are not stopped. `how` is empty if none was starting.
  * Scenario: `an-old-master-in-standby-that-boots-during-a-failover-starts-no-luxid`.
  */
-export async function endStartingDaemons(env: Env, budgetMs: number): Promise<DaemonResult> {
+export async function stopStartingDaemons(env: Env, budgetMs: number): Promise<DaemonResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const stopRequested = new Map<number, VotingDaemon>();
 
@@ -192,7 +192,7 @@ export async function endStartingDaemons(env: Env, budgetMs: number): Promise<Da
     const { voters, isInitScriptRunning, isComplete } = findStartingDaemons(env);
     const isAnyStarting = voters.length > 0 || isInitScriptRunning;
     if (!isAnyStarting && !isComplete) {
-      return failure(`more than ${MAX_PROCESSES} processes run here, so some were not looked at`);
+      return failure(`more than ${MAX_SCANNED_PROCESSES} processes run here, so some were not looked at`);
     }
     if (!isAnyStarting) break;
 

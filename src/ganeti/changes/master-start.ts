@@ -6,7 +6,7 @@ import { describeOutcome } from '../../env/tools.ts';
 import {
   type DaemonResult,
   isManagedBySystemd,
-  isSuspended,
+  isProcessSuspended,
   type MasterDaemon,
   NO_VOTING_ARGS,
   readDaemonState,
@@ -16,7 +16,7 @@ import { runDaemonUtil, startDaemon, stopDaemon } from './daemons.ts';
 import {
   activateMasterIp,
   awaitMasterIp,
-  combineResults,
+  combineDaemonResults,
   MASTER_IP_TIMEOUT_MS,
   remainingMs,
   stopLeftoverMasterDaemons,
@@ -55,7 +55,7 @@ export async function startMasterDaemons(
 
   const address = await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, endMs)));
   await retryRapi(env, endMs);
-  return target.kind === 'failed' ? target : combineResults([started, address]);
+  return target.kind === 'failed' ? target : combineDaemonResults([started, address]);
 }
 
 /**
@@ -76,14 +76,14 @@ export async function startMissingMasterDaemons(
 
   const wanted = startOrder(env).filter((daemon) => states[START_ORDER.indexOf(daemon)] !== 'there');
   const started = await startDaemons(env, wanted, noVoting, endMs);
-  if (started.kind === 'failed') return combineResults([...ended, started]);
+  if (started.kind === 'failed') return combineDaemonResults([...ended, started]);
 
   if (wanted.includes('ganeti-luxid')) {
     await awaitMasterIp(env, Math.min(MASTER_IP_TIMEOUT_MS, remainingMs(env, endMs) / 2));
   }
   const address = await activateMasterIp(env, remainingMs(env, endMs));
   await retryRapi(env, endMs);
-  return combineResults([...ended, started, address]);
+  return combineDaemonResults([...ended, started, address]);
 }
 
 /**
@@ -127,7 +127,7 @@ async function startDaemons(
     if (result.kind === 'failed') break;
   }
 
-  return combineResults(results);
+  return combineDaemonResults(results);
 }
 
 /**
@@ -148,7 +148,7 @@ async function probeMasterDaemon(env: Env, daemon: MasterDaemon): Promise<Daemon
 
   const found = readDaemonState(env, daemon);
   if (found.kind !== 'running') return 'missing';
-  if (isSuspended(env, found.pid)) return 'hung';
+  if (isProcessSuspended(env, found.pid)) return 'hung';
 
   const result = await probes[daemon](env, HUNG_PROBE_TIMEOUT_MS);
   // A daemon without a socket is still starting, or waits for Ganeti's vote. This can take a minute, so it

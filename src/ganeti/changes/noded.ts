@@ -3,7 +3,7 @@
 import * as v from 'valibot';
 import { type Attempt, toAttempt } from '../../env/attempt.ts';
 import type { GuestInstance, Hypervisors } from '../guest-config.ts';
-import { callFunction, type MasterNetwork, type Noded, SLOW_CALL_MS } from '../noded.ts';
+import { callNodedFunction, type MasterNetwork, type Noded, SLOW_CALL_TIMEOUT_MS } from '../noded.ts';
 
 /**
  * Stops the master daemons on a node, as a failover does on the old master. If none runs, this does no harm.
@@ -35,7 +35,7 @@ export async function undrainQueueOn(noded: Noded): Promise<Attempt> {
 
 /** Calls a function of noded, and discards its return value. */
 async function callProcedure(noded: Noded, name: string, args: readonly unknown[]): Promise<Attempt> {
-  return toAttempt(await callFunction(noded, name, args, v.unknown()));
+  return toAttempt(await callNodedFunction(noded, name, args, v.unknown()));
 }
 
 /**
@@ -56,22 +56,22 @@ export function powerCycleHost(noded: Noded, { enabled, parameters }: Hypervisor
  */
 export async function killGuestOn(noded: Noded, { object }: GuestInstance): Promise<Attempt> {
   const args = [{ ...object, hvparams: { ...object.hvparams, acpi: false } }, 0, []];
-  return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_MS }, 'instance_shutdown', args);
+  return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_TIMEOUT_MS }, 'instance_shutdown', args);
 }
 
 /**
  * Gives the target of a finished migration the runtime file of the source, and its routes. Without that file
  * luxid lists the running guest as ERROR_down, and it cannot migrate again (observed with Ganeti 3.0.2).
  */
-export async function finalizeTarget(
+export async function finalizeMigrationTarget(
   source: Noded,
   target: Noded,
   { object }: GuestInstance,
 ): Promise<Attempt> {
-  const runtime = await callFunction(source, 'migration_info', [object], v.string());
+  const runtime = await callNodedFunction(source, 'migration_info', [object], v.string());
   if (runtime.kind === 'failed') return toAttempt(runtime);
 
-  const slowTarget = { ...target, timeoutMs: SLOW_CALL_MS };
+  const slowTarget = { ...target, timeoutMs: SLOW_CALL_TIMEOUT_MS };
   const args = [object, runtime.value, true];
   return await callProcedure(slowTarget, 'instance_finalize_migration_dst', args);
 }
@@ -82,10 +82,10 @@ export async function finalizeTarget(
  */
 export async function removeVolumeOn(noded: Noded, volume: string): Promise<Attempt> {
   const disk = { dev_type: 'plain', logical_id: volume.split('/'), size: 0, params: {} };
-  return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_MS }, 'blockdev_remove', [disk]);
+  return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_TIMEOUT_MS }, 'blockdev_remove', [disk]);
 }
 
 /** Removes a folder below Ganeti's directory of exports (lib/backend.py, RemoveExport). */
 export async function removeExportOn(noded: Noded, folder: string): Promise<Attempt> {
-  return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_MS }, 'export_remove', [folder]);
+  return await callProcedure({ ...noded, timeoutMs: SLOW_CALL_TIMEOUT_MS }, 'export_remove', [folder]);
 }

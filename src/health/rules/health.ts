@@ -1,31 +1,35 @@
 // Assesses the health of the cluster. The status, the page, the metrics and the notifications only display it.
 
-import { followsFromFork, listForks, rejectsOwnMaster } from '../../cluster/rules/forks.ts';
+import { isSymptomOfFork, listForks, rejectsOwnMaster } from '../../cluster/rules/forks.ts';
 import { findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
-import { describeDrainedQueue, findFencingOff } from '../../cluster/rules/protection.ts';
+import { describeDrainedQueue, findFencingModeMismatch } from '../../cluster/rules/protection.ts';
 import { listIgnoredTags } from '../../cluster/rules/setting-tags.ts';
-import { findNodeState, hasQuorum, isFencingOn, nodesWithState } from '../../cluster/rules/snapshot.ts';
+import { findNodeState, findNodesWithState, hasQuorum, isFencingOn } from '../../cluster/rules/snapshot.ts';
 import type { Successors } from '../../cluster/rules/successors.ts';
-import { listSome } from '../../env/format.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import type { ConfiguredDevice } from '../../fencing/devices.ts';
-import { maySwitchNode } from '../../fencing/rules.ts';
+import { mayDeviceFenceNode } from '../../fencing/rules.ts';
 import { isAgentSource } from '../../ganeti/jobs.ts';
-import { listSicknesses } from '../../master/rules/handover.ts';
-import { takenSlots } from '../../nodes/rules/offline.ts';
+import { listSickNodeProblems } from '../../master/rules/handover.ts';
+import { listNodesCountedAgainstLimit } from '../../nodes/rules/offline.ts';
 import type { NodeDecision } from '../../nodes/rules/plan.ts';
 import {
   describeNoSuccessor,
   describeSilentPacemaker,
   listNodeProblems,
-  listPauses,
+  listPauseProblems,
 } from '../../nodes/rules/problems.ts';
 import { findWorkingMasters, type ResourcePlacement } from '../../pacemaker/cib.ts';
-import { type Distrust, describeDistrust, distrustId } from '../../pacemaker/distrust.ts';
+import {
+  type DistrustedDevice,
+  describeDistrust,
+  formatDistrustConstraintId,
+} from '../../pacemaker/distrust.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { is } from '../../problems/reasons.ts';
+import { matchReason } from '../../problems/reasons.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import { keyOf } from '../../state/problems.ts';
+import { toProblemKey } from '../../state/problems.ts';
 import { isOverdue, type RepairState } from '../../state/repair-state.ts';
 import type { Inspection } from '../inspect.ts';
 import {
@@ -35,7 +39,12 @@ import {
   type InstanceList,
   isInstanceDown,
 } from './instances.ts';
-import { dropRepetitions, listPublished, listSilent, type PublishedFacts } from './published.ts';
+import {
+  dropRedundantProblems,
+  listPublishedProblems,
+  listUnreportedNodes,
+  type PublishedFacts,
+} from './published.ts';
 
 /** The states of a monitoring plugin, in the order of their exit codes. */
 export const HEALTH_STATES = ['ok', 'warning', 'critical', 'unknown'] as const;
@@ -68,7 +77,7 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, Publ
   /** The fence devices that Pacemaker has stopped. */
   readonly brokenDevices: readonly Pick<ConfiguredDevice, 'id' | 'options'>[];
   /** The fence devices that are known to be wrong. */
-  readonly distrusted: readonly Distrust[];
+  readonly distrusted: readonly DistrustedDevice[];
   /** The recurring monitors that Pacemaker may have stopped running. */
   readonly lostMonitors: readonly string[] | null;
   readonly repairs: Pick<RepairState, 'open' | 'reasons' | 'waits'> | undefined;
@@ -120,14 +129,13 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
   if (!facts.isSetUp) return { state: 'unknown', isActing: false, problems: [NOT_SET_UP], instances: null };
 
   const current = listProblems(facts);
-  const instances =
-    instanceList && addProtections(instanceList, checked, describeClusterBasis(facts, current));
+  const instances = instanceList && addProtections(instanceList, checked, fingerprintCluster(facts, current));
   const problems =
     caller === undefined
       ? [...current, ...(checked?.problems ?? [])]
       : current.filter((problem) => isBlocking(problem, caller));
 
-  const isCritical = problems.some(is('critical'));
+  const isCritical = problems.some(matchReason('critical'));
   if (snapshot.cluster.answer.kind === 'unavailable') {
     return { state: isCritical ? 'critical' : 'unknown', isActing: false, problems, instances };
   }
@@ -159,7 +167,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
   const { snapshot, plan, repairs, found } = facts;
   const { answer } = snapshot.cluster;
   const blocked = listBlockedAgents(facts);
-  const reasons = [...found, ...listPublished(facts), ...(repairs?.reasons ?? [])].filter(
+  const reasons = [...found, ...listPublishedProblems(facts), ...(repairs?.reasons ?? [])].filter(
     ({ code, node }) => !blocked.some((cause) => cause.code === code && cause.node === node),
   );
 
@@ -178,8 +186,8 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...secondCopies,
     ...forks,
     // Prefer the problem that a sick node has published itself, because that text contains the error.
-    ...listSicknesses(snapshot, facts.successors).map(
-      (sick) => reasons.find((reason) => keyOf(reason) === keyOf(sick)) ?? sick,
+    ...listSickNodeProblems(snapshot, facts.successors).map(
+      (sick) => reasons.find((reason) => toProblemKey(reason) === toProblemKey(sick)) ?? sick,
     ),
     ...listDistrusted(facts),
     ...listRedundancyProblems(facts),
@@ -187,7 +195,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...findLostMonitors(facts),
     ...blocked,
     ...listUnmanagedNodes(snapshot),
-    ...listPauses(snapshot.overrides, snapshot.nowMs),
+    ...listPauseProblems(snapshot.overrides, snapshot.nowMs),
     ...(isDrained ? [describeDrainedQueue()] : []),
     ...(areNodesKnown ? listNodeProblems(snapshot, plan) : []),
     ...reasons,
@@ -195,8 +203,8 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...(quorum && facts.mayFail === 0 ? [LAST_VOTE] : []),
   ];
 
-  const causes = all.filter((problem) => !followsFromFork(problem, forks));
-  return dropRepetitions(causes, new Set(overdue.map(({ instance }) => instance)));
+  const causes = all.filter((problem) => !isSymptomOfFork(problem, forks));
+  return dropRedundantProblems(causes, new Set(overdue.map(({ instance }) => instance)));
 }
 
 /** Returns Ganeti's names of the nodes on which the master role runs and has not failed. */
@@ -210,15 +218,15 @@ function listWorkingHolders({ snapshot, placement }: HealthFacts): readonly stri
  * Scenario: `a-wrong-tag-of-one-instance-stops-no-rolling-maintenance`.
  */
 function isBlocking(problem: Problem, caller: WaitingCommand): boolean {
-  if (is('chosen')(problem)) return problem.node !== undefined && problem.node !== caller.node;
-  return !is('harmless', 'event')(problem);
+  if (matchReason('chosen')(problem)) return problem.node !== undefined && problem.node !== caller.node;
+  return !matchReason('harmless', 'event')(problem);
 }
 
 /**
  * Returns a fingerprint of the cluster state on which the result of a check depends. When the fingerprint
  * changes, the protections from the last check are discarded, so no rule has to know which changes matter.
  */
-export function describeClusterBasis(
+export function fingerprintCluster(
   { snapshot, plan, placement, mayFail, lostMonitors }: Omit<HealthFacts, 'checked'>,
   problems: readonly Problem[],
 ): string {
@@ -232,15 +240,15 @@ export function describeClusterBasis(
     placement,
     [mayFail, lostMonitors, snapshot.ganeti === undefined],
     plan.states.map(({ node, state }) => `${node} ${state}`),
-    [takenSlots(plan.input), plan.input.massFailure.kind],
+    [listNodesCountedAgainstLimit(plan.input), plan.input.massFailure.kind],
     [ssconf.masterNode, ssconf.masterCandidates, ssconf.offlineNodes, ssconf.clusterTags],
     silentPeers?.map(({ peer }) => peer),
-    problems.filter(is('fails-check', 'stops-repairs', 'chosen', 'monitor')).map(keyOf),
+    problems.filter(matchReason('fails-check', 'stops-repairs', 'chosen', 'monitor')).map(toProblemKey),
   ]);
 }
 
 /** Adds the problem that the master is unreachable. The instances are then unknown, so the state is never `ok`. */
-export function withoutMaster(health: ClusterHealth, master: string): ClusterHealth {
+export function markMasterUnreachable(health: ClusterHealth, master: string): ClusterHealth {
   const text = `The master ${master} cannot be reached with ssh, so the instances are not known.`;
 
   return {
@@ -269,9 +277,9 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
     publicProblem(code, `${text} yet. With a new master or node, this soon clears by itself.`, remedy);
   if (instanceList === null) return notYet(Reason.repairsUnknown, 'ganeti-maintd has not seen the instances');
 
-  const silent = listSilent(facts);
+  const silent = listUnreportedNodes(facts);
   if (silent.length > 0) {
-    return notYet(Reason.monitorNotRunning, `The monitor on ${listSome(silent)} has not reported`);
+    return notYet(Reason.monitorNotRunning, `The monitor on ${formatTruncatedList(silent)} has not reported`);
   }
 
   if (checked !== null) return undefined;
@@ -285,7 +293,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
 function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
   if (lostMonitors === null || lostMonitors.length === 0 || caller !== undefined) return [];
 
-  const text = `Pacemaker no longer monitors ${listSome(lostMonitors)}, so a failure may not be handled.`;
+  const text = `Pacemaker no longer monitors ${formatTruncatedList(lostMonitors)}, so a failure may not be handled.`;
   return [publicProblem(Reason.monitorNotRunning, text)];
 }
 
@@ -298,7 +306,7 @@ function listBlockedAgents({ placement, snapshot }: HealthFacts): readonly Probl
   const agents = placement?.instances.filter(({ type, blocked }) => type === 'ganeti-node' && blocked) ?? [];
   const problems: Problem[] = [];
 
-  for (const node of nodesWithState(cluster, 'member')) {
+  for (const node of findNodesWithState(cluster, 'member')) {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
     const isBlocked = agents.some(({ nodes }) => nodes.includes(name));
     if (!isBlocked) continue;
@@ -336,25 +344,27 @@ function listDistrusted({ snapshot, distrusted }: HealthFacts): readonly Problem
       Reason.fenceDeviceWrong,
       `Fencing may fail: ${describeDistrust(record)}, so it does not count.`,
     ),
-    topic: distrustId(record),
+    topic: formatDistrustConstraintId(record),
   }));
 }
 
 /** Returns the problems with fencing being off, and with fence devices that Pacemaker has stopped. */
 function listFencingProblems({ snapshot, brokenDevices }: HealthFacts): readonly Problem[] {
   const { cluster, settings, ssconf } = snapshot;
-  const off = findFencingOff(cluster.answer, settings.evidence, ssconf.clusterTags).map(
+  const off = findFencingModeMismatch(cluster.answer, settings.evidence, ssconf.clusterTags).map(
     (problem): Problem => ({ ...problem, isPublic: true }),
   );
 
   // Only the devices of members count: the BMC of a node that is down may have lost its power too.
   const listBroken = (node: string): HealthFacts['brokenDevices'] =>
-    brokenDevices.filter((device) => maySwitchNode(device, findNode(cluster, node).pacemaker?.name ?? node));
-  const nodes = [...nodesWithState(cluster, 'member')].filter((node) => listBroken(node).length > 0);
+    brokenDevices.filter((device) =>
+      mayDeviceFenceNode(device, findNode(cluster, node).pacemaker?.name ?? node),
+    );
+  const nodes = [...findNodesWithState(cluster, 'member')].filter((node) => listBroken(node).length > 0);
   if (nodes.length === 0 || !isFencingOn(cluster)) return off;
 
   const devices = [...new Set(nodes.flatMap(listBroken).map(({ id }) => id))];
-  const text = `Pacemaker has stopped ${listSome(devices)}, so the fencing of ${listSome(nodes)} may fail.`;
+  const text = `Pacemaker has stopped ${formatTruncatedList(devices)}, so the fencing of ${formatTruncatedList(nodes)} may fail.`;
 
   return [...off, publicProblem(Reason.fenceDeviceStopped, text)];
 }
@@ -369,7 +379,7 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
     const remedy =
       gone.length === 0
         ? advise('See', 'systemctl status corosync')
-        : advise(`Boot ${listSome(gone)}, or fix the network between the nodes.`);
+        : advise(`Boot ${formatTruncatedList(gone)}, or fix the network between the nodes.`);
     return [
       publicProblem(Reason.noQuorum, 'This partition has no quorum, so no node is marked offline.', remedy),
     ];
@@ -389,7 +399,7 @@ function isActing(
   problems: readonly Problem[],
 ): boolean {
   // An agent whose monitor no longer runs may never carry out the plan.
-  const isStuck = problems.some(is('stalls')) || (lostMonitors ?? []).length > 0;
+  const isStuck = problems.some(matchReason('stalls')) || (lostMonitors ?? []).length > 0;
   if (isStuck) return false;
 
   const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true;
@@ -401,7 +411,7 @@ function isActing(
   if (repairs?.open !== true || isOfflineBlocked) return false;
 
   const isLate = repairs.waits.length > 0 && repairs.waits.every((wait) => isOverdue(wait, snapshot.nowMs));
-  return !isLate && !problems.some(is('stops-repairs'));
+  return !isLate && !problems.some(matchReason('stops-repairs'));
 }
 
 /** Whether the agents are about to change this node, or wait for its fencing. */

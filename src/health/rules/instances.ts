@@ -1,11 +1,11 @@
 // The state of each instance, from a pass of the maintenance daemon, and its protection, from the last check.
 
 import type { InstanceState } from '../../instances/facts.ts';
-import { isAbsent, toShownState } from '../../instances/rules/health.ts';
+import { isGuestAbsent, toShownState } from '../../instances/rules/health.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
 import type { Severity } from '../../problems/meanings/meaning.ts';
 import type { Problem } from '../../problems/problem.ts';
-import type { HealthState, RepairFacts } from '../../repair/facts.ts';
+import type { RepairFacts, RepairHealthState } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';
 
@@ -20,7 +20,7 @@ export const ALL_RISKS = {
 } as const;
 
 /** A reason why an instance would stay down after a failure of its node. */
-export type AtRisk = keyof typeof ALL_RISKS;
+export type ProtectionRisk = keyof typeof ALL_RISKS;
 
 /**
  * Whether an instance would come back after a failure of its node, and if not, why.
@@ -28,7 +28,13 @@ export type AtRisk = keyof typeof ALL_RISKS;
  * - `not-needed`: it is not running.
  * - `accepted`: it would stay down, and one of its tags accepts that.
  */
-export type Protection = 'protected' | 'after-recover' | 'not-needed' | 'accepted' | 'not-checked' | AtRisk;
+export type Protection =
+  | 'protected'
+  | 'after-recover'
+  | 'not-needed'
+  | 'accepted'
+  | 'not-checked'
+  | ProtectionRisk;
 
 /** The state, the protection and the repair status of one instance. */
 export interface InstanceHealth {
@@ -39,12 +45,12 @@ export interface InstanceHealth {
   /** Whether the instance should run, but no node reports it as running. */
   readonly isAbsent: boolean;
   readonly protection: Protection;
-  readonly repair: HealthState;
+  readonly repair: RepairHealthState;
 }
 
 /** The instances that the last pass of the maintenance daemon has seen. */
 export interface InstanceList {
-  /** A hash of `describeInstanceBasis`. */
+  /** A hash of `fingerprintInstances`. */
   readonly basis: string;
   /** The instances, sorted by name. */
   readonly instances: readonly ListedInstance[];
@@ -52,12 +58,12 @@ export interface InstanceList {
 
 interface ListedInstance extends Omit<InstanceHealth, 'protection'> {
   /** Why the instance is not protected, as far as a pass can tell. This is shown while no check is current. */
-  readonly risk?: AtRisk | 'accepted' | undefined;
+  readonly risk?: ProtectionRisk | 'accepted' | undefined;
 }
 
 /** What a run of all checks on the master has found. */
 export interface CheckVerdict {
-  /** The fingerprints of the state that was checked: see `describeClusterBasis` and `InstanceList`. */
+  /** The fingerprints of the state that was checked: see `fingerprintCluster` and `InstanceList`. */
   readonly basis: { readonly cluster: string; readonly instances: string };
   /** The uptime, in milliseconds, at which the nodes and the fence devices were asked. */
   readonly askedMs: number;
@@ -72,7 +78,7 @@ export interface CheckVerdict {
 }
 
 /** Whether an instance is down, paused or in an unknown state. One that a job is working on does not count. */
-export function isUnwell({ state }: Pick<InstanceHealth, 'state'>): boolean {
+export function isInstanceUnavailable({ state }: Pick<InstanceHealth, 'state'>): boolean {
   return state === 'down' || state === 'paused' || state === 'unknown';
 }
 
@@ -82,7 +88,7 @@ export function isInstanceDown({ state, isAbsent, repair }: InstanceHealth): boo
 }
 
 /** Whether the protection names a risk that no administrator has accepted. */
-export function isAtRisk(protection: Protection): protection is AtRisk {
+export function isAtRisk(protection: Protection): protection is ProtectionRisk {
   return Object.hasOwn(ALL_RISKS, protection);
 }
 
@@ -100,7 +106,7 @@ export function listInstances({
       instance: name,
       node: primary,
       state: toShownState(observed.state),
-      isAbsent: adminState === 'up' && isAbsent(observed.state),
+      isAbsent: adminState === 'up' && isGuestAbsent(observed.state),
       repair: repairs.get(name) ?? 'healthy',
       risk: riskOf(instance),
     };
@@ -133,7 +139,7 @@ export function addProtections(
 }
 
 /** Returns a fingerprint of the facts on which a failover prediction depends, except free resources and files. */
-export function describeInstanceBasis(facts: RepairFacts): string {
+export function fingerprintInstances(facts: RepairFacts): string {
   const { nodes, groups, clusterTags, situation, hasLastingExport } = facts;
 
   const instances = facts.instances.map(({ name, primary, secondary, tags, memory, observed }) => {

@@ -4,12 +4,12 @@ import { findNode } from '../../cluster/rules/node.ts';
 import { isInMaintenanceMode, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { is } from '../../problems/reasons.ts';
+import { matchReason } from '../../problems/reasons.ts';
 import { advise } from '../../problems/remedy.ts';
-import { keyOf, type Publication } from '../../state/problems.ts';
+import { type PublishedProblems, toProblemKey } from '../../state/problems.ts';
 
 /** Names the reporting node in a problem that has no node, because its text only says "this node". */
-export function addOrigin(problem: Problem, node: string): Problem {
+export function addReportingNode(problem: Problem, node: string): Problem {
   if (problem.node !== undefined) return problem;
 
   // Nodes that report exactly the same about themselves are shown as one problem.
@@ -21,7 +21,7 @@ export interface PublishedFacts {
   readonly snapshot: NodesSnapshot;
   /** Ganeti's name of this host. */
   readonly me: string;
-  readonly publications: readonly Publication[];
+  readonly publications: readonly PublishedProblems[];
   readonly mastersAgree: boolean | null;
 }
 
@@ -39,14 +39,14 @@ function listMonitored({ cluster, ssconf }: NodesSnapshot): readonly string[] {
 }
 
 /** Returns the problems published by this host's agents and, on the master, by those of the monitored nodes. */
-export function listPublished(facts: PublishedFacts): readonly Problem[] {
+export function listPublishedProblems(facts: PublishedFacts): readonly Problem[] {
   const { snapshot, me, publications, mastersAgree } = facts;
   const monitored = new Set(snapshot.onMaster ? listMonitored(snapshot).map((node) => `node-${node}`) : []);
 
   const published: Problem[] = [];
   for (const { source, problems } of publications) {
     if (source.startsWith('own-')) {
-      published.push(...problems.map((problem) => addOrigin(problem, me)));
+      published.push(...problems.map((problem) => addReportingNode(problem, me)));
     } else if (monitored.has(source)) {
       published.push(...problems.map((problem) => explainStandby(problem, snapshot)));
     }
@@ -56,8 +56,8 @@ export function listPublished(facts: PublishedFacts): readonly Problem[] {
   const current = new Map<string, Problem>();
   for (const problem of published) {
     const ageMs = Math.abs(snapshot.nowMs - (problem.sinceMs ?? 0));
-    const isPast = is('action')(problem) && mastersAgree === true && ageMs > FAILED_ACTION_MS;
-    if (!isPast && !current.has(keyOf(problem))) current.set(keyOf(problem), problem);
+    const isPast = matchReason('action')(problem) && mastersAgree === true && ageMs > FAILED_ACTION_MS;
+    if (!isPast && !current.has(toProblemKey(problem))) current.set(toProblemKey(problem), problem);
   }
 
   return [...current.values()];
@@ -73,7 +73,7 @@ function explainStandby(problem: Problem, { cluster }: NodesSnapshot): Problem {
 }
 
 /** Returns the monitored nodes from which the master has no recent report. On other nodes the list is empty. */
-export function listSilent({ snapshot, publications }: PublishedFacts): readonly string[] {
+export function listUnreportedNodes({ snapshot, publications }: PublishedFacts): readonly string[] {
   if (!snapshot.onMaster) return [];
 
   const sources = new Set(publications.map(({ source }) => source));
@@ -98,7 +98,7 @@ function isConsequenceOf(problem: Problem, cause: Problem): boolean {
  *
  * @param overdue The instances that have waited too long. Their problems stay, whatever the cause.
  */
-export function dropRepetitions(
+export function dropRedundantProblems(
   problems: readonly Problem[],
   overdue: ReadonlySet<string>,
 ): readonly Problem[] {

@@ -8,11 +8,11 @@ import {
   isLiveRepairId,
   readIncidentTags,
 } from '../../state/incident-tags.ts';
-import { isInMaintenance, wasDrainedTag } from '../../state/maintenance-tags.ts';
-import type { ReportedFaults } from './common.ts';
+import { isInMaintenance, WAS_DRAINED_TAG } from '../../state/maintenance-tags.ts';
+import type { ReportedFaults } from './faults.ts';
 
 /** The changes that close the incidents of a node. */
-export interface IncidentEnding {
+export interface IncidentClosurePlan {
   readonly kind: 'end';
   /** The tags to remove from the node. */
   readonly remove: readonly string[];
@@ -27,7 +27,7 @@ type Node = Pick<GanetiNode, 'name' | 'tags' | 'offline' | 'drained'>;
 /**
  * Plans `gnt-ha readmit --retry`, which removes the incident tags, so that a lasting fault is handled again.
  */
-export function planRetry({ name, tags, offline }: Node): IncidentEnding | Failure {
+export function planIncidentRetry({ name, tags, offline }: Node): IncidentClosurePlan | Failure {
   const incidents = readIncidentTags(tags);
   if (incidents.length === 0) return failure(`${name} has no incident to end. See: gnt-ha incidents`);
 
@@ -54,9 +54,12 @@ export function planRetry({ name, tags, offline }: Node): IncidentEnding | Failu
  *
  * @param answer What the node's diagnose scripts report now.
  */
-export function planDone(node: Node, answer: ReportedFaults | Failure): IncidentEnding | Failure {
+export function planIncidentClosure(
+  node: Node,
+  answer: ReportedFaults | Failure,
+): IncidentClosurePlan | Failure {
   const { name, tags, offline, drained } = node;
-  const ending = planRetry(node);
+  const ending = planIncidentRetry(node);
   if (ending.kind === 'failed') return ending;
 
   const unknown = (why: string): Failure => failure(`It is not known whether ${name} is healthy: ${why}`);
@@ -75,7 +78,7 @@ export function planDone(node: Node, answer: ReportedFaults | Failure): Incident
   if (answer.problems.length > 0) return unknown(answer.problems.join(' '));
 
   // The evacuation drained the node before its maintenance began, so that drain ends with the maintenance.
-  const drainTags = ending.wasEvacuated && tags?.includes(wasDrainedTag) ? [wasDrainedTag] : [];
+  const drainTags = ending.wasEvacuated && tags?.includes(WAS_DRAINED_TAG) ? [WAS_DRAINED_TAG] : [];
   const ignoredTags = ignored.map(({ tag }) => tag);
   const remove = [...ending.remove, ...drainTags].filter((tag) => !ignoredTags.includes(tag));
   if (offline) return { ...ending, remove, next: 'readmit' };

@@ -1,21 +1,21 @@
 // When a node that reports a fault may be emptied, and what has to happen first.
 
-import { listSome } from '../../env/format.ts';
-import { offlineSlots } from '../../nodes/rules/limits.ts';
+import { formatTruncatedList } from '../../env/format.ts';
+import { countAllowedOfflineNodes } from '../../nodes/rules/limits.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
 import type { RepairInstance, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
-import { storageOf } from '../../repair/rules/diagnose.ts';
+import { getStorageKind } from '../../repair/rules/diagnose.ts';
 import type { FaultReport } from '../../state/incident-tags.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
-import { findCommonFaults, type NodeAnswers } from './common.ts';
+import { findCommonFaults, type NodeDiagnoses } from './faults.ts';
 
 /**
  * Why the reaction to a fault cannot proceed. A `wait` ends by itself, but `blocked` needs an administrator.
  */
-export type Block =
+export type IncidentBlocker =
   | { readonly kind: 'wait'; readonly text: string }
   | ({ readonly kind: 'blocked' } & Problem);
 
@@ -23,7 +23,7 @@ export type Block =
 export interface FaultyNode {
   readonly node: RepairNode;
   readonly snapshot: RepairSnapshot;
-  readonly answers: NodeAnswers;
+  readonly answers: NodeDiagnoses;
   /** The node that is currently being evacuated, if any. */
   readonly emptied: string | undefined;
   /** A node whose live repair has just begun. Its tag is not written yet. */
@@ -34,7 +34,7 @@ export interface FaultyNode {
  * Blocks an evacuation while most nodes report the same fault. The text is the same for each node, so the
  * problem is reported only once.
  */
-export function findCommonBlock({ node, snapshot, answers }: FaultyNode): Block | undefined {
+export function findCommonFaultBlocker({ node, snapshot, answers }: FaultyNode): IncidentBlocker | undefined {
   const asked = snapshot.living
     .map((name) => snapshot.facts.nodes.get(name))
     .filter((entry) => entry !== undefined);
@@ -42,8 +42,8 @@ export function findCommonBlock({ node, snapshot, answers }: FaultyNode): Block 
   if (common === undefined) return undefined;
 
   const { script, reporting, doubtful } = common;
-  const doubt = doubtful.length === 0 ? '' : `, and gives no answer on ${listSome(doubtful)}`;
-  const text = `The script ${script} reports a fault on ${listSome(reporting)}${doubt}. These are most nodes, so nothing was moved`;
+  const doubt = doubtful.length === 0 ? '' : `, and gives no answer on ${formatTruncatedList(doubtful)}`;
+  const text = `The script ${script} reports a fault on ${formatTruncatedList(reporting)}${doubt}. These are most nodes, so nothing was moved`;
   return { kind: 'blocked', code: Reason.commonFault, text };
 }
 
@@ -51,7 +51,7 @@ export function findCommonBlock({ node, snapshot, answers }: FaultyNode): Block 
  * Returns why the node must not be emptied now. One node after the other is emptied. Their number stays
  * within the default offline limit: fewer than half of all nodes, but at least one.
  */
-export function findEvacuationBlock(faulty: FaultyNode, report: FaultReport): Block | undefined {
+export function findEvacuationBlocker(faulty: FaultyNode, report: FaultReport): IncidentBlocker | undefined {
   const { node, emptied, snapshot } = faulty;
   const { name, state } = node;
   const { nodes } = snapshot.facts;
@@ -64,8 +64,8 @@ export function findEvacuationBlock(faulty: FaultyNode, report: FaultReport): Bl
     (other) => other.name !== name && other.state !== 'online' && other.state !== 'not-vm-capable',
   );
   const needsSlot = state !== 'drained' || wantsFencing;
-  if (needsSlot && outOfService.length >= offlineSlots(undefined, nodes.size)) {
-    const others = listSome(outOfService.map((other) => other.name));
+  if (needsSlot && outOfService.length >= countAllowedOfflineNodes(undefined, nodes.size)) {
+    const others = formatTruncatedList(outOfService.map((other) => other.name));
     const remedy = wantsFencing
       ? advise('Set one online')
       : advise(`Set one online, or drain ${name} yourself`);
@@ -108,14 +108,16 @@ function findFenceObstacle(
   const dependent = facts.instances
     .filter((instance) => mayHaveOnlyCopyOn(instance, name))
     .map((instance) => instance.name);
-  return dependent.length === 0 ? undefined : `it may have the only good copy of ${listSome(dependent)}`;
+  return dependent.length === 0
+    ? undefined
+    : `it may have the only good copy of ${formatTruncatedList(dependent)}`;
 }
 
 function mayHaveOnlyCopyOn(instance: RepairInstance, node: string): boolean {
   const { primary, secondary, observed } = instance;
   if (primary !== node && secondary !== node) return false;
 
-  const mayBeLocal = (storageOf(instance) ?? 'local') === 'local' || instance.undeclared !== undefined;
+  const mayBeLocal = (getStorageKind(instance) ?? 'local') === 'local' || instance.undeclared !== undefined;
   const isMirrorDegraded = observed.mirror !== 'none' && observed.mirror !== 'in-sync';
   return mayBeLocal || isMirrorDegraded;
 }

@@ -11,13 +11,18 @@ import {
   readIncidentTags,
 } from '../../state/incident-tags.ts';
 import { findPlannedWork } from '../../state/maintenance-tags.ts';
-import type { Block, FaultyNode } from './evacuation.ts';
+import type { FaultyNode, IncidentBlocker } from './evacuation.ts';
 
 /**
  * Returns why the node's repair command must not start now. Commands run on one node at a time, because a
  * command may reboot its node or restart its network, and all nodes may report the same fault at once.
  */
-export function findLiveRepairBlock({ node, repaired, snapshot, answers }: FaultyNode): Block | undefined {
+export function findLiveRepairBlocker({
+  node,
+  repaired,
+  snapshot,
+  answers,
+}: FaultyNode): IncidentBlocker | undefined {
   const { facts, living, tagging } = snapshot;
   const planned = findPlannedWork(facts.nodes.values(), facts.nowMs);
   if (planned !== undefined) return { kind: 'wait', text: `it waits, because ${planned}` };
@@ -54,13 +59,13 @@ function checkEarlierRepair(
   other: RepairNode,
   isUp: boolean,
   reports: readonly FaultReport[] | undefined,
-): Block | undefined {
+): IncidentBlocker | undefined {
   const ended = readIncidentTags(other.tags).filter(
     ({ status, uuid }) => isLiveRepairId(uuid) && (status === 'completed' || status === 'failed'),
   );
   if (ended.length === 0) return undefined;
 
-  const blocked = (why: string): Block => ({
+  const blocked = (why: string): IncidentBlocker => ({
     kind: 'blocked',
     text: `${name} reports a fault, but its repair command waits: ${why}`,
     code: Reason.nodeFault,

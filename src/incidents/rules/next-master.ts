@@ -4,8 +4,8 @@
 import { Reason } from '../../problems/codes.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { readIncidentTags } from '../../state/incident-tags.ts';
-import type { NodeAnswers } from './common.ts';
-import type { Block, FaultyNode } from './evacuation.ts';
+import type { FaultyNode, IncidentBlocker } from './evacuation.ts';
+import type { NodeDiagnoses } from './faults.ts';
 
 /** What Pacemaker says about the master role. All names are Ganeti's. */
 export interface SwitchoverFacts {
@@ -42,10 +42,10 @@ export function decideSwitchover(
   faulty: FaultyNode,
   pacemaker: SwitchoverFacts | undefined,
   isUrgent: boolean,
-): SwitchoverStep | Block {
+): SwitchoverStep | IncidentBlocker {
   const { snapshot, answers } = faulty;
   const master = faulty.node.name;
-  const blocked = (why: string): Block => ({
+  const blocked = (why: string): IncidentBlocker => ({
     kind: 'blocked',
     code: Reason.masterFault,
     text: `${master} reports a fault, but stays the master: ${why}. Nothing was moved`,
@@ -80,7 +80,7 @@ export function decideSwitchover(
 /**
  * Whether the node is known to have no fault, so that it would keep the role. Cancelled faults do not count.
  */
-function isHealthy(name: string, { facts }: RepairSnapshot, { reports, problems }: NodeAnswers): boolean {
+function isHealthy(name: string, { facts }: RepairSnapshot, { reports, problems }: NodeDiagnoses): boolean {
   const node = facts.nodes.get(name);
   // A node that cannot run instances is never polled for faults, and counts as healthy.
   if (node?.state !== 'online') return node?.state === 'not-vm-capable';

@@ -1,6 +1,6 @@
 // Decides the next step for each node that reports a fault.
 
-import { listSome } from '../../env/format.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -9,10 +9,10 @@ import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.t
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { describeCause } from '../../repair/rules/problems.ts';
 import {
-  describeReaction,
+  describeIncidentProgress,
   type FaultReport,
-  findEvacuation,
-  findFencing,
+  findEvacuationMode,
+  findFencingIncident,
   findObsoleteTags,
   formatFinalTag,
   formatOpenTag,
@@ -25,33 +25,38 @@ import {
   type OpenIncident,
   readIncidentTags,
 } from '../../state/incident-tags.ts';
-import type { KeptReport } from '../kept-reports.ts';
-import type { NodeAnswers } from './common.ts';
-import { type Block, type FaultyNode, findCommonBlock, findEvacuationBlock } from './evacuation.ts';
-import { findLiveRepairBlock } from './live-repair.ts';
+import type { StoredFaultReport } from '../report-store.ts';
+import {
+  type FaultyNode,
+  findCommonFaultBlocker,
+  findEvacuationBlocker,
+  type IncidentBlocker,
+} from './evacuation.ts';
+import type { NodeDiagnoses } from './faults.ts';
+import { findLiveRepairBlocker } from './live-repair.ts';
 import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './next-master.ts';
 
 /**
  * The progress of an incident's repair command according to its node, or of its fencing according to
  * Pacemaker.
  */
-export type CommandState =
+export type RepairCommandState =
   | { readonly kind: 'running' }
   | { readonly kind: 'ended'; readonly success: boolean; readonly text: string }
   /** The node has never started the command. */
   | { readonly kind: 'unknown' };
 
 /** The input of `decideIncidents` that the repair pass does not provide, mainly the nodes' own reports. */
-export interface IncidentFacts extends NodeAnswers {
+export interface IncidentFacts extends NodeDiagnoses {
   readonly master: string;
   /**
    * The master's possible successors. Set only if the master reports a fault, and Pacemaker manages its role.
    */
   readonly switchover?: SwitchoverFacts | undefined;
   /** Earlier reports, which the master candidates have kept. */
-  readonly kept?: readonly KeptReport[];
-  /** The state of each repair command or fencing operation, by `commandKey`. */
-  readonly commands: ReadonlyMap<string, CommandState>;
+  readonly kept?: readonly StoredFaultReport[];
+  /** The state of each repair command or fencing operation, by `formatRepairCommandId`. */
+  readonly commands: ReadonlyMap<string, RepairCommandState>;
   /** A node that a job has just begun to empty. Ganeti may not show its tag yet. */
   readonly starting: string | undefined;
   /** A node whose live repair a job has just started. Ganeti may not show its tag yet. */
@@ -79,22 +84,22 @@ export type IncidentStep =
     }
   | { readonly kind: 'fence'; readonly text: string; readonly incident: OpenIncident }
   | SwitchoverStep
-  | Block;
+  | IncidentBlocker;
 
 /** A step that starts or ends incidents with a job that changes the node's tags. */
-export type TagStep = Extract<IncidentStep, { kind: 'tag' }>;
+export type IncidentTagStep = Extract<IncidentStep, { kind: 'tag' }>;
 
 /** The last incident job of each node. It is kept only in memory, because every step is safe to repeat. */
-export type IncidentJobs = Map<
+export type LastIncidentJobs = Map<
   string,
-  { readonly step: TagStep; readonly job: number; readonly atMs: number }
+  { readonly step: IncidentTagStep; readonly job: number; readonly atMs: number }
 >;
 
 /**
  * The time after which a job without effect is submitted again. It also covers luxid's delay in showing
  * changes.
  */
-export const AGAIN_MS = 60_000;
+export const INCIDENT_JOB_RETRY_MS = 60_000;
 
 /** What is known about the faults of one node, and what is done next. */
 export interface IncidentDecision {
@@ -107,7 +112,7 @@ export interface IncidentDecision {
  * Returns the ID of an incident's repair command. The ID includes the start time, so that the command runs
  * again if the same fault returns after its tag was removed.
  */
-export function commandKey({ uuid, since }: Pick<OpenIncident, 'uuid' | 'since'>): string {
+export function formatRepairCommandId({ uuid, since }: Pick<OpenIncident, 'uuid' | 'since'>): string {
   return `${uuid}.${since}`;
 }
 
@@ -118,7 +123,7 @@ export function commandKey({ uuid, since }: Pick<OpenIncident, 'uuid' | 'since'>
 export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts): readonly IncidentDecision[] {
   const nodes = [...snapshot.facts.nodes.values()];
   const mayBeEvacuating = ({ name, tags }: RepairNode): boolean =>
-    findEvacuation(tags) !== undefined || snapshot.tagging.has(`node ${name}`);
+    findEvacuationMode(tags) !== undefined || snapshot.tagging.has(`node ${name}`);
   let emptied = nodes.find(mayBeEvacuating)?.name ?? facts.starting;
   let repaired = facts.startingRepair;
 
@@ -137,7 +142,7 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
 
     // An evacuation or a live repair that starts in this pass makes the remaining nodes wait.
     const newTags = next.kind === 'tag' ? next.set : [];
-    if (findEvacuation(newTags) !== undefined) emptied = node.name;
+    if (findEvacuationMode(newTags) !== undefined) emptied = node.name;
     if (hasLiveRepair(newTags)) repaired = node.name;
   }
   return decisions;
@@ -184,12 +189,12 @@ function listIncidents(
   });
 }
 
-function wait(text: string): Block {
+function wait(text: string): IncidentBlocker {
   return { kind: 'wait', text };
 }
 
 /** Returns why nothing can be done now for the node. */
-function findWait({ node, snapshot }: NodeCase): Block | undefined {
+function findWait({ node, snapshot }: NodeCase): IncidentBlocker | undefined {
   const { name, state } = node;
   const refusal = findRefusal(snapshot.facts.situation, 'react-to-fault');
   if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
@@ -204,7 +209,7 @@ function describeEnd(tag: Exclude<IncidentTag, OpenIncident>, node: string): str
   }
 
   const why = tag.status === 'failed' ? ` To see why: gnt-ha report --log ${node} #` : '';
-  return `${describeReaction(tag)}.${why} When ${node} is healthy, run: gnt-ha readmit ${node}`;
+  return `${describeIncidentProgress(tag)}.${why} When ${node} is healthy, run: gnt-ha readmit ${node}`;
 }
 
 interface NodeCase extends FaultyNode {
@@ -227,9 +232,9 @@ function decideStep(nodeCase: NodeCase): IncidentStep {
     worst !== undefined && open.every(({ action }) => severityOf(action) < severityOf(worst.action));
   if (hasWorseFault) return decideOnNewFault(nodeCase, worst);
 
-  const fencing = findFencing(node.tags);
+  const fencing = findFencingIncident(node.tags);
   if (fencing !== undefined && !isOffline(node)) return continueFencing(nodeCase, fencing);
-  if (findEvacuation(node.tags) !== undefined) return continueEvacuation(nodeCase, open);
+  if (findEvacuationMode(node.tags) !== undefined) return continueEvacuation(nodeCase, open);
 
   const [liveRepair] = open;
   if (liveRepair !== undefined) return continueLiveRepair(nodeCase, liveRepair);
@@ -242,11 +247,11 @@ function decideOnNewFault(nodeCase: NodeCase, report: FaultReport): IncidentStep
   const { node, snapshot } = nodeCase;
   const isLiveRepair = report.action === 'live-repair';
 
-  const commonBlock = isLiveRepair ? undefined : findCommonBlock(nodeCase);
+  const commonBlock = isLiveRepair ? undefined : findCommonFaultBlocker(nodeCase);
   if (commonBlock !== undefined) return commonBlock;
   if (!report.isConfirmed) return wait(`${node.name} is asked again before anything is done`);
 
-  const block = isLiveRepair ? findLiveRepairBlock(nodeCase) : findObstacle(nodeCase, report);
+  const block = isLiveRepair ? findLiveRepairBlocker(nodeCase) : findObstacle(nodeCase, report);
   return block ?? startIncident(node, report, snapshot);
 }
 
@@ -271,7 +276,7 @@ function severityOf(action: IncidentAction): number {
 /** Returns what has to happen before the node is emptied, if anything. */
 function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentStep | undefined {
   const { master, switchover } = nodeCase.answers;
-  const block = findEvacuationBlock(nodeCase, report);
+  const block = findEvacuationBlocker(nodeCase, report);
   if (block !== undefined || nodeCase.node.name !== master) return block;
 
   return decideSwitchover(nodeCase, switchover, report.action === 'fence');
@@ -291,7 +296,7 @@ function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentSt
   const { snapshot, answers } = nodeCase;
   const { name } = nodeCase.node;
 
-  const fencing = answers.commands.get(commandKey(incident));
+  const fencing = answers.commands.get(formatRepairCommandId(incident));
   if (fencing?.kind === 'ended' && !fencing.success) return endIncidents([incident], 'failed', fencing.text);
   if (fencing?.kind === 'running') return wait(`Pacemaker fences ${name}`);
 
@@ -311,7 +316,7 @@ function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentSt
       : endIncidents([incident], 'failed', `${name} was fenced, but is still in service`);
   }
 
-  const block = findCommonBlock(nodeCase) ?? findObstacle(nodeCase, report);
+  const block = findCommonFaultBlocker(nodeCase) ?? findObstacle(nodeCase, report);
   return block ?? { kind: 'fence', incident, text: `Pacemaker fences ${name}` };
 }
 
@@ -326,7 +331,7 @@ function startIncident(
     return endIncidents([{ uuid }], 'failed', text);
   }
 
-  const step: TagStep = {
+  const step: IncidentTagStep = {
     kind: 'tag',
     outcome: 'started',
     uuids: [uuid],
@@ -347,7 +352,7 @@ function endIncidents(
   tags: readonly { readonly uuid: string; readonly tag?: string }[],
   outcome: 'completed' | 'failed' | 'canceled' | 'forgotten',
   text: string,
-): TagStep {
+): IncidentTagStep {
   const words = { completed: 'repairready', failed: 'repairfailed', canceled: 'repaircanceled' } as const;
   const uuids = tags.map(({ uuid }) => uuid);
   const set = outcome === 'forgotten' ? [] : uuids.map((uuid) => formatFinalTag(words[outcome], uuid));
@@ -373,12 +378,16 @@ function continueEvacuation(nodeCase: NodeCase, open: readonly OpenIncident[]): 
   const blocked = plan.instances.filter(({ instance }) => remaining.has(instance)).filter(isBlocked);
   if (blocked.length < remaining.size) {
     return wait(
-      `instances that still have to leave ${name}: ${remaining.size} (${listSome([...remaining])})`,
+      `instances that still have to leave ${name}: ${remaining.size} (${formatTruncatedList([...remaining])})`,
     );
   }
 
   const causes = blocked.map((instancePlan) => `${instancePlan.instance} (${describeCause(instancePlan)})`);
-  return endIncidents(open, 'failed', `these instances cannot leave ${name}: ${listSome(causes, '; ')}`);
+  return endIncidents(
+    open,
+    'failed',
+    `these instances cannot leave ${name}: ${formatTruncatedList(causes, '; ')}`,
+  );
 }
 
 /**
@@ -404,12 +413,12 @@ function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncid
  * Returns a block if a guest may still be running on the node. Ganeti's configuration does not prove that a
  * node is empty, and once the node is offline, no job can reach a guest there.
  */
-function findRemainingGuest(name: string, { observation }: RepairSnapshot): IncidentStep | undefined {
-  const answer = observation.answers.get(name);
+function findRemainingGuest(name: string, { instancesSnapshot }: RepairSnapshot): IncidentStep | undefined {
+  const answer = instancesSnapshot.answers.get(name);
   if (answer?.kind === 'no-reply') return wait(`${name} does not list its instances: ${answer.message}`);
 
   const guests = answer?.kind === 'answered' ? [...answer.guests.keys()] : [];
-  const foreign = guests.find((guest) => !observation.instances.has(guest));
+  const foreign = guests.find((guest) => !instancesSnapshot.instances.has(guest));
   if (foreign !== undefined) {
     return {
       kind: 'blocked',
@@ -442,7 +451,7 @@ function isBlocked({ state, diagnosis, policy }: InstancePlan): boolean {
 
 function continueLiveRepair({ node, answers }: NodeCase, incident: OpenIncident): IncidentStep {
   const { name } = node;
-  const command = answers.commands.get(commandKey(incident));
+  const command = answers.commands.get(formatRepairCommandId(incident));
   if (command?.kind === 'ended') {
     return endIncidents([incident], command.success ? 'completed' : 'failed', command.text);
   }
@@ -459,13 +468,13 @@ function continueLiveRepair({ node, answers }: NodeCase, incident: OpenIncident)
 }
 
 /** Finds a node that a recent job empties or repairs, but whose tag luxid does not show yet. */
-export function findStarting(
+export function findNodeWithStartingIncident(
   { facts }: RepairSnapshot,
-  submitted: IncidentJobs,
+  submitted: LastIncidentJobs,
   isOfKind: (tags: readonly string[]) => boolean,
 ): string | undefined {
   for (const [node, { step, atMs }] of submitted) {
-    const isRecent = Math.abs(facts.nowMs - atMs) < AGAIN_MS;
+    const isRecent = Math.abs(facts.nowMs - atMs) < INCIDENT_JOB_RETRY_MS;
     const isShown = readIncidentTags(facts.nodes.get(node)?.tags).some(({ uuid }) =>
       step.uuids.includes(uuid),
     );
@@ -478,7 +487,7 @@ export function findStarting(
  * Returns the problems that need an administrator, which are blocked and failed reactions, without
  * duplicates.
  */
-export function findProblems(decisions: readonly IncidentDecision[]): readonly Problem[] {
+export function listIncidentProblems(decisions: readonly IncidentDecision[]): readonly Problem[] {
   const all: Problem[] = [];
   for (const { node, incidents, step } of decisions) {
     if (step?.kind === 'blocked') all.push({ code: step.code, node, text: step.text, remedy: step.remedy });

@@ -1,17 +1,17 @@
 // Decides whether an opcode would run a guest twice, resume stale memory, or use an outdated DRBD copy.
 
-import { without } from '../../cluster/rules/votes.ts';
+import { excludeNodes } from '../../cluster/rules/votes.ts';
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { ObservedInstance } from '../facts.ts';
-import { describeBadCopy, findBadCopy, isOnlyOld } from './mirror.ts';
+import { describeBadCopy, findBadCopy, isUsableWithConsent } from './mirror.ts';
 
 /** What an opcode does with a guest. `failover` is any change of the primary node that moves no memory. */
-export type Operation = 'start' | 'failover' | 'migrate' | 'cleanup';
+export type GuestOperation = 'start' | 'failover' | 'migrate' | 'cleanup';
 
 /** Returns what an opcode does with its guest, or undefined if it neither starts nor moves one. */
-export function readOperation(op: Opcode): Operation | undefined {
+export function readOperation(op: Opcode): GuestOperation | undefined {
   if (op.cleanup === true) return 'cleanup';
 
   switch (op.OP_ID) {
@@ -34,7 +34,7 @@ export function readOperation(op: Opcode): Operation | undefined {
 
 /** An operation on an instance, with what the nodes report about that instance. */
 export interface GateFacts extends Omit<ObservedInstance, 'state'> {
-  readonly operation: Operation;
+  readonly operation: GuestOperation;
   readonly instance: Pick<ConfiguredInstance, 'name' | 'primary' | 'secondaries'>;
   /** Whether Ganeti proceeds without stopping the guest, as it does for an offline primary or on request. */
   readonly skipsPrimary: boolean;
@@ -70,7 +70,7 @@ export function findDanger(facts: GateFacts): Danger | undefined {
  * Scenario: `without-pacemaker-the-gate-waits-for-the-silent-target-of-a-migration`.
  */
 export function findDangerWithoutPacemaker(facts: GateFacts, offline: readonly string[]): Danger | undefined {
-  return findSecondWriter(facts, without(facts.unseenOn, facts.instance.primary, ...offline));
+  return findSecondWriter(facts, excludeNodes(facts.unseenOn, facts.instance.primary, ...offline));
 }
 
 /** Finds a reason why the guest could run twice. `unseenOn` lists the silent nodes that count for a start. */
@@ -142,20 +142,20 @@ function findCopyDanger(facts: GateFacts): Danger | undefined {
 
   // A guest can start on an incomplete, failed or syncing copy if DRBD reaches the peer. If it does not, DRBD
   // refuses and nothing has changed.
-  if (operation === 'start' && (!isOnlyOld(bad) || mirror === 'syncing')) return undefined;
+  if (operation === 'start' && (!isUsableWithConsent(bad) || mirror === 'syncing')) return undefined;
 
   const update = advise(
     'To update that copy while both nodes are online',
     `gnt-instance activate-disks ${instance.name}`,
   );
-  const accept = isOnlyOld(bad)
+  const accept = isUsableWithConsent(bad)
     ? advise('To give up these writes', `gnt-ha repair --accept-old-copy ${instance.name}`)
     : [];
   return { because: describeBadCopy(bad), remedy: [...update, ...accept] };
 }
 
 /** Whether `findDanger` could object to an operation on the instance that does not skip its primary node. */
-export function isDoubtful({ guests, unseenOn, mirror }: ObservedInstance, primary: string): boolean {
+export function needsGateCheck({ guests, unseenOn, mirror }: ObservedInstance, primary: string): boolean {
   const hasUnexpectedProcess = guests.some(
     ({ node, activity, isUnlisted }) =>
       node !== primary || isUnlisted || !['running', 'listed', 'paused'].includes(activity),

@@ -24,7 +24,7 @@ export function toShownState(state: InstanceState): InstanceState['kind'] {
 }
 
 /** Whether the instance should run, but no node reports it running. Interrupted migrations do not count. */
-export function isAbsent(state: InstanceState): boolean {
+export function isGuestAbsent(state: InstanceState): boolean {
   if (state.kind === 'busy') return state.isAbsent === true;
   return state.kind === 'down' || state.kind === 'paused' || state.kind === 'unknown';
 }
@@ -61,6 +61,6 @@ export function isObservedHealthy(state: InstanceState['kind'], mirror: Observed
 }
 
 /** Returns the command that stops the copy on `node` of an instance that runs twice. */
-export function formatStopCopy(instance: string, node: string): string {
+export function formatStopCopyCommand(instance: string, node: string): string {
   return `gnt-ha repair --stop-copy ${node} ${instance}`;
 }

@@ -1,12 +1,12 @@
 // Infers from an instance's jobs whether its guest was moved, stopped or left paused.
 
-import { JOB_MARK } from '../../ganeti/conditions.ts';
+import { MAINTD_JOB_MARK } from '../../ganeti/conditions.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { isOwnSource } from '../../ganeti/jobs.ts';
-import { RESYNC_OPCODES } from '../../ganeti/resync-jobs.ts';
+import { OPCODES_ENDING_WITH_RESYNC } from '../../ganeti/resync-jobs.ts';
 import type { Guest } from '../facts.ts';
 import { formatReconcileSource } from './reconnect.ts';
-import type { Sighting, UnfinishedWork } from './state.ts';
+import type { InstanceStateFacts, JobBehindPause } from './state.ts';
 
 /** The last moment at which a guest was seen running on its primary node. */
 export interface LastSeen {
@@ -20,7 +20,7 @@ export interface LastSeen {
  * Whether the guest runs on its primary node, has no other process, and is not being migrated. A hypervisor
  * that only lists its guests does not show a migration, so each possible target must then have answered.
  */
-export function isRunningAtHome(
+export function isRunningOnlyOnPrimary(
   guests: readonly Guest[],
   primary: string,
   haveAllAnswered: boolean,
@@ -68,7 +68,9 @@ const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANC
  * later failed migrations had other targets. A job that Ganeti refused does not hide the migration before it.
  * Scenario: `a-refused-migration-does-not-hide-the-target-of-the-one-before`.
  */
-export function findFailedMigration(oldestFirst: readonly InstanceJob[]): Sighting['failedMigration'] {
+export function findFailedMigration(
+  oldestFirst: readonly InstanceJob[],
+): InstanceStateFacts['failedMigration'] {
   const lastMove = oldestFirst.findLastIndex(
     ({ status, opcodes }) => status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id)),
   );
@@ -95,7 +97,7 @@ const POWER_OPCODES = [...START_OPCODES, 'OP_INSTANCE_SHUTDOWN', 'OP_INSTANCE_RE
  * Scenarios: `a-backup-that-waits-keeps-no-crashed-guest-down`,
  * `a-failover-by-hand-that-waits-keeps-no-crashed-guest-down`.
  */
-export function isStandingBy({ isWaiting, source, opcodes, tagsOnly }: InstanceJob): boolean {
+export function isUnrelatedWaitingJob({ isWaiting, source, opcodes, tagsOnly }: InstanceJob): boolean {
   const startsOrStops = opcodes.some((id) => POWER_OPCODES.includes(id));
   return isWaiting === true && !tagsOnly && !startsOrStops && !isOwnSource(source);
 }
@@ -106,7 +108,7 @@ export function isStandingBy({ isWaiting, source, opcodes, tagsOnly }: InstanceJ
  * A new master finds the job too, because each candidate has a copy of the queue.
  * Scenario: `a-shutdown-without-remembering-is-kept-by-the-next-master`.
  */
-export function findForgottenStop(oldestFirst: readonly InstanceJob[]): number | undefined {
+export function findNoRememberShutdown(oldestFirst: readonly InstanceJob[]): number | undefined {
   const last = oldestFirst.findLast(mayHaveStartedOrStopped);
   if (last?.isForgottenStop !== true) return undefined;
 
@@ -151,10 +153,10 @@ const WAKE_WITHIN_MS = 600_000;
  * @param oldestFirst The instance's jobs since the guest was last seen running.
  * @param nowMs The current time in milliseconds since the epoch.
  */
-export function findUnfinishedWork(
+export function findJobBehindPause(
   oldestFirst: readonly InstanceJob[],
   nowMs: number,
-): UnfinishedWork | undefined {
+): JobBehindPause | undefined {
   const last = oldestFirst.findLast(mayHaveReplacedProcess);
   if (last === undefined || !isOwnJob(last) || last.wantsPause === true) return undefined;
   const { id: job, opcodes, status, error = '', endedMs = nowMs } = last;
@@ -183,7 +185,7 @@ function mayHaveReplacedProcess(job: InstanceJob): boolean {
 
 /** Whether ganeti-ha submitted the job, either directly or through hbal while balancing. */
 function isOwnJob({ source, reasons = [] }: InstanceJob): boolean {
-  return isOwnSource(source) || (source === 'hbal' && reasons.includes(JOB_MARK));
+  return isOwnSource(source) || (source === 'hbal' && reasons.includes(MAINTD_JOB_MARK));
 }
 
 /**
@@ -192,8 +194,11 @@ function isOwnJob({ source, reasons = [] }: InstanceJob): boolean {
 const MIRRORING_OPCODES = ['OP_INSTANCE_CREATE', 'OP_INSTANCE_SET_PARAMS'];
 
 /** Whether the job has begun, and may keep the lock of its instance until a resync has ended. */
-export function isCopying({ opcodes, isWaiting }: InstanceJob): boolean {
-  return isWaiting !== true && opcodes.some((id) => [...RESYNC_OPCODES, ...MIRRORING_OPCODES].includes(id));
+export function mayWaitForResync({ opcodes, isWaiting }: InstanceJob): boolean {
+  return (
+    isWaiting !== true &&
+    opcodes.some((id) => [...OPCODES_ENDING_WITH_RESYNC, ...MIRRORING_OPCODES].includes(id))
+  );
 }
 
 /** Groups jobs by instance name, with the oldest job first in each group. */

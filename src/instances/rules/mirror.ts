@@ -2,16 +2,16 @@
 // records.
 // See docs/internals/drbd-records.md.
 
+import { hasConnectedSinceBoot } from '../../drbd/rules/connection-history.ts';
 import {
   type Device,
-  hasFailed,
+  hasDiskFailed,
   isAsynchronous,
   isConnected,
   isInSync,
   isResyncing,
 } from '../../drbd/rules/device.ts';
 import { type AheadRecord, type DrbdRecords, findRecord, isGuarded } from '../../drbd/rules/records.ts';
-import { hasMetPeer } from '../../drbd/rules/witness.ts';
 import { formatTime } from '../../env/format.ts';
 import type { BadCopy, DrbdEnd, MirrorState, NodeAnswer, ObservedMirror } from '../facts.ts';
 
@@ -73,7 +73,7 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   // Scenario: `no-consent-fails-over-to-an-incomplete-copy`.
   const disk = local?.device?.disk ?? local?.storedDisk;
   if (disk === 'Inconsistent') return { kind: 'incomplete' };
-  if (disk !== undefined && hasFailed(disk)) return { kind: 'failed' };
+  if (disk !== undefined && hasDiskFailed(disk)) return { kind: 'failed' };
 
   // A connection outranks any record, but both ends must report it: one may not have noticed a break yet.
   const areBothConnected = [local, peer].every((end) => end?.device && isConnected(end.device));
@@ -82,7 +82,7 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   const peerRecord = records && findRecord(records, volume, peerNode);
   if (disk === 'Outdated' || isPeerAhead(local, peer, peerRecord)) {
     // The mirror may have broken long before its record was stored, for example before the cluster was armed.
-    const sinceMs = findEarliest(peerRecord?.sinceMs, peer?.unrecordedSinceMs, local?.witness?.connectedMs);
+    const sinceMs = findEarliest(peerRecord?.sinceMs, peer?.unrecordedSinceMs, local?.history?.connectedMs);
     return { kind: 'outdated', sinceMs };
   }
 
@@ -144,7 +144,7 @@ function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
 /** Judges a copy on the secondary node, which is good only with evidence that it has received every write. */
 function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
   const { volume, local, records, hasPeerAnswered } = copy;
-  const doubtful = { kind: 'doubtful', sinceMs: local.witness?.connectedMs } as const;
+  const doubtful = { kind: 'doubtful', sinceMs: local.history?.connectedMs } as const;
   if (mayLackUnsentWrites(local, facts.isActive)) return doubtful;
 
   // A guarded primary would have stored a record before writing alone, and there is none.
@@ -158,8 +158,8 @@ function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState 
  * No guard covers such writes. Scenario: `an-asynchronous-mirror-fails-over-only-with-consent`.
  */
 function mayLackUnsentWrites(end: DrbdEnd, isActive: boolean): boolean {
-  const wasStoppedCleanly = !isActive && end.witness?.end === undefined;
-  const usesProtocolA = isAsynchronous(end.device) || end.witness?.wasAsynchronous === true;
+  const wasStoppedCleanly = !isActive && end.history?.end === undefined;
+  const usesProtocolA = isAsynchronous(end.device) || end.history?.wasAsynchronous === true;
   return usesProtocolA && !wasStoppedCleanly;
 }
 
@@ -171,7 +171,7 @@ function mayLackUnsentWrites(end: DrbdEnd, isActive: boolean): boolean {
 function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boolean {
   const answer = answers.get(node);
   const ends = answer?.kind === 'answered' ? [...answer.drbd.values()] : [];
-  return hasMajority || hasMetPeer(ends.map((end) => end.witness));
+  return hasMajority || hasConnectedSinceBoot(ends.map((end) => end.history));
 }
 
 /**
@@ -180,7 +180,7 @@ function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boo
  */
 function hasStayedConnected(end: DrbdEnd, isActive: boolean, hasPeerAnswered: boolean): boolean {
   const { device } = end;
-  const history = end.witness;
+  const history = end.history;
 
   // A reboot erases the history, so the peer must then be there for DRBD to compare the two copies.
   if (device === undefined) {
@@ -203,7 +203,7 @@ function findEnd({ answers }: MirrorFacts, volume: string, node: string): DrbdEn
  *
  * @param isRunning Whether any node runs the guest.
  */
-export function observeMirror(facts: MirrorFacts, isRunning: boolean): ObservedMirror {
+export function summarizeMirror(facts: MirrorFacts, isRunning: boolean): ObservedMirror {
   const { primary, secondary, volumes, answers } = facts;
   const nodes = [primary, secondary];
   const ends = nodes.flatMap((node) => volumes.map((volume) => findEnd(facts, volume, node)));
@@ -286,7 +286,7 @@ export function findBadCopy(
 }
 
 /** Whether a guest can run on this copy once an administrator gives up the writes that it lacks. */
-export function isOnlyOld({ kind }: BadCopy): boolean {
+export function isUsableWithConsent({ kind }: BadCopy): boolean {
   return kind === 'outdated' || kind === 'doubtful';
 }
 
@@ -307,6 +307,6 @@ export function describeBadCopy({ node, kind, sinceMs }: BadCopy): string {
 }
 
 /** Describes writes that were given up. This clause precedes any advice that would overwrite their copy. */
-export function describeGivenUp({ node, sinceMs }: NonNullable<ObservedMirror['givenUp']>): string {
+export function describeGivenUpWrites({ node, sinceMs }: NonNullable<ObservedMirror['givenUp']>): string {
   return `its writes since ${formatTime(sinceMs)} were given up, and only its old copy on ${node} has them`;
 }

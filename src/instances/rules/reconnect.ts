@@ -2,7 +2,7 @@
 
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import type { ObservedInstance } from '../facts.ts';
-import { findBadCopy, isOnlyOld } from './mirror.ts';
+import { findBadCopy, isUsableWithConsent } from './mirror.ts';
 
 /** The kinds of job that bring Ganeti in line with the real state of an instance. */
 export type ReconcileKind =
@@ -66,7 +66,7 @@ export function decideMirrorJob(facts: MirrorJobFacts): ReconcileKind | undefine
   if (badPrimaryCopy === undefined) return undefined;
 
   // Ganeti promotes the primary copy before it has connected. Only the handler stops that for an old copy.
-  const isSafeToActivate = facts.hasHandler || !isOnlyOld(badPrimaryCopy);
+  const isSafeToActivate = facts.hasHandler || !isUsableWithConsent(badPrimaryCopy);
   return isSafeToActivate ? 'reconnect' : undefined;
 }
 

@@ -2,10 +2,10 @@
 
 import { type Attempt, DONE, failure } from '../../env/attempt.ts';
 import type { InstanceState } from '../facts.ts';
-import { describeState, formatStopCopy } from './health.ts';
+import { describeState, formatStopCopyCommand } from './health.ts';
 
 /** The instance of which an administrator wants to stop one copy. */
-export interface CopyFacts {
+export interface SecondCopyFacts {
   readonly instance: string;
   readonly primary: string;
   readonly state: InstanceState;
@@ -16,7 +16,7 @@ export interface CopyFacts {
 /**
  * Checks that the copy on `node` may be stopped: another copy must remain, and Ganeti must be able to use it.
  */
-export function checkStopCopy({ instance, primary, state, offline }: CopyFacts, node: string): Attempt {
+export function checkStopCopy({ instance, primary, state, offline }: SecondCopyFacts, node: string): Attempt {
   if (state.kind !== 'twice') return failure(`${instance} does not run twice: ${describeState(state)}`);
   if (!state.nodes.includes(node)) return failure(`${instance} has no copy on ${node}: ${state.because}`);
 
@@ -24,7 +24,7 @@ export function checkStopCopy({ instance, primary, state, offline }: CopyFacts, 
   const others = state.nodes.filter((other) => other !== node);
   if (node === primary && others.every((other) => offline.has(other))) {
     return failure(
-      `Ganeti would start ${instance} on its primary node ${node} again. To end the other copy: ${formatStopCopy(instance, others[0] ?? '')}`,
+      `Ganeti would start ${instance} on its primary node ${node} again. To end the other copy: ${formatStopCopyCommand(instance, others[0] ?? '')}`,
     );
   }
   return DONE;

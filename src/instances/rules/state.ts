@@ -2,10 +2,10 @@
 
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { QemuState } from '../../ganeti/qmp.ts';
-import type { Activity, CleanupPlan, Guest, InstanceState, NodeAnswer } from '../facts.ts';
+import type { CleanupPlan, Guest, GuestActivity, InstanceState, NodeAnswer } from '../facts.ts';
 
 /** Everything that is known about one instance. */
-export interface Sighting {
+export interface InstanceStateFacts {
   readonly instance: Pick<ConfiguredInstance, 'name' | 'template' | 'adminState' | 'primary' | 'secondaries'>;
   /** The instance's processes on all nodes that answered. */
   readonly guests: readonly Guest[];
@@ -20,17 +20,17 @@ export interface Sighting {
   /** The id of an unfinished job that works on the instance and changes more than tags. */
   readonly job: number | undefined;
   /**
-   * A mark that a job has stopped the guest or its disks, although it should run. See `findForgottenStop`.
+   * A mark that a job has stopped the guest or its disks, although it should run. See `findNoRememberShutdown`.
    */
   readonly endedByJob?: { readonly stop: number | undefined };
   /** The first migration that has failed since the last move. An undefined target may be any node. */
   readonly failedMigration: { readonly job: number; readonly target: string | undefined } | undefined;
-  /** The ganeti-ha job that may have left the guest paused. See `findUnfinishedWork`. */
-  readonly unfinished?: UnfinishedWork | undefined;
+  /** The ganeti-ha job that may have left the guest paused. See `findJobBehindPause`. */
+  readonly unfinished?: JobBehindPause | undefined;
 }
 
 /** A ganeti-ha job after which the guest should run, but has not been seen running. */
-export interface UnfinishedWork {
+export interface JobBehindPause {
   readonly kind: 'migration' | 'failed-start';
   readonly job: number;
 }
@@ -38,7 +38,7 @@ export interface UnfinishedWork {
 const TRANSFER_STATUSES = ['setup', 'active', 'pre-switchover', 'device', 'cancelling', 'wait-unplug'];
 
 /** Maps QEMU's run state and migration status to an activity (qapi/run-state.json, qapi/migration.json). */
-export function toActivity({ status, migration = '' }: QemuState): Activity {
+export function toActivity({ status, migration = '' }: QemuState): GuestActivity {
   if (migration.startsWith('postcopy')) return 'postcopy';
   if (status === 'inmigrate') return 'receiving';
   if (status === 'finish-migrate' || TRANSFER_STATUSES.includes(migration)) return 'sending';
@@ -50,15 +50,15 @@ export function toActivity({ status, migration = '' }: QemuState): Activity {
 }
 
 /** Whether a process is the end of a migration that does not hold the guest, so it may be killed unasked. */
-export function isLeftover({ activity }: Guest): boolean {
+export function isMigrationLeftover({ activity }: Guest): boolean {
   return activity === 'receiving' || activity === 'sent';
 }
 
 /**
  * Returns the processes that hold the guest or may hold it, which are all but the leftovers of a migration.
  */
-function listOwners({ guests }: Sighting): readonly Guest[] {
-  return guests.filter((guest) => !isLeftover(guest));
+function listOwners({ guests }: InstanceStateFacts): readonly Guest[] {
+  return guests.filter((guest) => !isMigrationLeftover(guest));
 }
 
 function isExecuting({ activity }: Guest): boolean {
@@ -69,7 +69,7 @@ function isExecuting({ activity }: Guest): boolean {
  * Decides the state of an instance. Ganeti's configuration only says where it should run: a migration
  * continues if its job dies, and the guest then runs where Ganeti does not expect it.
  */
-export function decideInstanceState(facts: Sighting): InstanceState {
+export function decideInstanceState(facts: InstanceStateFacts): InstanceState {
   const { instance, guests, job } = facts;
 
   const owners = listOwners(facts);
@@ -104,7 +104,7 @@ export function decideInstanceState(facts: Sighting): InstanceState {
  * Decides the state of a guest that is paused on its primary node. QEMU does not say who has paused it, so
  * only a pause that one of our own jobs explains is undone.
  */
-function decidePaused(guest: Guest, facts: Sighting): InstanceState {
+function decidePaused(guest: Guest, facts: InstanceStateFacts): InstanceState {
   const { node, detail } = guest;
   const job = facts.unfinished?.job;
 
@@ -144,12 +144,12 @@ function describePause({ node, detail }: Guest): string {
  * The target inherits the source's command line, so it stays paused if the guest was once started with
  * `--paused` (Ganeti issue 1234). With `migration_mode=non-live`, Ganeti never resumes the target either.
  */
-function isFrozen({ detail }: Guest, { unfinished }: Sighting): boolean {
+function isFrozen({ detail }: Guest, { unfinished }: InstanceStateFacts): boolean {
   return detail === 'paused' && unfinished?.kind === 'migration';
 }
 
 /** Whether the guest should run, but no process runs it. A guest that is being migrated counts as running. */
-function isUnexpectedlyDown({ instance, guests, answers }: Sighting): boolean {
+function isUnexpectedlyDown({ instance, guests, answers }: InstanceStateFacts): boolean {
   const answer = answers.get(instance.primary);
   const isUserDown = answer?.kind === 'answered' && answer.userDown?.has(instance.name) === true;
   const isRunning = guests.some((guest) => isExecuting(guest) || isTransferring(guest));
@@ -167,7 +167,7 @@ function isTransferring({ activity }: Guest): boolean {
  */
 function findOpenMirror(
   { hasTwoPrimaries }: Guest,
-  { instance, job, offline, missing }: Sighting,
+  { instance, job, offline, missing }: InstanceStateFacts,
 ): InstanceState | undefined {
   // Ganeti's cleanup needs both nodes, and the repair of an offline node must not wait for that cleanup.
   const hasOfflineNode = [instance.primary, ...instance.secondaries].some((node) => offline.has(node));
@@ -195,7 +195,7 @@ function planCleanup(because: string, plan: CleanupPlan, silentNodes: readonly s
  * Whether the guest runs on two nodes at once. Two processes prove nothing during a transfer or a job,
  * because the nodes answer at different moments and some hypervisors list both ends of a migration.
  */
-function isRunningTwice(owners: readonly Guest[], { job, offline }: Sighting): boolean {
+function isRunningTwice(owners: readonly Guest[], { job, offline }: InstanceStateFacts): boolean {
   if (owners.length < 2) return false;
 
   // No job reaches an offline node, so none explains a process there.
@@ -205,7 +205,7 @@ function isRunningTwice(owners: readonly Guest[], { job, offline }: Sighting): b
 }
 
 /** Returns `unknown` if the guest may run on a node, or in a QEMU, that did not answer. */
-function findMissingAnswer(facts: Sighting, owners: readonly Guest[]): InstanceState | undefined {
+function findMissingAnswer(facts: InstanceStateFacts, owners: readonly Guest[]): InstanceState | undefined {
   const silentQemu = facts.guests.find(({ activity }) => activity === 'unknown');
   if (silentQemu !== undefined) {
     return { kind: 'unknown', because: `its state on ${silentQemu.node} is not known: ${silentQemu.detail}` };
@@ -219,7 +219,7 @@ function findMissingAnswer(facts: Sighting, owners: readonly Guest[]): InstanceS
 }
 
 function explainSilentNode(
-  { guests, failedMigration }: Sighting,
+  { guests, failedMigration }: InstanceStateFacts,
   node: string,
   answer: Extract<NodeAnswer, { kind: 'no-reply' }>,
 ): InstanceState {
@@ -240,7 +240,7 @@ function explainSilentNode(
  * Returns the silent nodes on which the instance may have a process. The primary node counts even if the
  * instance is marked as down, because `shutdown --ignore-offline` stops nothing.
  */
-export function listUnseenNodes(facts: Sighting): readonly string[] {
+export function listSilentPossibleHosts(facts: InstanceStateFacts): readonly string[] {
   const possible = listPossibleNodes(facts, listOwners(facts));
   return facts.unanswered.filter((node) => node === facts.instance.primary || possible.includes(node));
 }
@@ -251,12 +251,12 @@ export function listUnseenNodes(facts: Sighting): readonly string[] {
  * Scenario: `a-silent-target-of-a-migration-ends-the-protection`.
  * Scenario: `a-node-that-may-serve-another-master-ends-the-protection`.
  */
-export function mayRunOnSilentNode(facts: Sighting): boolean {
-  return listUnseenNodes({ ...facts, guests: [] }).some((node) => node !== facts.instance.primary);
+export function mayRunOnSilentNode(facts: InstanceStateFacts): boolean {
+  return listSilentPossibleHosts({ ...facts, guests: [] }).some((node) => node !== facts.instance.primary);
 }
 
 /** Returns the nodes that must answer before the state of the instance is known. */
-function listPossibleNodes(facts: Sighting, owners: readonly Guest[]): readonly string[] {
+function listPossibleNodes(facts: InstanceStateFacts, owners: readonly Guest[]): readonly string[] {
   const { instance, answers, unanswered } = facts;
   if (owners.length > 0) return [instance.primary];
 
@@ -269,7 +269,12 @@ function listPossibleNodes(facts: Sighting, owners: readonly Guest[]): readonly 
 }
 
 /** Returns the nodes to which this master may have sent the guest. */
-function listKnownPlaces({ instance, guests, unanswered, failedMigration }: Sighting): readonly string[] {
+function listKnownPlaces({
+  instance,
+  guests,
+  unanswered,
+  failedMigration,
+}: InstanceStateFacts): readonly string[] {
   const { primary, secondaries, adminState, template } = instance;
 
   // Only a migration moves a guest without Ganeti's knowledge. Without a trace of one, an unrelated node that
@@ -282,7 +287,7 @@ function listKnownPlaces({ instance, guests, unanswered, failedMigration }: Sigh
 }
 
 /** Decides how to clean up the processes of a migration that has lost its job. */
-function decideInterruptedMigration(facts: Sighting, owners: readonly Guest[]): InstanceState {
+function decideInterruptedMigration(facts: InstanceStateFacts, owners: readonly Guest[]): InstanceState {
   const { guests } = facts;
   const processes = guests.map(({ node, detail }) => `${detail} on ${node}`).join(', ');
   const because = `a migration has lost its job: ${processes}`;
@@ -326,7 +331,7 @@ function isTransferOverdue({ activity, transferMs = 0 }: Guest): boolean {
 }
 
 /** Whether Ganeti can make `node` the instance's primary node. */
-function canAdopt(node: string, { instance, offline }: Sighting): boolean {
+function canAdopt(node: string, { instance, offline }: InstanceStateFacts): boolean {
   const hasLocalDisks = instance.template === 'plain' || instance.template === 'file';
   if (offline.has(node) || hasLocalDisks) return false;
 
@@ -334,7 +339,7 @@ function canAdopt(node: string, { instance, offline }: Sighting): boolean {
 }
 
 /** Decides the state of an instance without a process, once each possible host has answered or is dead. */
-function decideWithoutGuest({ instance, answers, missing, endedByJob }: Sighting): InstanceState {
+function decideWithoutGuest({ instance, answers, missing, endedByJob }: InstanceStateFacts): InstanceState {
   const { name, primary, secondaries, adminState } = instance;
   if (adminState !== 'up') return { kind: 'stopped' };
 

@@ -6,15 +6,15 @@ import type { CommandLine } from '../../env/tools.ts';
 import { isWaitDevice } from '../../fencing/devices.ts';
 import {
   type ConfiguredResource,
-  configuredAgents,
-  configuredResources,
   INFINITY,
   isTrue,
-  scoreOf,
+  listConfiguredAgents,
+  listConfiguredResources,
+  parseScore,
 } from '../../pacemaker/cib.ts';
-import { childOf, childrenOf, deleteElement, type XmlElement } from '../../pacemaker/tools.ts';
+import { buildCibDeleteCommand, childOf, childrenOf, type XmlElement } from '../../pacemaker/xml.ts';
 
-/** The input of `listHindrances`. */
+/** The input of `listBlockingSettings`. */
 export interface CleanupFacts {
   readonly configuration: XmlElement;
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'notInGaneti' | 'states'>;
@@ -29,7 +29,7 @@ export interface CleanupFacts {
 }
 
 /** A Pacemaker setting that keeps ganeti-ha from working. */
-export interface Hindrance {
+export interface BlockingSetting {
   /** The description of the setting for the administrator. */
   readonly text: string;
   /** The command that removes the setting. */
@@ -42,7 +42,7 @@ export interface Hindrance {
  * Returns the blocking settings in the order in which to remove them. Ignores the settings of resources that
  * are neither our agents nor fence devices.
  */
-export function listHindrances(facts: CleanupFacts): readonly Hindrance[] {
+export function listBlockingSettings(facts: CleanupFacts): readonly BlockingSetting[] {
   return [
     ...listOldEntries(facts),
     ...listBans(facts),
@@ -54,7 +54,9 @@ export function listHindrances(facts: CleanupFacts): readonly Hindrance[] {
 }
 
 function listDevices(configuration: XmlElement): readonly ConfiguredResource[] {
-  return configuredResources(configuration).filter(({ settings }) => settings.attributes.class === 'stonith');
+  return listConfiguredResources(configuration).filter(
+    ({ settings }) => settings.attributes.class === 'stonith',
+  );
 }
 
 /** An `nvpair` element of the CIB. */
@@ -77,11 +79,11 @@ function filterEnabled(pairs: readonly Pair[], name: string): readonly Pair[] {
   return pairs.filter((pair) => pair.name === name && isTrue(pair.value));
 }
 
-function planRemoval({ id }: Pair, text: string): Hindrance {
-  return { text, change: deleteElement('nvpair', id) };
+function planRemoval({ id }: Pair, text: string): BlockingSetting {
+  return { text, change: buildCibDeleteCommand('nvpair', id) };
 }
 
-function listProperties(facts: CleanupFacts): readonly Hindrance[] {
+function listProperties(facts: CleanupFacts): readonly BlockingSetting[] {
   const pairs = listPairs(childOf(facts.configuration, 'crm_config'), 'cluster_property_set');
   const found = pairs
     .filter(isUnsafeProperty)
@@ -111,11 +113,11 @@ function findUnwatchedMaster({ cluster, master }: CleanupFacts): string | undefi
   return `Pacemaker is stopped on the master ${master}, so a second master could start. First run there: systemctl start pacemaker`;
 }
 
-function listNodeSettings(facts: CleanupFacts): readonly Hindrance[] {
+function listNodeSettings(facts: CleanupFacts): readonly BlockingSetting[] {
   const { configuration, cluster, master, inService } = facts;
   const entries = childrenOf(childOf(configuration, 'nodes'), 'node');
 
-  const found: Hindrance[] = [];
+  const found: BlockingSetting[] = [];
   for (const { node, pacemaker } of cluster.states) {
     const entry = entries.find(({ attributes }) => attributes.uname === pacemaker?.name);
     const pairs = listPairs(entry, 'instance_attributes');
@@ -134,13 +136,13 @@ function listNodeSettings(facts: CleanupFacts): readonly Hindrance[] {
   return found;
 }
 
-function listResourceSettings(facts: CleanupFacts): readonly Hindrance[] {
+function listResourceSettings(facts: CleanupFacts): readonly BlockingSetting[] {
   const { configuration } = facts;
   const obstacle = findUnwatchedMaster(facts);
-  const resources = [...configuredAgents(configuration), ...listDevices(configuration)];
+  const resources = [...listConfiguredAgents(configuration), ...listDevices(configuration)];
   const elements = new Set(resources.flatMap(({ settings, containers }) => [...containers, settings]));
 
-  const found: Hindrance[] = [];
+  const found: BlockingSetting[] = [];
   for (const element of elements) {
     const { id } = element.attributes;
     const pairs = listPairs(element, 'meta_attributes');
@@ -169,23 +171,23 @@ function isUnmanagedSetting({ name, value }: Pair): boolean {
  * `cli-`), or that ban a resource from a node which needs it. Other bans may be intended: of a fence device
  * from its own node, or of our agents from a host that is not in Ganeti.
  */
-function listBans({ configuration, cluster }: CleanupFacts): readonly Hindrance[] {
-  const agents = configuredAgents(configuration).flatMap(({ id, containers }) => [
+function listBans({ configuration, cluster }: CleanupFacts): readonly BlockingSetting[] {
+  const agents = listConfiguredAgents(configuration).flatMap(({ id, containers }) => [
     id,
     ...containers.map(({ attributes }) => attributes.id),
   ]);
   const devices = listDevices(configuration).map(({ id }) => id);
 
-  const found: Hindrance[] = [];
+  const found: BlockingSetting[] = [];
   for (const { attributes } of childrenOf(childOf(configuration, 'constraints'), 'rsc_location')) {
     const { id = '', rsc = '', node = '', score } = attributes;
     const isLeftOver = id.startsWith('cli-') && [...agents, ...devices].includes(rsc);
     const isNeededThere = isWaitDevice(rsc) || (agents.includes(rsc) && !cluster.notInGaneti.includes(node));
-    const isBan = scoreOf(score) <= -INFINITY;
+    const isBan = parseScore(score) <= -INFINITY;
 
     if (isLeftOver || (isNeededThere && isBan)) {
       const text = `the constraint ${id} limits where ${rsc} may run`;
-      found.push({ text, change: deleteElement('rsc_location', id) });
+      found.push({ text, change: buildCibDeleteCommand('rsc_location', id) });
     }
   }
   return found;
@@ -195,7 +197,7 @@ function listBans({ configuration, cluster }: CleanupFacts): readonly Hindrance[
  * Returns Pacemaker's entries for node IDs that corosync.conf no longer has. A node that was reinstalled with
  * a new ID has two entries, and only the ID distinguishes them (observed with Pacemaker 2.1.5 and 3.0).
  */
-function listOldEntries({ cluster: { answer }, memberIds }: CleanupFacts): readonly Hindrance[] {
+function listOldEntries({ cluster: { answer }, memberIds }: CleanupFacts): readonly BlockingSetting[] {
   const nodes = answer.kind === 'ok' && memberIds.length > 0 ? answer.value.nodes : [];
   return nodes
     .filter(({ type, id }) => type === 'member' && !memberIds.includes(id))

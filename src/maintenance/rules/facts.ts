@@ -5,7 +5,7 @@ import type { ConfiguredNode } from '../../ganeti/instances.ts';
 import type { InstanceState, ObservedInstance } from '../../instances/facts.ts';
 import type { Situation } from '../../permissions/rules/table.ts';
 import type { PlacementFacts } from '../../placement/facts.ts';
-import type { Resyncing } from './resync.ts';
+import type { InstanceResyncProgress } from './resync.ts';
 
 /** The state of the node whose maintenance begins or ends. */
 export interface MaintainedNode extends Omit<ConfiguredNode, 'vmCapable' | 'changedMs'> {
@@ -20,7 +20,7 @@ export interface MaintainedNode extends Omit<ConfiguredNode, 'vmCapable' | 'chan
 }
 
 /** The configuration and the observed state of an instance, as the maintenance rules need them. */
-export interface MaintainedInstance extends Resyncing, Pick<ObservedInstance, 'badCopies'> {
+export interface MaintainedInstance extends InstanceResyncProgress, Pick<ObservedInstance, 'badCopies'> {
   /** Where the instance's data is: on two nodes, on shared storage, or only on its primary node. */
   readonly storage: 'mirrored' | 'shared' | 'local';
   /** The state of the guest according to the nodes. A maintenance moves only running instances. */
@@ -33,7 +33,7 @@ export interface MaintainedInstance extends Resyncing, Pick<ObservedInstance, 'b
   readonly tags: readonly string[];
 }
 
-/** The input of `decideOn` and `decideOff`. */
+/** The input of `decideEnterMaintenance` and `decideLeaveMaintenance`. */
 export interface MaintenanceFacts {
   readonly node: MaintainedNode;
   /**
@@ -68,7 +68,7 @@ export interface MaintenanceFacts {
 /**
  * The job for one instance. Tags are set first, so that an interrupted maintenance finds the original node.
  */
-export interface Move {
+export interface InstanceMove {
   readonly instance: string;
   /**
    * The operation. `move` fails over a stopped instance, `mirror` makes the target the secondary node, and

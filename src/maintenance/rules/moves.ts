@@ -2,14 +2,19 @@
 
 import { isStopped } from '../../instances/rules/health.ts';
 import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
-import { breaksPolicy, describeBroken } from '../../placement/rules/broken.ts';
-import { findObjectionsToReturn, placeAll } from '../../placement/rules/place.ts';
-import type { MaintainedInstance, MaintainedNode, MaintenanceFacts, Move } from './facts.ts';
-import { awayTags, findAwayTags, readAway, stoppedTag } from './tags.ts';
+import { breaksInstancePolicy, describeBrokenRules } from '../../placement/rules/broken.ts';
+import { findObjectionsToReturn, placeInstances } from '../../placement/rules/place.ts';
+import type { InstanceMove, MaintainedInstance, MaintainedNode, MaintenanceFacts } from './facts.ts';
+import {
+  findTemporaryMoveTags,
+  formatStoppedTag,
+  formatTemporaryMoveTags,
+  parseTemporaryMove,
+} from './tags.ts';
 
 /** The moves that empty a node as far as possible. */
 interface DeparturePlan {
-  readonly moves: readonly Move[];
+  readonly moves: readonly InstanceMove[];
   /** The name of each instance that cannot leave, with the reason. */
   readonly left: readonly string[];
 }
@@ -19,7 +24,7 @@ function listRunningOnNode({ node, instances }: MaintenanceFacts): readonly Main
 }
 
 /** Returns a placement request for each running instance that still has to migrate off the node. */
-export function listRequests(facts: MaintenanceFacts): readonly PlacementRequest[] {
+export function listMigrationRequests(facts: MaintenanceFacts): readonly PlacementRequest[] {
   const { node, settled, tried } = facts;
 
   return listRunningOnNode(facts)
@@ -34,10 +39,10 @@ export function listRequests(facts: MaintenanceFacts): readonly PlacementRequest
 /**
  * Plans to migrate or stop the node's running instances. Instances with a running resync are left for later.
  */
-export function planDepartures(facts: MaintenanceFacts): DeparturePlan {
+export function planMovesOffNode(facts: MaintenanceFacts): DeparturePlan {
   const { places, settled, mayStop } = facts;
-  const placements = placeAll(places, listRequests(facts));
-  const moves: Move[] = [];
+  const placements = placeInstances(places, listMigrationRequests(facts));
+  const moves: InstanceMove[] = [];
   const left: string[] = [];
 
   for (const instance of listRunningOnNode(facts)) {
@@ -68,30 +73,30 @@ function planDeparture(
   instance: MaintainedInstance,
   placement: Placement | undefined,
   places: PlacementFacts,
-): Move {
+): InstanceMove {
   const { name, storage, primary, tags } = instance;
   const place = placement?.kind === 'fits' ? placement : undefined;
   const broken = place?.broken ?? [];
 
   // An instance that the maintenance of another node has put here keeps that node as its home.
-  const earlier = readAway(tags);
+  const earlier = parseTemporaryMove(tags);
   const home = earlier?.at === primary ? earlier.home : primary;
-  const set = awayTags({ home, at: place?.node ?? primary });
+  const set = formatTemporaryMoveTags({ home, at: place?.node ?? primary });
 
   const move = {
     instance: name,
-    ignoresPolicy: breaksPolicy(broken),
+    ignoresPolicy: breaksInstancePolicy(broken),
     target: storage === 'shared' ? place?.node : undefined,
     connects: storage === 'mirrored',
     set,
-    remove: findAwayTags(tags).filter((tag) => !set.includes(tag)),
+    remove: findTemporaryMoveTags(tags).filter((tag) => !set.includes(tag)),
   };
   if (place?.node === undefined) {
     return { ...move, kind: 'stop', text: `stops (${explainNoMigration(instance, placement, places)})` };
   }
 
   const caveat =
-    broken.length === 0 ? '' : `; GNH460 nothing fits better, although ${describeBroken(broken)}`;
+    broken.length === 0 ? '' : `; GNH460 nothing fits better, although ${describeBrokenRules(broken)}`;
   return { ...move, kind: 'migrate', text: `migrates to ${place.node}${caveat}` };
 }
 
@@ -110,7 +115,12 @@ export function explainNoMigration(
 /**
  * Plans the moves that undo a maintenance: migrations back to the node, restarts, and reconnected mirrors.
  */
-export function planMovesBack({ node, places, instances, settled }: MaintenanceFacts): readonly Move[] {
+export function planMovesBack({
+  node,
+  places,
+  instances,
+  settled,
+}: MaintenanceFacts): readonly InstanceMove[] {
   const moves = instances
     .filter(({ name }) => !settled.has(name))
     .map((instance) => planMoveBack(instance, node))
@@ -126,18 +136,18 @@ export function planMovesBack({ node, places, instances, settled }: MaintenanceF
       return { ...move, kind: 'forget', text: `stays where it is: ${objection}`, target: undefined };
     }
 
-    const ignoresPolicy = places.layout?.residents.get(move.instance)?.policyViolation !== undefined;
+    const ignoresPolicy = places.layout?.instances.get(move.instance)?.policyViolation !== undefined;
     return { ...move, ignoresPolicy };
   });
 }
 
 /** Returns the move that undoes the maintenance for one instance, or undefined if none is needed or safe. */
-function planMoveBack(instance: MaintainedInstance, node: MaintainedNode): Move | undefined {
+function planMoveBack(instance: MaintainedInstance, node: MaintainedNode): InstanceMove | undefined {
   const { name, storage, state, primary, secondary, tags } = instance;
   const isRunning = state.kind === 'running';
   if (!isRunning && !isStopped(state)) return undefined;
 
-  const isHomeNode = readAway(tags)?.home === node.name;
+  const isHomeNode = parseTemporaryMove(tags)?.home === node.name;
   const hasMirrorOnNode = storage === 'mirrored' && [primary, secondary].includes(node.name);
   const connects = hasMirrorOnNode && isRunning;
   const move = {
@@ -145,11 +155,11 @@ function planMoveBack(instance: MaintainedInstance, node: MaintainedNode): Move 
     target: undefined,
     connects,
     set: [],
-    remove: isHomeNode ? findAwayTags(tags) : [],
+    remove: isHomeNode ? findTemporaryMoveTags(tags) : [],
   };
 
   // Scenario: `an-instance-that-a-second-maintenance-has-stopped-starts-again`.
-  const wasStoppedHere = !isRunning && primary === node.name && node.tags.includes(stoppedTag(name));
+  const wasStoppedHere = !isRunning && primary === node.name && node.tags.includes(formatStoppedTag(name));
   if (wasStoppedHere) return { ...move, kind: 'start', text: 'starts again' };
 
   if (!isHomeNode) return connects ? { ...move, kind: 'connect', text: 'connects its mirror' } : undefined;
@@ -162,7 +172,7 @@ function planMoveBack(instance: MaintainedInstance, node: MaintainedNode): Move 
 /** Whether the instance still runs where the maintenance has put it, and its home node can take it. */
 function mayMigrateBack(instance: MaintainedInstance, home: MaintainedNode): boolean {
   const { storage, state, primary, secondary, tags } = instance;
-  const isWhereItWasPut = primary === readAway(tags)?.at && primary !== home.name;
+  const isWhereItWasPut = primary === parseTemporaryMove(tags)?.at && primary !== home.name;
   const hasMirrorMoved = storage === 'mirrored' && secondary !== home.name;
   return state.kind === 'running' && isWhereItWasPut && !hasMirrorMoved && !home.drained;
 }

@@ -1,11 +1,11 @@
 // Predicts the effect of each maintenance step, so that all steps can be shown and checked in advance.
 
 import { DONE, type Failure, failure } from '../../env/attempt.ts';
-import { placeAll } from '../../placement/rules/place.ts';
-import { maintenanceTag, rehearsalTag } from '../../state/maintenance-tags.ts';
-import type { MaintainedNode, MaintenanceFacts, Move } from './facts.ts';
-import { explainNoMigration, listRequests } from './moves.ts';
-import { decideOn, type MaintenanceStep } from './steps.ts';
+import { placeInstances } from '../../placement/rules/place.ts';
+import { MAINTENANCE_TAG, REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
+import type { InstanceMove, MaintainedNode, MaintenanceFacts } from './facts.ts';
+import { explainNoMigration, listMigrationRequests } from './moves.ts';
+import { decideEnterMaintenance, type MaintenanceStep } from './steps.ts';
 
 /** The predicted course of a maintenance. */
 interface PredictedSteps {
@@ -24,7 +24,7 @@ interface PredictedSteps {
 export function predictEmptying(
   first: MaintenanceFacts,
 ): { readonly kind: 'emptied'; readonly facts: MaintenanceFacts } | Failure {
-  const { facts, last } = predictSteps(predictWaits(first), decideOn);
+  const { facts, last } = predictSteps(predictWaits(first), decideEnterMaintenance);
   if (last.kind === 'refuse') return failure(`${first.node.name} could not be emptied: ${last.text}`);
   if (last.kind !== 'done' || last.left.length === 0) return { kind: 'emptied', facts };
 
@@ -36,7 +36,7 @@ export function predictEmptying(
 /**
  * Simulates the steps that `decide` chooses, assuming that each succeeds, until it ends, waits or refuses.
  */
-export function predictSteps(first: MaintenanceFacts, decide: typeof decideOn): PredictedSteps {
+export function predictSteps(first: MaintenanceFacts, decide: typeof decideEnterMaintenance): PredictedSteps {
   const lines: string[] = [];
   let facts = first;
 
@@ -87,13 +87,13 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
   switch (step.kind) {
     case 'mark':
       return after({
-        tags: [...node.tags, ...step.before, maintenanceTag],
+        tags: [...node.tags, ...step.before, MAINTENANCE_TAG],
         drained: node.drained || step.drain,
       });
     case 'unmark':
       return after({ tags: [] });
     case 'end-rehearsal':
-      return after({ tags: node.tags.filter((tag) => tag !== rehearsalTag) });
+      return after({ tags: node.tags.filter((tag) => tag !== REHEARSAL_TAG) });
     case 'undrain':
       return after({ drained: false });
     case 'standby':
@@ -112,10 +112,10 @@ export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): Mai
   }
 }
 
-function predictMoves(facts: MaintenanceFacts, moves: readonly Move[]): MaintenanceFacts {
+function predictMoves(facts: MaintenanceFacts, moves: readonly InstanceMove[]): MaintenanceFacts {
   const { node, places, instances } = facts;
   const moved = new Set(moves.map(({ instance }) => instance));
-  const placements = placeAll(places, node.drained ? listRequests(facts) : []);
+  const placements = placeInstances(places, node.drained ? listMigrationRequests(facts) : []);
 
   const settled = new Map(facts.settled);
   for (const instance of instances) {

@@ -1,19 +1,23 @@
 // Decides whether `gnt-ha recover` may confirm that nodes are off, before anything is changed.
 
-import { assumeState, findNode } from '../../cluster/rules/node.ts';
+import { findNode, withAssumedState } from '../../cluster/rules/node.ts';
 import { explainNodeState, hasReason } from '../../cluster/rules/node-state.ts';
 import { describeDrainedQueue, listLoweredProtection } from '../../cluster/rules/protection.ts';
 import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
-import { successorsOf } from '../../cluster/rules/successors.ts';
+import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { failure, type Result } from '../../env/attempt.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
-import { buildOfflineInput, decideOffline } from '../../nodes/rules/offline.ts';
-import { describeBlocked, describeNoSuccessor, describeSilentPacemaker } from '../../nodes/rules/problems.ts';
+import { buildOfflineFacts, decideOffline } from '../../nodes/rules/offline.ts';
+import {
+  describeBlockedOffline,
+  describeNoSuccessor,
+  describeSilentPacemaker,
+} from '../../nodes/rules/problems.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import { assessSituation } from '../../permissions/rules/situation.ts';
 import { isAllowed, type Situation } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
-import { describeProblem } from '../../problems/problem.ts';
+import { formatProblemForTerminal } from '../../problems/problem.ts';
 
 /** The input of `listRecoveryObstacles`. */
 export interface RecoveryFacts {
@@ -34,7 +38,8 @@ export interface RecoveryFacts {
 export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
   const { snapshot, isQueueDrained } = facts;
   const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable') return [describeProblem(describeSilentPacemaker(answer.message))];
+  if (answer.kind === 'unavailable')
+    return [formatProblemForTerminal(describeSilentPacemaker(answer.message))];
 
   const situation = assessSituation('person', {
     ...snapshot,
@@ -54,9 +59,9 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   if (nodeObstacles.length > 0) return nodeObstacles;
 
   const clusterObstacles = [...listPauseObstacles(situation)];
-  if (isQueueDrained) clusterObstacles.push(describeProblem(describeDrainedQueue()));
+  if (isQueueDrained) clusterObstacles.push(formatProblemForTerminal(describeDrainedQueue()));
   for (const problem of listLoweredProtection(snapshot)) {
-    if (problem.code === Reason.repairsOff) clusterObstacles.push(describeProblem(problem));
+    if (problem.code === Reason.repairsOff) clusterObstacles.push(formatProblemForTerminal(problem));
   }
   if (clusterObstacles.length > 0) return clusterObstacles;
 
@@ -92,7 +97,7 @@ export function countRunningAgents({ snapshot, placement }: AgentFacts): 'none' 
  * Whether Pacemaker holds back all agents only because these nodes are not fenced. After a cold start or a
  * loss of quorum, Pacemaker starts no agent until it has fenced all lost nodes.
  */
-export function areAgentsWaiting(nodes: readonly string[], facts: AgentFacts): boolean {
+export function areAgentsWaitingForFencing(nodes: readonly string[], facts: AgentFacts): boolean {
   const unclean = facts.snapshot.cluster.states.filter(({ pacemaker }) => pacemaker?.unclean);
   const areOnlyTheseUnclean = unclean.length > 0 && unclean.every(({ node }) => nodes.includes(node));
   return areOnlyTheseUnclean && facts.placement !== undefined && countRunningAgents(facts) === 'none';
@@ -113,17 +118,23 @@ function findNodeObstacle(node: string, { cluster }: NodesSnapshot): string | un
 function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
   const { snapshot } = facts;
   const states = snapshot.cluster.states.map((state) =>
-    nodes.includes(state.node) ? assumeState(state, 'fenced', `${state.node} would count as fenced`) : state,
+    nodes.includes(state.node)
+      ? withAssumedState(state, 'fenced', `${state.node} would count as fenced`)
+      : state,
   );
   const after = { ...snapshot, cluster: { ...snapshot.cluster, states } };
 
-  const nextMaster = findNextMaster(nodes, { ...facts, snapshot: after }, areAgentsWaiting(nodes, facts));
+  const nextMaster = findNextMaster(
+    nodes,
+    { ...facts, snapshot: after },
+    areAgentsWaitingForFencing(nodes, facts),
+  );
   if (nextMaster.kind === 'failed') return [nextMaster.message];
 
-  return decideOffline({ ...buildOfflineInput(after, states), master: nextMaster.value })
+  return decideOffline({ ...buildOfflineFacts(after, states), master: nextMaster.value })
     .filter((decision) => decision.kind === 'blocked')
     .filter(({ node }) => nodes.includes(node))
-    .map((decision) => describeProblem(describeBlocked(decision, after.cluster)));
+    .map((decision) => formatProblemForTerminal(describeBlockedOffline(decision, after.cluster)));
 }
 
 /** Returns the node that will be the master after the recovery, or why there will be no working master. */
@@ -179,12 +190,14 @@ function findSuccessor({ snapshot, placement }: RecoveryFacts, areAgentsHeld: bo
     bans: placement.bans.filter(({ kind }) => kind !== 'failed'),
     instances: placement.instances.filter(({ type }) => !areAgentsHeld || type !== 'ganeti-node'),
   };
-  const successors = successorsOf(ssconf, cluster, placementAfter);
+  const successors = findMasterSuccessors(ssconf, cluster, placementAfter);
   if (successors === undefined) return failure('Pacemaker reports no master role. See: gnt-ha check');
 
   const [next] = successors.able;
-  if (next === undefined) return failure(describeProblem(describeNoSuccessor(successors)));
+  if (next === undefined) return failure(formatProblemForTerminal(describeNoSuccessor(successors)));
 
   const vote = decideNoVoting(cluster, ssconf, next);
-  return vote.kind === 'refused' ? failure(describeProblem(vote.reason)) : { kind: 'ok', value: next };
+  return vote.kind === 'refused'
+    ? failure(formatProblemForTerminal(vote.reason))
+    : { kind: 'ok', value: next };
 }

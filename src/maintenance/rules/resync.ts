@@ -1,9 +1,9 @@
 // Describes the progress of the DRBD resyncs for which planned work is waiting.
 
-import { listSome } from '../../env/format.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 
 /** An instance, with the progress of its DRBD resync if it has one. */
-export interface Resyncing {
+export interface InstanceResyncProgress {
   readonly name: string;
   /** The progress of the resync in whole percent, or undefined if none is running. */
   readonly resyncPercent?: number | undefined;
@@ -14,12 +14,12 @@ export interface Resyncing {
  * times out only while its text stays the same, so this one lasts as long as DRBD makes progress.
  * Scenario: `a-maintenance-waits-for-a-long-resync`.
  */
-export function describeResyncs(instances: readonly Resyncing[]): string | undefined {
+export function describeResyncs(instances: readonly InstanceResyncProgress[]): string | undefined {
   const syncing = instances.filter(({ resyncPercent }) => resyncPercent !== undefined);
   if (syncing.length === 0) return undefined;
 
   const total = syncing.reduce((sum, { resyncPercent = 0 }) => sum + resyncPercent, 0);
   const meanPercent = Math.floor(total / syncing.length);
-  const names = listSome(syncing.map(({ name }) => name));
+  const names = formatTruncatedList(syncing.map(({ name }) => name));
   return `the resync of ${names} is at ${meanPercent}%`;
 }

@@ -2,11 +2,11 @@
 
 import type { MirrorState, ObservedMirror } from '../../instances/facts.ts';
 import { describeState } from '../../instances/rules/health.ts';
-import { describeGivenUp } from '../../instances/rules/mirror.ts';
+import { describeGivenUpWrites } from '../../instances/rules/mirror.ts';
 import type { PlacementFacts } from '../../placement/facts.ts';
 import { findObjectionsToReturn } from '../../placement/rules/place.ts';
 import { readRepairTagState } from '../../repair/tags.ts';
-import { findDeparturesSince, KEEP_VOLUMES, replacedTag } from '../../state/departure-tags.ts';
+import { findDeparturesSince, formatReplacedCopyTag, KEEP_VOLUMES_TAG } from '../../state/departure-tags.ts';
 import type { MaintainedInstance } from './facts.ts';
 import { describeResyncs } from './resync.ts';
 
@@ -90,7 +90,7 @@ const NOTHING: PlanPart = { steps: [], left: [] };
 
 /** Whether the instance may have old volumes on the node, or still has the tag that refers to them. */
 function mayHaveLeftovers({ oldVolumes, tags }: ReturningInstance, node: string): boolean {
-  return oldVolumes === undefined || oldVolumes.length > 0 || tags.includes(replacedTag(node));
+  return oldVolumes === undefined || oldVolumes.length > 0 || tags.includes(formatReplacedCopyTag(node));
 }
 
 /** Returns what has to end before any step is taken for the instance. */
@@ -118,7 +118,7 @@ function planRemoval(instance: ReturningInstance, node: string): PlanPart {
 
   const steps: ReturnStep[] = [];
   if (volumes.length > 0) steps.push({ kind: 'remove-volumes', volumes });
-  steps.push({ kind: 'untag', tags: instance.tags.filter((tag) => tag === replacedTag(node)) });
+  steps.push({ kind: 'untag', tags: instance.tags.filter((tag) => tag === formatReplacedCopyTag(node)) });
   return { steps, left: [] };
 }
 
@@ -134,8 +134,10 @@ function findDoubtAboutVolumes(
   if (oldVolumes === undefined) return `${node} does not list its volumes`;
   if (oldVolumes.length === 0) return undefined;
 
-  if (tags.includes(KEEP_VOLUMES)) return `they may have data that a repair has given up (${KEEP_VOLUMES})`;
-  if (!tags.includes(replacedTag(node))) return 'no repair has recorded that it made a new copy of them';
+  if (tags.includes(KEEP_VOLUMES_TAG))
+    return `they may have data that a repair has given up (${KEEP_VOLUMES_TAG})`;
+  if (!tags.includes(formatReplacedCopyTag(node)))
+    return 'no repair has recorded that it made a new copy of them';
 
   if (state.kind !== 'running') return describeState(state);
   return mirror === 'in-sync' ? undefined : 'it does not have two other copies that are in sync';
@@ -180,7 +182,7 @@ function findObstacle(
   if (!isMovable) return describeState(state);
 
   if (instance.givenUp?.node === node) {
-    return `${describeGivenUp(instance.givenUp)}. See: gnt-ha status --all`;
+    return `${describeGivenUpWrites(instance.givenUp)}. See: gnt-ha status --all`;
   }
 
   const needsNewMirror = storage !== 'shared' && secondary !== node;

@@ -1,17 +1,17 @@
 // Decides the order of a rolling maintenance, and when its command has ended.
 
-import { DONE_PREFIX, isInMaintenance } from '../../state/maintenance-tags.ts';
+import { isInMaintenance, ROLLING_DONE_TAG_PREFIX } from '../../state/maintenance-tags.ts';
 import type { MaintainedNode } from './facts.ts';
-import { rollingTag } from './tags.ts';
+import { formatRollingTag } from './tags.ts';
 
 /** Returns the tag which records that the rolling maintenance `run` has finished a node at this time. */
-export function doneTag(run: string, nowMs: number): string {
-  return `${DONE_PREFIX}${run}:${Math.floor(nowMs / 1_000)}`;
+export function formatRollingDoneTag(run: string, nowMs: number): string {
+  return `${ROLLING_DONE_TAG_PREFIX}${run}:${Math.floor(nowMs / 1_000)}`;
 }
 
 /** Returns the node's tags which say that the rolling maintenance `run` has finished it. */
 export function findDoneTags(tags: readonly string[], run: string): readonly string[] {
-  return tags.filter((tag) => tag.startsWith(`${DONE_PREFIX}${run}:`));
+  return tags.filter((tag) => tag.startsWith(`${ROLLING_DONE_TAG_PREFIX}${run}:`));
 }
 
 const ABANDONED_AFTER_MS = 7 * 86_400_000;
@@ -20,7 +20,7 @@ const ABANDONED_AFTER_MS = 7 * 86_400_000;
  * Whether the run finished its last node more than a week ago. The same command then starts over, because
  * the finished nodes need the next upgrade, too.
  */
-export function isAbandoned(nodes: readonly RollingNode[], run: string, nowMs: number): boolean {
+export function isRunAbandoned(nodes: readonly RollingNode[], run: string, nowMs: number): boolean {
   const finishedSeconds = nodes
     .flatMap(({ tags }) => findDoneTags(tags, run))
     .map((tag) => Number(tag.split(':').at(-1)));
@@ -31,7 +31,7 @@ export function isAbandoned(nodes: readonly RollingNode[], run: string, nowMs: n
 }
 
 /** Whether the command is known to reboot its node, even though it may exit before the reboot. */
-export function isReboot([program = '', ...args]: readonly string[]): boolean {
+export function isRebootCommand([program = '', ...args]: readonly string[]): boolean {
   const name = program.split('/').at(-1);
   if (name === 'shutdown') return args.includes('-r') || args.includes('--reboot');
   if (name === 'systemctl') return args.includes('reboot') || args.includes('kexec');
@@ -49,7 +49,7 @@ type RollingChoice =
 /**
  * Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once.
  */
-export function chooseNext(nodes: readonly RollingNode[], run: string): RollingChoice {
+export function chooseNextNode(nodes: readonly RollingNode[], run: string): RollingChoice {
   const [begun, second] = nodes.filter(({ tags }) => isInMaintenance(tags));
   if (begun !== undefined && second !== undefined) {
     return {
@@ -59,7 +59,7 @@ export function chooseNext(nodes: readonly RollingNode[], run: string): RollingC
   }
 
   if (begun !== undefined) {
-    const isPartOfThisRun = begun.tags.includes(rollingTag('rolling', run));
+    const isPartOfThisRun = begun.tags.includes(formatRollingTag('rolling', run));
     if (isPartOfThisRun) return { kind: 'next', node: begun };
 
     return {

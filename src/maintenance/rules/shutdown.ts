@@ -3,7 +3,7 @@
 import type { Device } from '../../drbd/rules/device.ts';
 
 /** The state of the cluster as a node sees it during its own shutdown. */
-export interface DepartureFacts {
+export interface ShutdownFacts {
   /** Why Pacemaker cannot move any resource, or undefined if it can. */
   readonly standstill: string | undefined;
   /** Whether Pacemaker still has to stop one of our agents on this node. */
@@ -20,7 +20,7 @@ export interface DepartureFacts {
 }
 
 /** The decision whether a shutdown waits or proceeds, with the reason for the log. */
-export interface DepartureStep {
+export interface ShutdownDecision {
   readonly kind: 'wait' | 'go';
   readonly text: string;
 }
@@ -31,7 +31,12 @@ export interface DepartureStep {
  * full mode a monitor would mistake the end of the daemons for a failure.
  * Scenario: `the-master-role-moves-before-a-plain-reboot`.
  */
-export function decideDeparture({ standstill, hasAgents, master, migration }: DepartureFacts): DepartureStep {
+export function decideShutdownWait({
+  standstill,
+  hasAgents,
+  master,
+  migration,
+}: ShutdownFacts): ShutdownDecision {
   if (standstill !== undefined) return { kind: 'go', text: `nothing moves, because ${standstill}` };
   if (hasAgents) return { kind: 'wait', text: 'Pacemaker stops the agents of this node' };
   if (master === 'moving') return { kind: 'wait', text: 'another node becomes master' };
@@ -46,7 +51,7 @@ export function decideDeparture({ standstill, hasAgents, master, migration }: De
  * Returns the DRBD minors that only mirror a guest of another node, and can be disconnected. If that guest's
  * own disk has failed or is still syncing, it depends on the copy here, which therefore stays connected.
  */
-export function listSpareMirrors(devices: readonly Device[]): readonly number[] {
+export function listDisconnectableMinors(devices: readonly Device[]): readonly number[] {
   return devices
     .filter(
       ({ role, peerRole, peerDisk }) =>
@@ -70,7 +75,7 @@ export interface ShutdownNode {
  * What the master does for a node around its shutdown: empty it (`on`), return it to service (`off`), or let
  * it go down as it is (`release`).
  */
-export interface ShutdownDuty {
+export interface ShutdownAction {
   readonly node: string;
   readonly kind: 'on' | 'off' | 'release';
 }
@@ -81,8 +86,11 @@ export interface ShutdownDuty {
  * neither continued nor ended.
  * Scenario: `a-plain-reboot-does-not-end-the-maintenance-of-an-administrator`.
  */
-export function listDuties(nodes: readonly ShutdownNode[], isPaused: boolean): readonly ShutdownDuty[] {
-  const duties: ShutdownDuty[] = [];
+export function planShutdownActions(
+  nodes: readonly ShutdownNode[],
+  isPaused: boolean,
+): readonly ShutdownAction[] {
+  const duties: ShutdownAction[] = [];
 
   for (const { name, isHealthy, maintainedBy } of nodes) {
     const isBack = isHealthy && maintainedBy === 'shutdown';

@@ -1,36 +1,36 @@
 // Decides the steps that empty a node and bring it back.
 
-import { inBrackets } from '../../env/format.ts';
+import { parenthesize } from '../../env/format.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import { describeState } from '../../instances/rules/health.ts';
 import { describeBadCopy, findBadCopy } from '../../instances/rules/mirror.ts';
-import { ROLE_STAYS } from '../../permissions/rules/observe-only.ts';
-import { adviseOn } from '../../permissions/rules/situation.ts';
+import { MASTER_MOVE_REFUSAL } from '../../permissions/rules/observe-only.ts';
+import { adviseOnRefusal } from '../../permissions/rules/situation.ts';
 import { findRefusal, predictRefusal, type Refusal } from '../../permissions/rules/table.ts';
 import { formatRemedy } from '../../problems/remedy.ts';
-import { findEvacuation } from '../../state/incident-tags.ts';
+import { findEvacuationMode } from '../../state/incident-tags.ts';
 import {
   isInMaintenance,
-  rehearsalTag,
-  shutdownTag,
-  wasDrainedTag,
-  wasStandbyTag,
+  REHEARSAL_TAG,
+  SHUTDOWN_TAG,
+  WAS_DRAINED_TAG,
+  WAS_STANDBY_TAG,
 } from '../../state/maintenance-tags.ts';
-import type { MaintainedInstance, MaintainedNode, MaintenanceFacts, Move } from './facts.ts';
-import { planDepartures, planMovesBack } from './moves.ts';
+import type { InstanceMove, MaintainedInstance, MaintainedNode, MaintenanceFacts } from './facts.ts';
+import { planMovesBack, planMovesOffNode } from './moves.ts';
 import { describeResyncs } from './resync.ts';
-import { readAway, rollingTag, stoppedTag } from './tags.ts';
+import { formatRollingTag, formatStoppedTag, parseTemporaryMove } from './tags.ts';
 
 /** Whether the instance has disks on the node, or returns to it after the maintenance. */
-export function belongsTo({ primary, secondary, tags }: MaintainedInstance, node: string): boolean {
-  return primary === node || secondary === node || readAway(tags)?.home === node;
+export function belongsToNode({ primary, secondary, tags }: MaintainedInstance, node: string): boolean {
+  return primary === node || secondary === node || parseTemporaryMove(tags)?.home === node;
 }
 
 /**
  * Describes what a maintenance has to wait for in the job queue: a drain, or a job on one of these `names` of
  * nodes and instances. Returns undefined if there is neither.
  */
-export function findBusy(
+export function describeJobQueueWait(
   names: readonly string[],
   jobs: readonly UnfinishedJob[],
   queueDrained: boolean,
@@ -42,7 +42,7 @@ export function findBusy(
   const job = jobs.find(({ about }) => about.some((subject) => names.includes(subject)));
   if (job === undefined) return undefined;
 
-  return `job ${job.id} ${inBrackets(job.summary.join(', '))} has to end first`;
+  return `job ${job.id} ${parenthesize(job.summary.join(', '))} has to end first`;
 }
 
 /** The next step in beginning or ending the maintenance of a node. */
@@ -56,7 +56,7 @@ export type MaintenanceStep =
     }
   | { readonly kind: 'unmark' | 'end-rehearsal' | 'undrain' | 'standby' | 'unstandby'; readonly text: string }
   | { readonly kind: 'disconnect' | 'connect'; readonly text: string }
-  | { readonly kind: 'move'; readonly moves: readonly Move[] }
+  | { readonly kind: 'move'; readonly moves: readonly InstanceMove[] }
   | { readonly kind: 'wait' | 'refuse'; readonly text: string }
   /** No step remains. `left` describes each instance that is not where it should be. */
   | { readonly kind: 'done'; readonly left: readonly string[] };
@@ -64,7 +64,7 @@ export type MaintenanceStep =
 /**
  * Decides the next step until the node may be switched off. Every step can be interrupted and decided again.
  */
-export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
+export function decideEnterMaintenance(facts: MaintenanceFacts): MaintenanceStep {
   const { node, busy, isShutdown = false } = facts;
   const obstacle = findEmptyingObstacle(facts);
   if (obstacle !== undefined) return obstacle;
@@ -80,7 +80,7 @@ export function decideOn(facts: MaintenanceFacts): MaintenanceStep {
     return { kind: 'standby', text: 'it goes to standby, and the master role moves' };
   }
 
-  const { moves, left } = planDepartures(facts);
+  const { moves, left } = planMovesOffNode(facts);
   if (moves.length > 0) return { kind: 'move', moves };
 
   return findUnsettledDeparture(facts) ?? findNeededCopy(facts) ?? decideStandby(facts, left);
@@ -133,14 +133,17 @@ function decideStandby(
  * maintenance that has begun waits instead, so that no node is left half emptied.
  */
 function refuseOrWait(refusal: Refusal, { tags, isMaster }: MaintainedNode): MaintenanceStep {
-  if (refusal.kind === 'observe-only') return { kind: 'refuse', text: ROLE_STAYS };
+  if (refusal.kind === 'observe-only') return { kind: 'refuse', text: MASTER_MOVE_REFUSAL };
 
   // The maintenance of the master moves the role itself. ssconf here names the new master a moment later.
   const isHandingOver = isMaster && isInMaintenance(tags);
   const isReplaced = refusal.kind === 'newer-master' && !isHandingOver;
   const isPausedAtStart = refusal.kind === 'pause' && !isInMaintenance(tags);
   const isRefused = (isReplaced || isPausedAtStart) && !refusal.isUnknown;
-  return { kind: isRefused ? 'refuse' : 'wait', text: `${refusal.text}. ${formatRemedy(adviseOn(refusal))}` };
+  return {
+    kind: isRefused ? 'refuse' : 'wait',
+    text: `${refusal.text}. ${formatRemedy(adviseOnRefusal(refusal))}`,
+  };
 }
 
 function planMark(
@@ -149,9 +152,9 @@ function planMark(
 ): MaintenanceStep {
   const before: string[] = [];
   if (!isInMaintenance(tags)) {
-    if (drained) before.push(wasDrainedTag);
-    if (isShutdown) before.push(shutdownTag);
-    if (standby && !isShutdown) before.push(wasStandbyTag);
+    if (drained) before.push(WAS_DRAINED_TAG);
+    if (isShutdown) before.push(SHUTDOWN_TAG);
+    if (standby && !isShutdown) before.push(WAS_STANDBY_TAG);
   }
 
   const drain = !isMaster && !drained;
@@ -226,7 +229,7 @@ function findNeededCopy({ node, instances, settled }: MaintenanceFacts): Mainten
 }
 
 /** Returns why a rehearsal must not cut the power of the node now. */
-export function findFencingObstacle(facts: MaintenanceFacts): string | undefined {
+export function findRehearsalFencingObstacle(facts: MaintenanceFacts): string | undefined {
   const { node, instances, isNeeded, busy } = facts;
   if (node.guests.length > 0) return `${node.guests.join(', ')} runs on ${node.name}`;
 
@@ -247,7 +250,7 @@ export function findFencingObstacle(facts: MaintenanceFacts): string | undefined
  * Decides the next step until the node is in service again, with the instances that left it for the
  * maintenance.
  */
-export function decideOff(facts: MaintenanceFacts): MaintenanceStep {
+export function decideLeaveMaintenance(facts: MaintenanceFacts): MaintenanceStep {
   const { node, busy, situation } = facts;
   const { name, problem, tags } = node;
 
@@ -268,7 +271,7 @@ export function decideOff(facts: MaintenanceFacts): MaintenanceStep {
   if (busy !== undefined) return { kind: 'wait', text: busy };
 
   // The rehearsal ends first, because its tag would stop the repairs after a real failure of the node.
-  if (tags.includes(rehearsalTag)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
+  if (tags.includes(REHEARSAL_TAG)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
 
   const refusal = findRefusal(situation, 'drain');
@@ -279,10 +282,10 @@ export function decideOff(facts: MaintenanceFacts): MaintenanceStep {
 
 /** Returns the next step that undoes the maintenance's own standby or drain, if one is left. */
 function decideRestore({ standby, drained, tags }: MaintainedNode): MaintenanceStep | undefined {
-  if (standby && !tags.includes(wasStandbyTag)) return { kind: 'unstandby', text: 'its standby ends' };
+  if (standby && !tags.includes(WAS_STANDBY_TAG)) return { kind: 'unstandby', text: 'its standby ends' };
 
   // A node that somebody else has drained, or that reports a fault, may be broken.
-  const staysDrained = tags.includes(wasDrainedTag) || findEvacuation(tags) !== undefined;
+  const staysDrained = tags.includes(WAS_DRAINED_TAG) || findEvacuationMode(tags) !== undefined;
   return drained && !staysDrained ? { kind: 'undrain', text: 'it is undrained' } : undefined;
 }
 
@@ -307,7 +310,7 @@ function decideMovesBack(facts: MaintenanceFacts): MaintenanceStep | undefined {
  */
 function isWaitingInVain({ situation, node }: MaintenanceFacts): boolean {
   const isPartOfRun = node.tags.some(
-    (tag) => tag === rehearsalTag || tag.startsWith(rollingTag('rolling', '')),
+    (tag) => tag === REHEARSAL_TAG || tag.startsWith(formatRollingTag('rolling', '')),
   );
   return !isPartOfRun && predictRefusal(situation, 'standby')?.kind === 'maintenance-mode';
 }
@@ -315,7 +318,8 @@ function isWaitingInVain({ situation, node }: MaintenanceFacts): boolean {
 /** Decides whether the maintenance tag can be removed, after all moves back to the node. */
 function decideEnd({ node, instances, settled }: MaintenanceFacts): MaintenanceStep {
   const away = instances.filter(
-    ({ name, tags }) => readAway(tags)?.home === node.name || node.tags.includes(stoppedTag(name)),
+    ({ name, tags }) =>
+      parseTemporaryMove(tags)?.home === node.name || node.tags.includes(formatStoppedTag(name)),
   );
   const wait = findWait(away);
   if (wait !== undefined) return wait;

@@ -1,13 +1,13 @@
 // Decides whether the master role can move now, by checking in advance what its start on the successor
 // checks.
 
-import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
-import { explainSilence, masterByNoded, type Poll } from '../../cluster/rules/votes.ts';
+import { describeSuccessorObstacles, type Successors } from '../../cluster/rules/successors.ts';
+import { explainSilentConfd, findMasterNamedByNoded, type PeerPoll } from '../../cluster/rules/votes.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import { formatWithRemedy } from '../../problems/remedy.ts';
 
-/** The input of `decideMove`. All node names are Ganeti's. */
-export interface MoveFacts {
+/** The input of `decidePlannedSwitchover`. All node names are Ganeti's. */
+export interface PlannedSwitchoverFacts {
   readonly master: string;
   /** The requested successor, or undefined if any node will do. */
   readonly wanted: string | undefined;
@@ -22,23 +22,23 @@ export interface MoveFacts {
    */
   readonly hasRule: boolean;
   /** The answers of confd on the other living candidates, and of noded on each possible successor. */
-  readonly poll: Poll;
+  readonly poll: PeerPoll;
   readonly jobs: readonly Pick<UnfinishedJob, 'id' | 'status'>[];
 }
 
 /** The successor of a planned switchover, or why the switchover waits or is refused. */
-export type MoveDecision =
+export type PlannedSwitchoverDecision =
   | { readonly kind: 'move'; readonly to: string }
   | { readonly kind: 'wait' | 'refuse'; readonly text: string };
 
 /** Decides whether a planned switchover can start now, and chooses the successor. */
-export function decideMove(facts: MoveFacts): MoveDecision {
+export function decidePlannedSwitchover(facts: PlannedSwitchoverFacts): PlannedSwitchoverDecision {
   const refusal = findObstacle(facts);
   if (refusal !== undefined) return { kind: 'refuse', text: refusal };
 
   const { wanted, successors, preferable, poll, master, jobs } = facts;
   const candidates = wanted === undefined ? successors.able : [wanted];
-  const answering = candidates.filter((node) => masterByNoded(poll, node) === master);
+  const answering = candidates.filter((node) => findMasterNamedByNoded(poll, node) === master);
   if (answering.length === 0) {
     return {
       kind: 'refuse',
@@ -60,10 +60,10 @@ export function decideMove(facts: MoveFacts): MoveDecision {
   return { kind: 'move', to };
 }
 
-function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string | undefined {
+function findObstacle({ wanted, successors, hasRule, poll }: PlannedSwitchoverFacts): string | undefined {
   if (successors.able.length === 0) {
     return formatWithRemedy(
-      `No other node can take the role: ${obstaclesText(successors)}`,
+      `No other node can take the role: ${describeSuccessorObstacles(successors)}`,
       successors.remedy ?? [],
     );
   }
@@ -78,7 +78,7 @@ function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string 
   const silent = poll.peerAnswers.filter(({ report }) => report.kind === 'no-reply');
   if (silent.length === 0) return undefined;
 
-  const { cause = 'its ConfD does not answer', remedy } = explainSilence(silent);
+  const { cause = 'its ConfD does not answer', remedy } = explainSilentConfd(silent);
   const peers = silent.map(({ peer }) => peer).join(', ');
   return formatWithRemedy(
     `No node would take the role while the configuration of ${peers} is not known: ${cause}`,
@@ -86,7 +86,7 @@ function findObstacle({ wanted, successors, hasRule, poll }: MoveFacts): string 
   );
 }
 
-function hasNewestConfiguration(node: string, { peerAnswers, mySerial }: Poll): boolean {
+function hasNewestConfiguration(node: string, { peerAnswers, mySerial }: PeerPoll): boolean {
   const report = peerAnswers.find(({ peer }) => peer === node)?.report;
   return report?.kind === 'answered' && mySerial !== undefined && report.serial >= mySerial;
 }

@@ -2,25 +2,30 @@
 
 import { MAX_TAG_LENGTH } from '../../ganeti/names.ts';
 import {
-  maintenanceTag,
-  PREFIX,
-  shutdownTag,
-  wasDrainedTag,
-  wasStandbyTag,
+  MAINTENANCE_TAG,
+  MAINTENANCE_TAG_PREFIX,
+  SHUTDOWN_TAG,
+  WAS_DRAINED_TAG,
+  WAS_STANDBY_TAG,
 } from '../../state/maintenance-tags.ts';
 
 /**
  * Returns a node tag of a rolling maintenance. The `rolling` tag marks the current node, and holds the ID of
  * the command. The `boot` tag holds the node's boot ID at the time when the command was started.
  */
-export function rollingTag(kind: 'rolling' | 'boot', value: string): string {
-  return `${PREFIX}${kind}:${value}`;
+export function formatRollingTag(kind: 'rolling' | 'boot', value: string): string {
+  return `${MAINTENANCE_TAG_PREFIX}${kind}:${value}`;
 }
 
 /** Returns the tags that are removed from a node when its maintenance ends. */
-export function findNodeTags(tags: readonly string[]): readonly string[] {
-  const fixedTags = [maintenanceTag, shutdownTag, wasDrainedTag, wasStandbyTag];
-  const prefixes = [rollingTag('rolling', ''), rollingTag('boot', ''), movedTag(''), stoppedTag('')];
+export function findNodeMaintenanceTags(tags: readonly string[]): readonly string[] {
+  const fixedTags = [MAINTENANCE_TAG, SHUTDOWN_TAG, WAS_DRAINED_TAG, WAS_STANDBY_TAG];
+  const prefixes = [
+    formatRollingTag('rolling', ''),
+    formatRollingTag('boot', ''),
+    formatMovedTag(''),
+    formatStoppedTag(''),
+  ];
   return tags.filter((tag) => fixedTags.includes(tag) || prefixes.some((prefix) => tag.startsWith(prefix)));
 }
 
@@ -31,19 +36,24 @@ interface Away {
 }
 
 /** Returns the instance tags that record a temporary move. There are two, because both names can be long. */
-export function awayTags({ home, at }: Away): readonly string[] {
-  return [`${PREFIX}home:${home}`, `${PREFIX}at:${at}`];
+export function formatTemporaryMoveTags({ home, at }: Away): readonly string[] {
+  return [`${MAINTENANCE_TAG_PREFIX}home:${home}`, `${MAINTENANCE_TAG_PREFIX}at:${at}`];
 }
 
 /** Returns the instance's tags that record a temporary move. */
-export function findAwayTags(tags: readonly string[]): readonly string[] {
-  return tags.filter((tag) => tag.startsWith(`${PREFIX}home:`) || tag.startsWith(`${PREFIX}at:`));
+export function findTemporaryMoveTags(tags: readonly string[]): readonly string[] {
+  return tags.filter(
+    (tag) =>
+      tag.startsWith(`${MAINTENANCE_TAG_PREFIX}home:`) || tag.startsWith(`${MAINTENANCE_TAG_PREFIX}at:`),
+  );
 }
 
-/** Parses the tags of `awayTags`. Returns undefined unless the instance has both. */
-export function readAway(tags: readonly string[]): Away | undefined {
+/** Parses the tags of `formatTemporaryMoveTags`. Returns undefined unless the instance has both. */
+export function parseTemporaryMove(tags: readonly string[]): Away | undefined {
   const readName = (key: string): string | undefined =>
-    tags.find((tag) => tag.startsWith(`${PREFIX}${key}:`))?.slice(PREFIX.length + key.length + 1);
+    tags
+      .find((tag) => tag.startsWith(`${MAINTENANCE_TAG_PREFIX}${key}:`))
+      ?.slice(MAINTENANCE_TAG_PREFIX.length + key.length + 1);
 
   const home = readName('home');
   const at = readName('at');
@@ -51,16 +61,16 @@ export function readAway(tags: readonly string[]): Away | undefined {
 }
 
 /** Returns the node tag which records that the node's maintenance has moved or stopped this instance. */
-export function movedTag(instance: string): string {
-  return `${PREFIX}moved:${instance}`.slice(0, MAX_TAG_LENGTH);
+export function formatMovedTag(instance: string): string {
+  return `${MAINTENANCE_TAG_PREFIX}moved:${instance}`.slice(0, MAX_TAG_LENGTH);
 }
 
 /**
  * Returns the node tag which records that the node's maintenance has stopped this instance. The instance may
  * belong to another node that is in maintenance.
  */
-export function stoppedTag(instance: string): string {
-  return `${PREFIX}stopped:${instance}`.slice(0, MAX_TAG_LENGTH);
+export function formatStoppedTag(instance: string): string {
+  return `${MAINTENANCE_TAG_PREFIX}stopped:${instance}`.slice(0, MAX_TAG_LENGTH);
 }
 
 /**
@@ -71,12 +81,12 @@ export function dropForgedTags(
   { name, tags }: { readonly name: string; readonly tags: readonly string[] },
   tagsOfNode: (node: string) => readonly string[] | undefined,
 ): readonly string[] {
-  const away = readAway(tags);
+  const away = parseTemporaryMove(tags);
   if (away === undefined) return tags;
 
-  const isConfirmed = tagsOfNode(away.home)?.includes(movedTag(name)) === true;
+  const isConfirmed = tagsOfNode(away.home)?.includes(formatMovedTag(name)) === true;
   if (isConfirmed) return tags;
 
-  const forged = new Set(findAwayTags(tags));
+  const forged = new Set(findTemporaryMoveTags(tags));
   return tags.filter((tag) => !forged.has(tag));
 }

@@ -4,8 +4,8 @@
 // the changes of different histories. Pacemaker knows which master is working, so the other node gives way.
 
 import { rejectsOwnMaster } from '../../cluster/rules/forks.ts';
-import { listReports, type Peers } from '../../cluster/rules/votes.ts';
-import type { Self } from './role.ts';
+import { listReportedMasters, type PeerReplies } from '../../cluster/rules/votes.ts';
+import type { OwnNodeIdentity } from './role.ts';
 
 /**
  * Why this node looks for the working master.
@@ -13,10 +13,10 @@ import type { Self } from './role.ts';
  * - `join`: this node has just joined the cluster, or an administrator readmits it.
  * - `routine`: any later pass.
  */
-export type FollowOccasion = 'claim' | 'join' | 'routine';
+export type FollowMasterTrigger = 'claim' | 'join' | 'routine';
 
 /** The other node on which Pacemaker runs the master role, and what its ConfD and noded have answered. */
-export interface RoleHolder extends Peers {
+export interface RoleHolder extends PeerReplies {
   readonly node: string;
   /** Whether Pacemaker monitors the role. In maintenance mode it does not, and misses manual failovers. */
   readonly isMonitored: boolean;
@@ -31,9 +31,13 @@ function isOfflineThere({ role }: RoleHolder): boolean {
  * Whether this node must record the holder of the role as its master, and stop its own master daemons.
  * Scenario: `a-returning-master-with-its-voter-follows-the-working-master-of-a-fork`.
  */
-export function mustFollow({ me, ssconf }: Self, holder: RoleHolder, occasion: FollowOccasion): boolean {
+export function mustFollowRoleHolder(
+  { me, ssconf }: OwnNodeIdentity,
+  holder: RoleHolder,
+  occasion: FollowMasterTrigger,
+): boolean {
   const noded = holder.noded.get(holder.node);
-  const [configuration] = listReports(holder.peerAnswers);
+  const [configuration] = listReportedMasters(holder.peerAnswers);
 
   // After a manual failover, Pacemaker shows the role on the previous master until its next monitor.
   const namedMaster = noded?.kind === 'names' ? noded.master : configuration?.master;

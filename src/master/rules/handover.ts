@@ -1,11 +1,15 @@
 // Decides to which nodes a sick master, one with an unwritable disk or a crashing daemon, may hand its role.
 // The state is kept in Pacemaker's node attributes, because such a master may be unable to write any file.
 
-import { findUnwritable, readHandoverMark, readSickMark } from '../../cluster/rules/marks.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
-import { type NodesSnapshot, nodesWithState } from '../../cluster/rules/snapshot.ts';
-import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
+import {
+  findUnwritableDirectory,
+  readHandoverMark,
+  readSickMark,
+} from '../../cluster/rules/sickness-attributes.ts';
+import { findNodesWithState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
+import { describeSuccessorObstacles, type Successors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -56,7 +60,10 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   const isOfferOpen = others.some(({ pacemaker }) => readHandoverMark(pacemaker)?.word === 'open');
   if (isOfferOpen) return { kind: 'wait' };
 
-  const stay = (why: string): HandoverDecision => ({ kind: 'stay', problem: describeStay(masterNode, why) });
+  const stay = (why: string): HandoverDecision => ({
+    kind: 'stay',
+    problem: describeBlockedHandover(masterNode, why),
+  });
   if (successors === null) return stay('Pacemaker does not manage the role');
 
   const obstacle = findHandoverObstacle(facts, successors);
@@ -75,7 +82,8 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   }
 
   // The guests of a dead node are more urgent than any job.
-  const waitsForJobs = nodesWithState(cluster, 'fenced').size === 0 && nowMs - sick.atMs < WAIT_FOR_JOBS_MS;
+  const waitsForJobs =
+    findNodesWithState(cluster, 'fenced').size === 0 && nowMs - sick.atMs < WAIT_FOR_JOBS_MS;
   return { kind: 'offer', to: untried, waitsForJobs };
 }
 
@@ -84,11 +92,12 @@ function findHandoverObstacle(
   { cluster, ssconf, ganeti }: HandoverFacts,
   successors: Successors,
 ): string | undefined {
-  if (successors.able.length === 0) return `no node can take the role (${obstaclesText(successors)})`;
+  if (successors.able.length === 0)
+    return `no node can take the role (${describeSuccessorObstacles(successors)})`;
 
   // The vote is never skipped while the old master is up.
   // Scenario: `a-sick-master-stays-if-its-successor-would-lose-the-vote`.
-  const voters = filterVoters([...nodesWithState(cluster, 'member')], cluster, ssconf);
+  const voters = filterVoters([...findNodesWithState(cluster, 'member')], cluster, ssconf);
   if (!canWinVote(ssconf.nodeList.length, voters.size)) {
     return "too few nodes are up and can write below /var/lib, so a successor would lose Ganeti's vote";
   }
@@ -105,7 +114,7 @@ function findHandoverObstacle(
 }
 
 /** Returns the problem to report when a sick master keeps its role. */
-export function describeStay(master: string, why: string): Problem {
+export function describeBlockedHandover(master: string, why: string): Problem {
   const text = `${master} cannot do the work of the master, but keeps the role: ${why}.`;
   return { code: Reason.masterFault, node: master, text };
 }
@@ -114,11 +123,14 @@ export function describeStay(master: string, why: string): Problem {
  * Returns the problems of nodes with unwritable disks, and of a sick master that cannot hand over. They are
  * derived from the node attributes, because a node with a full /run cannot publish its own problems.
  */
-export function listSicknesses(facts: HandoverFacts, successors: Successors | null): readonly Problem[] {
+export function listSickNodeProblems(
+  facts: HandoverFacts,
+  successors: Successors | null,
+): readonly Problem[] {
   const problems: Problem[] = [];
 
   for (const { node, pacemaker } of facts.cluster.states) {
-    const directory = findUnwritable(pacemaker);
+    const directory = findUnwritableDirectory(pacemaker);
     if (directory === undefined) continue;
 
     const text = `${node}: No file can be written below ${directory}; this node cannot work as master.`;
@@ -130,7 +142,7 @@ export function listSicknesses(facts: HandoverFacts, successors: Successors | nu
   if (decision.kind === 'stay') {
     problems.push(decision.problem);
   } else if (decision.kind === 'offer' && decision.waitsForJobs && runningJob !== undefined) {
-    problems.push(describeStay(facts.ssconf.masterNode, `job ${runningJob.id} has to end`));
+    problems.push(describeBlockedHandover(facts.ssconf.masterNode, `job ${runningJob.id} has to end`));
   }
 
   return problems;

@@ -1,31 +1,31 @@
 // When luxid and wconfd need to start without Ganeti's vote, and when they may.
 
-import { hasGivenWay } from '../../cluster/rules/forks.ts';
-import { findUnwritable } from '../../cluster/rules/marks.ts';
+import { hasGivenWayToMaster } from '../../cluster/rules/forks.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
+import { findUnwritableDirectory } from '../../cluster/rules/sickness-attributes.ts';
 import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
 import {
   canWinVote,
+  describeVotesForOtherMaster,
+  excludeNodes,
+  findMasterNamedByNoded,
   findNewestConfiguration,
-  masterByNoded,
-  masterReportText,
   type PeerAnswer,
+  type PeerPoll,
   type PeerQuestion,
-  type Poll,
-  without,
 } from '../../cluster/rules/votes.ts';
 import type { MasterAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import type { Self } from './role.ts';
+import type { OwnNodeIdentity } from './role.ts';
 
 /**
  * Whether luxid and wconfd need to start without Ganeti's vote (`--no-voting --yes-do-it`), and whether they
  * may.
  */
-export type NoVoting =
+export type NoVotingDecision =
   | { readonly kind: 'not-needed' }
   /** The vote must be skipped. First the `strayVoters`, live nodes without a vote, must name this node. */
   | { readonly kind: 'needed'; readonly because: string; readonly strayVoters?: readonly string[] }
@@ -35,8 +35,8 @@ export type NoVoting =
  * A preliminary decision on skipping the vote, from Pacemaker's state and ssconf, before any node is asked.
  */
 export type NoVotingProposal =
-  | Exclude<NoVoting, { kind: 'needed' }>
-  | (Extract<NoVoting, { kind: 'needed' }> & NodesWithoutVote);
+  | Exclude<NoVotingDecision, { kind: 'needed' }>
+  | (Extract<NoVotingDecision, { kind: 'needed' }> & NodesWithoutVote);
 
 /**
  * Decides whether Ganeti's vote has to be skipped, and whether that is safe as far as Pacemaker knows.
@@ -54,7 +54,7 @@ export function decideNoVoting(
   outdated: readonly string[] = [],
 ): NoVotingProposal {
   const members = cluster.states.filter(({ state }) => state === 'member').map(({ node }) => node);
-  const voters = filterVoters([me, ...without(members, ...outdated)], cluster, ssconf, me);
+  const voters = filterVoters([me, ...excludeNodes(members, ...outdated)], cluster, ssconf, me);
   const nodeCount = ssconf.nodeList.length;
   if (canWinVote(nodeCount, voters.size)) return { kind: 'not-needed' };
 
@@ -84,7 +84,9 @@ export function decideNoVoting(
 
   // A member that has given way in a fork rejects our certificate, but has declared that it runs no master.
   // Scenario: `the-working-master-of-a-fork-can-restart-its-daemons`.
-  const toAsk = nonVoters.filter((node) => !hasGivenWay(findNode(cluster, node), me, ssconf.masterNode));
+  const toAsk = nonVoters.filter(
+    (node) => !hasGivenWayToMaster(findNode(cluster, node), me, ssconf.masterNode),
+  );
   const unwritable = toAsk.filter((node) => !canStoreName(cluster, node));
   const living = new Set([me, ...members]);
   return { kind: 'needed', because: counted, nonVoters: toAsk, unwritable, living, nonMembers };
@@ -110,10 +112,10 @@ function explainMissingVote(node: string, { offlineNodes }: Ssconf, outdated: re
 }
 
 function canStoreName(cluster: ClusterSnapshot, node: string): boolean {
-  return findUnwritable(findNode(cluster, node).pacemaker) !== '/var/lib';
+  return findUnwritableDirectory(findNode(cluster, node).pacemaker) !== '/var/lib';
 }
 
-function refuse(text: string, remedy?: Remedy): Extract<NoVoting, { kind: 'refused' }> {
+function refuse(text: string, remedy?: Remedy): Extract<NoVotingDecision, { kind: 'refused' }> {
   return { kind: 'refused', reason: { code: Reason.oldMasterMayRun, text, remedy } };
 }
 
@@ -179,25 +181,25 @@ const BRING_NEWEST = advise('Bring the newest master back.');
 const NON_MEMBER_TIMEOUT_MS = 1_000;
 
 /** Returns the nodes that have no vote but may be up, and so must be asked before the vote is skipped. */
-export function excludedVoters(proposal: NoVotingProposal): readonly string[] {
+export function listExcludedVoters(proposal: NoVotingProposal): readonly string[] {
   return proposal.kind === 'needed' ? [...proposal.nonVoters, ...proposal.nonMembers] : [];
 }
 
 /** Returns the questions for the nodes without a vote, one of which may be the master. */
-export function voterQuestions(proposal: NoVotingProposal): readonly PeerQuestion[] {
+export function listVoterQuestions(proposal: NoVotingProposal): readonly PeerQuestion[] {
   if (proposal.kind !== 'needed') {
     return [];
   }
 
   return [
-    { ask: 'confd', nodes: excludedVoters(proposal) },
+    { ask: 'confd', nodes: listExcludedVoters(proposal) },
     { ask: 'noded', nodes: proposal.nonVoters },
     { ask: 'noded', nodes: proposal.nonMembers, timeoutMs: NON_MEMBER_TIMEOUT_MS },
   ];
 }
 
 /** What the nodes without a vote have answered to the node that wants to skip the vote. */
-export type VoterPoll = Omit<Poll, 'role'>;
+export type VoterPoll = Omit<PeerPoll, 'role'>;
 
 /**
  * Completes the proposal with the answers of the nodes that have no vote. The vote is skipped only if each
@@ -205,13 +207,17 @@ export type VoterPoll = Omit<Poll, 'role'>;
  * function.
  * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
  */
-export function checkExcludedVoters(proposal: NoVotingProposal, poll: VoterPoll, self: Self): NoVoting {
+export function checkExcludedVoters(
+  proposal: NoVotingProposal,
+  poll: VoterPoll,
+  self: OwnNodeIdentity,
+): NoVotingDecision {
   if (proposal.kind !== 'needed') {
     return proposal;
   }
 
   const { because, unwritable } = proposal;
-  const reports = excludedVoters(proposal).map((peer) => toVoterReport(peer, poll));
+  const reports = listExcludedVoters(proposal).map((peer) => toVoterReport(peer, poll));
   const objection =
     findNewerVoter(proposal, poll, self) ??
     reports.map((report) => findVoterObjection(report, proposal, self)).find(Boolean) ??
@@ -224,7 +230,7 @@ export function checkExcludedVoters(proposal: NoVotingProposal, poll: VoterPoll,
   }
 
   const answering = reports.filter(({ noded }) => noded.kind === 'names').map(({ peer }) => peer);
-  const strayVoters = without(answering, ...listInService(proposal, self), ...unwritable);
+  const strayVoters = excludeNodes(answering, ...listInService(proposal, self), ...unwritable);
   return { kind: 'needed', because, strayVoters };
 }
 
@@ -242,9 +248,12 @@ function toVoterReport(peer: string, { peerAnswers, noded }: VoterPoll): VoterRe
  * follows the master of this node's history, although its configuration names another master, so its serial
  * belongs to another history.
  */
-export function listValidAnswers(poll: VoterPoll, { me, ssconf }: Self): readonly PeerAnswer[] {
+export function dropAbandonedConfigurations(
+  poll: VoterPoll,
+  { me, ssconf }: OwnNodeIdentity,
+): readonly PeerAnswer[] {
   return poll.peerAnswers.filter(({ peer, report }) => {
-    const followed = masterByNoded(poll, peer);
+    const followed = findMasterNamedByNoded(poll, peer);
     const followsThisHistory = followed === me || followed === ssconf.masterNode;
     const isGivenUp = followsThisHistory && report.kind === 'answered' && report.master !== followed;
     return !isGivenUp;
@@ -252,16 +261,18 @@ export function listValidAnswers(poll: VoterPoll, { me, ssconf }: Self): readonl
 }
 
 /** The nodes outside the cluster that are online in Ganeti, such as one whose Pacemaker was stopped. */
-function listInService({ nonMembers }: NodesWithoutVote, { ssconf }: Self): readonly string[] {
-  return without(nonMembers, ...ssconf.offlineNodes);
+function listInService({ nonMembers }: NodesWithoutVote, { ssconf }: OwnNodeIdentity): readonly string[] {
+  return excludeNodes(nonMembers, ...ssconf.offlineNodes);
 }
 
 function findNewerVoter(
   proposal: Extract<NoVotingProposal, { kind: 'needed' }>,
   poll: VoterPoll,
-  self: Self,
+  self: OwnNodeIdentity,
 ): NoVotingObjection | undefined {
-  const answers = listValidAnswers(poll, self).filter(({ peer }) => excludedVoters(proposal).includes(peer));
+  const answers = dropAbandonedConfigurations(poll, self).filter(({ peer }) =>
+    listExcludedVoters(proposal).includes(peer),
+  );
   const newest = findNewestConfiguration(poll.mySerial, self.me, answers);
   if (newest === undefined) {
     return undefined;
@@ -278,7 +289,7 @@ function findNewerVoter(
 function findVoterObjection(
   voter: VoterReport,
   proposal: NodesWithoutVote,
-  self: Self,
+  self: OwnNodeIdentity,
 ): NoVotingObjection | undefined {
   const { peer, noded } = voter;
   const isMember = proposal.nonVoters.includes(peer);
@@ -358,7 +369,7 @@ function masterNamedIn({ report, noded }: VoterReport): string | undefined {
 function findPossibleWinner(
   reports: readonly VoterReport[],
   { unwritable }: NodesWithoutVote,
-  { me, ssconf }: Self,
+  { me, ssconf }: OwnNodeIdentity,
 ): NoVotingObjection | undefined {
   const stuck = reports.filter(({ peer }) => unwritable.includes(peer));
 
@@ -367,7 +378,7 @@ function findPossibleWinner(
     if (rival !== me && canWinVote(ssconf.nodeList.length, voters.length + 1)) {
       return {
         code: Reason.oldMasterMayRun,
-        what: `${rival} would win Ganeti's vote when it boots: ${masterReportText({ by: voters, master: rival })} as master`,
+        what: `${rival} would win Ganeti's vote when it boots: ${describeVotesForOtherMaster({ by: voters, master: rival })} as master`,
         remedy: advise(`Make /var/lib writable on ${voters.join(', ')}.`),
       };
     }

@@ -1,8 +1,8 @@
 // What is known about the master role on this node, and what can be done with it.
 
-import type { MissingParts } from '../../cluster/own-daemons.ts';
+import type { MissingMasterParts } from '../../cluster/own-daemons.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { Contradiction, PeerQuestion, Poll } from '../../cluster/rules/votes.ts';
+import type { PeerPoll, PeerQuestion, VotesForOtherMaster } from '../../cluster/rules/votes.ts';
 import type { Result } from '../../env/attempt.ts';
 import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
@@ -12,20 +12,20 @@ import { assessSituation, type SituationFrom } from '../../permissions/rules/sit
 import type { RunState } from '../../state/run-state.ts';
 
 /** This node's name in Ganeti, and its copy of ssconf. */
-export interface Self {
+export interface OwnNodeIdentity {
   readonly me: string;
   readonly ssconf: Ssconf;
 }
 
 /** Why this node does not know its cluster, or its own name in it. */
-export type Unidentified =
+export type UnknownOwnIdentity =
   /** Ganeti is not installed, or this node belongs to no cluster. */
   | { readonly kind: 'not-installed' | 'no-cluster' }
   /** ssconf cannot be read, or none of its nodes matches this host. */
   | { readonly kind: 'unreadable' | 'name-unknown'; readonly message: string };
 
 /** Facts from small files of this host. They are read again before each decision. */
-export interface LocalFacts {
+export interface LocalRoleFacts {
   /** The current time by the monotonic clock. */
   readonly nowMs: number;
   /** Whether an administrator has used `--accept-old-config` on this node. */
@@ -46,8 +46,8 @@ export interface LocalFacts {
 }
 
 /** Facts that are observed only if a decision needs them, and then only once. */
-export interface AskedFacts {
-  readonly identity: Result<Self, Unidentified>;
+export interface OnDemandRoleFacts {
+  readonly identity: Result<OwnNodeIdentity, UnknownOwnIdentity>;
   /** The master in ssconf. This is known even if the rest of ssconf is damaged. */
   readonly owner:
     | { readonly kind: 'none' | 'maybe-self' }
@@ -66,29 +66,29 @@ export interface AskedFacts {
   readonly addresses: readonly string[];
   readonly quorum: QuorumAnswer;
   readonly cluster: ClusterSnapshot;
-  readonly parts: MissingParts;
+  readonly parts: MissingMasterParts;
   /** The role of this node in the newest configuration of the other candidates. */
-  readonly ownRole: Pick<Poll, 'role' | 'mySerial'>;
+  readonly ownRole: Pick<PeerPoll, 'role' | 'mySerial'>;
   /** The answers of ConfD on the other master candidates. */
-  readonly candidates: Poll;
+  readonly candidates: PeerPoll;
   /** The answers of ConfD on nodes that may have become candidates while this node was down. */
-  readonly recentCandidates: Poll;
+  readonly recentCandidates: PeerPoll;
   /** The answers of noded on all other nodes. */
-  readonly allNodes: Poll;
+  readonly allNodes: PeerPoll;
   /** The answers of the nodes that could object to a start here. */
-  readonly objectors: Poll;
+  readonly objectors: PeerPoll;
   /**
    * The answers of the nodes without a vote, asked if some members turn out to vote for an earlier master.
    */
-  readonly outdatedVoters: Poll;
+  readonly outdatedVoters: PeerPoll;
 }
 
 /** Everything on which start, stop, monitor and a pass decide about the master role. Plain data. */
-export type RoleFacts = LocalFacts & Partial<AskedFacts>;
+export type RoleFacts = LocalRoleFacts & Partial<OnDemandRoleFacts>;
 
 /** A rule's request for a fact that must be observed before it can decide. */
-export type Missing =
-  | { readonly missing: Exclude<keyof AskedFacts, 'quorum' | 'cluster' | 'parts' | PollName> }
+export type RoleFactRequest =
+  | { readonly missing: Exclude<keyof OnDemandRoleFacts, 'quorum' | 'cluster' | 'parts' | PollName> }
   | { readonly missing: 'quorum'; readonly timeoutMs: number }
   | { readonly missing: 'cluster' | 'parts'; readonly ssconf: Ssconf }
   | { readonly missing: PollName; readonly ssconf: Ssconf; readonly questions: readonly PeerQuestion[] };
@@ -96,7 +96,7 @@ export type Missing =
 type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors' | 'outdatedVoters' | 'ownRole';
 
 /** Whether a rule has returned a request for a fact instead of a decision. */
-export function isMissing(decision: unknown): decision is Missing {
+export function isRoleFactRequest(decision: unknown): decision is RoleFactRequest {
   return typeof decision === 'object' && decision !== null && 'missing' in decision;
 }
 
@@ -109,7 +109,7 @@ export type MasterStatus =
   | { readonly kind: 'doubtful'; readonly message: string };
 
 /** The status of a node whose ssconf names it as master, while other nodes name a different one. */
-export interface StaleMaster extends Contradiction {
+export interface StaleMaster extends VotesForOtherMaster {
   readonly kind: 'stale';
   /** True if luxid works on this node. It has won Ganeti's vote, so there is a split brain. */
   readonly luxidWorks: boolean;
@@ -120,10 +120,10 @@ export interface StaleMaster extends Contradiction {
 }
 
 /** The role of this node in Ganeti, as far as it is known. */
-export type Role = (MasterStatus & Self) | Unidentified;
+export type OwnMasterStatus = (MasterStatus & OwnNodeIdentity) | UnknownOwnIdentity;
 
 /** Returns the situation for the permissions table. Pauses and the time do not affect the master role. */
-export function assessRole({ clusterTags, cluster }: RoleFacts): SituationFrom<'cluster'> {
+export function situationFromRoleFacts({ clusterTags, cluster }: RoleFacts): SituationFrom<'cluster'> {
   return assessSituation('automatic', { clusterTags, cluster, nowMs: 0, observedMs: 0 });
 }
 
@@ -134,6 +134,6 @@ export interface StopAction {
   readonly because: string;
 }
 
-export function stopAction(parts: StopAction['parts'], because: string): StopAction {
+export function createStopAction(parts: StopAction['parts'], because: string): StopAction {
   return { do: 'stop-master-daemons', parts, because };
 }

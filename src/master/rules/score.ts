@@ -1,7 +1,7 @@
 // The promotion score: how suitable this node is as the next master.
 
 /** The facts behind the promotion score. */
-export interface Candidacy {
+export interface CandidacyFacts {
   /** Whether this node is a master candidate, and neither drained nor offline. */
   readonly isCandidate: boolean;
   /** Whether ssconf still names this node as master, so that no other node has taken the role since. */
@@ -32,7 +32,7 @@ const PREVIOUS_MASTER_BONUS = 10;
  * node with an older configuration or an unknown serial gets a small score, as a last resort. Its promote
  * still fails as long as a newer configuration can be reached.
  */
-export function promotionScore(candidacy: Candidacy): number | undefined {
+export function computePromotionScore(candidacy: CandidacyFacts): number | undefined {
   const { isCandidate, wasMaster, mySerial, newestOther, isHealthy } = candidacy;
   if (!isCandidate) return undefined;
   if (mySerial === undefined) return UNKNOWN_SERIAL_SCORE;

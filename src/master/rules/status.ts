@@ -1,27 +1,27 @@
 // Whether this node is really the master, by ssconf, luxid and the answers of other nodes.
 
 import {
-  type Contradiction,
-  candidatesOf,
   canWinVote,
   checkPeerAgreement,
+  excludeNodes,
+  findHighestSerialReport,
+  findMajorityMaster,
+  findMasterNamedByNoded,
   findNewerConfigurations,
   isDeposed,
-  majorityMaster,
-  masterByNoded,
-  newestOf,
+  listPeerNames,
   type PeerAgreement,
-  type Poll,
-  without,
+  type PeerPoll,
+  type VotesForOtherMaster,
 } from '../../cluster/rules/votes.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import {
-  isMissing,
+  isRoleFactRequest,
   type MasterStatus,
-  type Missing,
-  type Role,
+  type OwnMasterStatus,
+  type OwnNodeIdentity,
+  type RoleFactRequest,
   type RoleFacts,
-  type Self,
   type StaleMaster,
 } from './role.ts';
 
@@ -34,14 +34,14 @@ const RECENT_CANDIDATES_TIMEOUT_MS = 400;
 const NODED_TIMEOUT_MS = 2_000;
 
 /** Requests the answers of ConfD on the other master candidates. */
-export function askCandidates({ me, ssconf }: Self): Missing {
-  const nodes = without(ssconf.masterCandidates, me);
+export function requestPollOfCandidates({ me, ssconf }: OwnNodeIdentity): RoleFactRequest {
+  const nodes = excludeNodes(ssconf.masterCandidates, me);
   return { missing: 'candidates', ssconf, questions: [{ ask: 'confd', nodes }] };
 }
 
 /** Requests the answers of noded on all other nodes. */
-export function askAllNodes({ me, ssconf }: Self): Missing {
-  const nodes = without(ssconf.nodeList, me);
+export function requestPollOfAllNodes({ me, ssconf }: OwnNodeIdentity): RoleFactRequest {
+  const nodes = excludeNodes(ssconf.nodeList, me);
   return { missing: 'allNodes', ssconf, questions: [{ ask: 'noded', nodes, timeoutMs: NODED_TIMEOUT_MS }] };
 }
 
@@ -52,15 +52,18 @@ export function askAllNodes({ me, ssconf }: Self): Missing {
  * Scenario: `an-old-master-that-boots-with-its-voter-starts-nothing`.
  * Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`.
  */
-export function checkDeposed({ runState, ownRole }: RoleFacts, { me, ssconf }: Self): boolean | Missing {
+export function checkDeposed(
+  { runState, ownRole }: RoleFacts,
+  { me, ssconf }: OwnNodeIdentity,
+): boolean | RoleFactRequest {
   if (runState === 'started') return false;
 
-  const questions = [{ ask: 'role', nodes: without(ssconf.masterCandidates, me), of: me }] as const;
+  const questions = [{ ask: 'role', nodes: excludeNodes(ssconf.masterCandidates, me), of: me }] as const;
   return ownRole === undefined ? { missing: 'ownRole', ssconf, questions } : isDeposed(ownRole);
 }
 
 /** Whether a probe would report the role as running or as failed here. Pacemaker counts both as active. */
-export function mayClaimRole(role: Role): role is MasterStatus & Self {
+export function mayClaimRole(role: OwnMasterStatus): role is MasterStatus & OwnNodeIdentity {
   return role.kind === 'confirmed' || role.kind === 'doubtful' || (role.kind === 'stale' && role.luxidWorks);
 }
 
@@ -70,7 +73,7 @@ export function mayClaimRole(role: Role): role is MasterStatus & Self {
  * itself.
  * Scenario: `the-survivor-of-two-nodes-gets-its-luxid-back-after-a-boot`.
  */
-export function needsStart(ssconf: Ssconf, hasDaemons: boolean): boolean {
+export function needsStartAfterBoot(ssconf: Ssconf, hasDaemons: boolean): boolean {
   const { masterCandidates, nodeList, offlineNodes } = ssconf;
   const isSoleCandidate = masterCandidates.length <= 1;
   const hasEnoughVoters = canWinVote(nodeList.length, nodeList.length - offlineNodes.length);
@@ -79,15 +82,15 @@ export function needsStart(ssconf: Ssconf, hasDaemons: boolean): boolean {
 }
 
 /**
- * Decides whether this node is really the master, after requesting its name and ssconf. See `decideMaster`.
+ * Decides whether this node is really the master, after requesting its name and ssconf. See `decideMasterStatus`.
  */
-export function decideRole(facts: RoleFacts, isThorough: boolean): Role | Missing {
+export function decideRole(facts: RoleFacts, isThorough: boolean): OwnMasterStatus | RoleFactRequest {
   const { identity } = facts;
   if (identity === undefined) return { missing: 'identity' };
   if (identity.kind !== 'ok') return identity;
 
-  const status = decideMaster(facts, identity.value, isThorough);
-  return isMissing(status) ? status : { ...identity.value, ...status };
+  const status = decideMasterStatus(facts, identity.value, isThorough);
+  return isRoleFactRequest(status) ? status : { ...identity.value, ...status };
 }
 
 /**
@@ -97,7 +100,11 @@ export function decideRole(facts: RoleFacts, isThorough: boolean): Role | Missin
  *
  * @param isThorough Whether to ask noded on all nodes before trusting luxid.
  */
-export function decideMaster(facts: RoleFacts, self: Self, isThorough: boolean): MasterStatus | Missing {
+export function decideMasterStatus(
+  facts: RoleFacts,
+  self: OwnNodeIdentity,
+  isThorough: boolean,
+): MasterStatus | RoleFactRequest {
   const { me, ssconf } = self;
   const { candidates, daemons, simulated } = facts;
   if (ssconf.masterNode !== me) return { kind: 'other' };
@@ -105,7 +112,7 @@ export function decideMaster(facts: RoleFacts, self: Self, isThorough: boolean):
     return { kind: 'doubtful', message: simulated.votesUnreachable };
   }
 
-  if (candidates === undefined) return askCandidates(self);
+  if (candidates === undefined) return requestPollOfCandidates(self);
   const agreement = checkPeerAgreement({ me, ssconfMaster: me, ...candidates });
 
   // Unless luxid has won Ganeti's vote, the known candidates may all be outdated. Once the recent candidates
@@ -125,10 +132,10 @@ export function decideMaster(facts: RoleFacts, self: Self, isThorough: boolean):
 /** Decides, with the help of the local luxid, about a master that the other candidates have not confirmed. */
 function decideUnconfirmed(
   facts: RoleFacts,
-  self: Self,
+  self: OwnNodeIdentity,
   agreement: PeerAgreement,
   isThorough: boolean,
-): MasterStatus | Missing {
+): MasterStatus | RoleFactRequest {
   const { luxid } = facts;
   if (luxid === undefined) return { missing: 'luxid' };
 
@@ -170,11 +177,11 @@ export function findPossibleCandidates({
  */
 function checkRecentCandidates(
   { recentCandidates, allNodes }: RoleFacts,
-  self: Self,
-  { mySerial }: Poll,
-): StaleMaster | Missing | undefined {
+  self: OwnNodeIdentity,
+  { mySerial }: PeerPoll,
+): StaleMaster | RoleFactRequest | undefined {
   const { me, ssconf } = self;
-  const nodes = without(findPossibleCandidates(ssconf), me);
+  const nodes = excludeNodes(findPossibleCandidates(ssconf), me);
   if (mySerial === undefined || nodes.length === 0) return undefined;
 
   const questions = [{ ask: 'confd', nodes, timeoutMs: RECENT_CANDIDATES_TIMEOUT_MS }] as const;
@@ -185,14 +192,14 @@ function checkRecentCandidates(
   );
   if (newer.length === 0) return undefined;
 
-  if (allNodes === undefined) return askAllNodes(self);
-  const against = newer.filter(({ peer }) => masterByNoded(allNodes, peer) !== me);
-  const newest = newestOf(against);
+  if (allNodes === undefined) return requestPollOfAllNodes(self);
+  const against = newer.filter(({ peer }) => findMasterNamedByNoded(allNodes, peer) !== me);
+  const newest = findHighestSerialReport(against);
   if (newest === undefined) return undefined;
 
   return {
     kind: 'stale',
-    by: candidatesOf(against),
+    by: listPeerNames(against),
     master: newest.master,
     luxidWorks: false,
     isSingleObjector: false,
@@ -210,21 +217,23 @@ function checkRecentCandidates(
  */
 function checkContradiction(
   facts: RoleFacts,
-  self: Self,
+  self: OwnNodeIdentity,
   agreement: Extract<PeerAgreement, { kind: 'contradicted' }>,
   luxidWorks: boolean,
-): MasterStatus | Missing {
+): MasterStatus | RoleFactRequest {
   const { by, master } = agreement;
   const { allNodes } = facts;
   const isSelfProclaimed = by.length === 1 && by[0] === master;
-  if (isSelfProclaimed && allNodes === undefined) return askAllNodes(self);
+  if (isSelfProclaimed && allNodes === undefined) return requestPollOfAllNodes(self);
 
   const isSingleObjector =
-    isSelfProclaimed && allNodes !== undefined && majorityMaster(allNodes, self.ssconf.nodeList) !== master;
+    isSelfProclaimed &&
+    allNodes !== undefined &&
+    findMajorityMaster(allNodes, self.ssconf.nodeList) !== master;
   const mayIgnoreRival = luxidWorks && isSingleObjector && agreement.confirming.length > 0;
   if (mayIgnoreRival) {
     const deposed = checkDeposed(facts, self);
-    if (isMissing(deposed)) return deposed;
+    if (isRoleFactRequest(deposed)) return deposed;
     if (!deposed) return CONFIRMED;
   }
 
@@ -244,10 +253,14 @@ function checkContradiction(
  * does not show such a move if the clocks differ by more than 300 s (CONFD_MAX_CLOCK_SKEW), but noded does.
  * Scenario: `an-old-master-does-not-stop-a-new-master-whose-confd-is-down`.
  */
-function checkLuxid({ allNodes }: RoleFacts, self: Self, agreement: PeerAgreement): MasterStatus | Missing {
-  if (allNodes === undefined) return askAllNodes(self);
+function checkLuxid(
+  { allNodes }: RoleFacts,
+  self: OwnNodeIdentity,
+  agreement: PeerAgreement,
+): MasterStatus | RoleFactRequest {
+  if (allNodes === undefined) return requestPollOfAllNodes(self);
 
-  const majority = majorityMaster(allNodes, self.ssconf.nodeList);
+  const majority = findMajorityMaster(allNodes, self.ssconf.nodeList);
   if (majority === self.me) return CONFIRMED;
 
   const against =
@@ -257,7 +270,7 @@ function checkLuxid({ allNodes }: RoleFacts, self: Self, agreement: PeerAgreemen
 
   // A rival that has answered over ConfD has no newer configuration, or that would have decided the vote.
   const hasRivalAnswered = agreement.contradicting.includes(against.master);
-  const isRivalClaimingRole = masterByNoded(allNodes, against.master) === against.master;
+  const isRivalClaimingRole = findMasterNamedByNoded(allNodes, against.master) === against.master;
   if (hasRivalAnswered || !isRivalClaimingRole) return CONFIRMED;
 
   return {
@@ -275,15 +288,15 @@ function checkLuxid({ allNodes }: RoleFacts, self: Self, agreement: PeerAgreemen
  */
 function findOtherMajority(
   { unresponsive, confirming, contradicting }: PeerAgreement,
-  allNodes: Poll,
+  allNodes: PeerPoll,
   masterNode: string,
-): Contradiction | undefined {
+): VotesForOtherMaster | undefined {
   const against: { node: string; master: string }[] = [];
   let votesFor = confirming.length + 1;
 
   // Candidates that were silent over ConfD vote through their noded.
   for (const node of unresponsive) {
-    const master = masterByNoded(allNodes, node);
+    const master = findMasterNamedByNoded(allNodes, node);
     if (master === masterNode) {
       votesFor += 1;
     } else if (master !== undefined) {

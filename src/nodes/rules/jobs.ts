@@ -2,7 +2,7 @@
 
 import type { GanetiSnapshot, NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { EntryOf, Evidence, JobPurpose, LogEntry } from '../../state/event-log.ts';
+import type { Evidence, JobPurpose, LogEntry, LogEntryOf } from '../../state/event-log.ts';
 import type { OfflineEvent } from './limits.ts';
 
 /** A job of ganeti-ha that has not ended according to the event log. */
@@ -15,7 +15,7 @@ export interface PendingJob {
 }
 
 /** Returns the jobs that were submitted and have not ended according to the event log, oldest first. */
-export function pendingJobs(entries: readonly LogEntry[]): readonly PendingJob[] {
+export function listPendingJobs(entries: readonly LogEntry[]): readonly PendingJob[] {
   const pending = new Map<number, PendingJob>();
   const add = (
     { job, at }: { readonly job: number; readonly at: number },
@@ -41,14 +41,14 @@ export function listEndedJobs(
   entries: readonly LogEntry[],
   node: string,
   purpose: JobPurpose,
-): readonly EntryOf<'job-ended'>[] {
+): readonly LogEntryOf<'job-ended'>[] {
   return entries
     .filter((entry) => entry.event === 'job-ended')
     .filter((entry) => entry.node === node && entry.what === purpose);
 }
 
 /** Returns when the offline jobs of this host were submitted. The offline limit counts them. */
-export function submittedOfflineJobs(entries: readonly LogEntry[]): readonly OfflineEvent[] {
+export function listSubmittedOfflineJobs(entries: readonly LogEntry[]): readonly OfflineEvent[] {
   return entries
     .filter((entry) => entry.event === 'offline-submitted')
     .map(({ node, at }) => ({ node, atMs: at }));
@@ -62,21 +62,21 @@ const FIRST_RETRY_MS = 30_000;
 const MAX_RETRY_MS = 15 * 60_000;
 
 /** A node whose offline job failed, and that waits for the next attempt. */
-export interface WaitingRetry {
+export interface ScheduledOfflineRetry {
   readonly node: string;
   /** When the next attempt is due, in milliseconds since the epoch. */
   readonly againMs: number;
 }
 
 /** Returns the nodes whose offline job has failed, and whose next attempt is not due yet. */
-export function findWaitingRetries(
+export function findScheduledOfflineRetries(
   entries: readonly LogEntry[],
   nodes: readonly string[],
   nowMs: number,
-): readonly WaitingRetry[] {
-  const retries: WaitingRetry[] = [];
+): readonly ScheduledOfflineRetry[] {
+  const retries: ScheduledOfflineRetry[] = [];
   for (const node of nodes) {
-    const failed = lastOfflineFailure(entries, node);
+    const failed = findLastOfflineFailure(entries, node);
     if (failed === undefined) continue;
 
     const ended = listEndedJobs(entries, node, 'offline');
@@ -91,10 +91,10 @@ export function findWaitingRetries(
 }
 
 /** Returns the last failed offline job of the node, or undefined if another one was submitted since. */
-export function lastOfflineFailure(
+export function findLastOfflineFailure(
   entries: readonly LogEntry[],
   node: string,
-): EntryOf<'job-ended'> | undefined {
+): LogEntryOf<'job-ended'> | undefined {
   const submitted = entries.findLastIndex(
     (entry) => entry.event === 'offline-submitted' && entry.node === node,
   );
@@ -103,7 +103,7 @@ export function lastOfflineFailure(
 }
 
 /** Returns the nodes that unfinished jobs will mark offline, including jobs of administrators. */
-export function nodesBeingMarked(ganeti: GanetiSnapshot | undefined): readonly string[] {
+export function listNodesBeingMarkedOffline(ganeti: GanetiSnapshot | undefined): readonly string[] {
   return [...new Set(ganeti?.jobs.flatMap(({ offlines }) => offlines))];
 }
 
@@ -115,7 +115,7 @@ export function hasUnfinishedJob(
   node: string,
   { onMaster, entries, ganeti }: Pick<NodesSnapshot, 'onMaster' | 'entries' | 'ganeti'>,
 ): boolean {
-  const isPendingInLog = onMaster && pendingJobs(entries).some((job) => job.node === node);
+  const isPendingInLog = onMaster && listPendingJobs(entries).some((job) => job.node === node);
   return isPendingInLog || ganeti?.jobs.some(({ about }) => about.includes(node)) === true;
 }
 
@@ -136,13 +136,13 @@ export interface OverdueJob extends Pick<PendingJob, 'job' | 'node'> {
 }
 
 /** Returns the offline jobs that are not done after `OVERDUE_MS`, except for nodes that are members again. */
-export function overdueJobs(
+export function listOverdueJobs(
   jobs: readonly UnfinishedJob[],
   entries: readonly LogEntry[],
   members: ReadonlySet<string>,
   nowMs: number,
 ): readonly OverdueJob[] {
-  const submitted = new Map(pendingJobs(entries).map(({ job, sinceMs }) => [job, sinceMs]));
+  const submitted = new Map(listPendingJobs(entries).map(({ job, sinceMs }) => [job, sinceMs]));
   const overdue: OverdueJob[] = [];
 
   for (const { id, status, offlines } of jobs) {
@@ -165,7 +165,7 @@ export function overdueJobs(
 const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
 /** A logged decision of this host to submit an offline job. */
-type DecisionWithEvidence = EntryOf<'decided'> & { readonly evidence: readonly Evidence[] };
+type DecisionWithEvidence = LogEntryOf<'decided'> & { readonly evidence: readonly Evidence[] };
 
 /**
  * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed
@@ -218,6 +218,6 @@ export function findOfflinesWithoutPowerJob(
 }
 
 /** Whether the job acts against a node that is a member again. */
-export function isOutdated({ what, node }: PendingJob, members: ReadonlySet<string>): boolean {
+export function isJobAgainstRejoinedNode({ what, node }: PendingJob, members: ReadonlySet<string>): boolean {
   return (what === 'offline' || what === 'poweroff') && members.has(node);
 }

@@ -1,7 +1,7 @@
 // The offline limit: how many nodes may be marked offline, and the cooldown after a mass failure.
 
 import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/pass-settings.ts';
-import type { EntryOf, LogEntry, LogEvent } from '../../state/event-log.ts';
+import type { LogEntry, LogEntryOf, LogEvent } from '../../state/event-log.ts';
 
 /** A node that was marked offline, and when, in milliseconds since the epoch. */
 export interface OfflineEvent {
@@ -14,7 +14,7 @@ export interface OfflineEvent {
  * than half of the nodes, but at least one. A fraction is rounded down, but allows at least one node unless
  * it is 0. A count of 0 allows none.
  */
-export function offlineSlots(limit: OfflineLimit | undefined, nodeCount: number): number {
+export function countAllowedOfflineNodes(limit: OfflineLimit | undefined, nodeCount: number): number {
   if (limit === undefined) return Math.max(1, Math.ceil(nodeCount / 2) - 1);
   if (limit.kind === 'count') return limit.count;
   if (limit.numerator === 0) return 0;
@@ -26,7 +26,7 @@ export function offlineSlots(limit: OfflineLimit | undefined, nodeCount: number)
  * administrator sets a node online again, its slot is free. Entries in the future also count, because a clock
  * that was set back must not lift the limit.
  */
-export function usedSlots(
+export function listRecentlyOfflinedNodes(
   recent: readonly OfflineEvent[],
   stillOffline: ReadonlySet<string>,
   nowMs: number,
@@ -55,7 +55,7 @@ export const NO_MASS_FAILURE: MassFailure = { kind: 'none' };
  * and undefined if no cooldown applies.
  * Scenario: `after-a-mass-failure-the-next-node-waits-for-the-cooldown`.
  */
-export function cooldownEnd(
+export function findCooldownEnd(
   massFailure: MassFailure,
   cooldownMs: number,
   nowMs: number,
@@ -78,7 +78,7 @@ type Decision =
  * @param isLimitReached Whether all slots were in use before the pass. A mass failure starts only then, so
  *   that the nodes within the limit are still marked offline if a job failed or luxid did not answer.
  */
-export function nextMassFailure(
+export function advanceMassFailureState(
   before: MassFailure,
   decisions: readonly Decision[],
   isLimitReached: boolean,
@@ -103,7 +103,7 @@ export function nextMassFailure(
 const LOG_AGAIN_MS = 3_600_000;
 
 /** Returns the state of the mass failure according to the event log. */
-export function massFailureIn(entries: readonly LogEntry[]): MassFailure {
+export function readMassFailureState(entries: readonly LogEntry[]): MassFailure {
   const last = lastMassFailureEntry(entries);
   if (last === undefined) return NO_MASS_FAILURE;
   return last.state === 'on' ? { kind: 'on' } : { kind: 'over', atMs: last.at };
@@ -119,8 +119,8 @@ export function findMassFailureEvent(
   nowMs: number,
   entries: readonly LogEntry[],
 ): LogEvent | undefined {
-  const before = massFailureIn(entries);
-  const after = nextMassFailure(before, decisions, isLimitReached, nowMs);
+  const before = readMassFailureState(entries);
+  const after = advanceMassFailureState(before, decisions, isLimitReached, nowMs);
   if (after.kind === 'none') return undefined;
 
   const loggedMs = lastMassFailureEntry(entries)?.at ?? nowMs;
@@ -135,6 +135,6 @@ export function findMassFailureEvent(
   return { event: 'mass-failure', state: after.kind, blocked };
 }
 
-function lastMassFailureEntry(entries: readonly LogEntry[]): EntryOf<'mass-failure'> | undefined {
+function lastMassFailureEntry(entries: readonly LogEntry[]): LogEntryOf<'mass-failure'> | undefined {
   return entries.findLast((entry) => entry.event === 'mass-failure');
 }

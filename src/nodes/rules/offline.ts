@@ -2,30 +2,35 @@
 
 import { explainNodeState, hasReason, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
 import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/pass-settings.ts';
-import { type NodesSnapshot, situationOf } from '../../cluster/rules/snapshot.ts';
-import { timeOfDay } from '../../env/format.ts';
-import { nodesWithLiftedLimit, type Overrides } from '../../permissions/rules/overrides.ts';
+import { type NodesSnapshot, situationFromSnapshot } from '../../cluster/rules/snapshot.ts';
+import { formatTimeOfDay } from '../../env/format.ts';
+import { listNodesWithLiftedLimit, type Overrides } from '../../permissions/rules/overrides.ts';
 import type { SituationFrom } from '../../permissions/rules/situation.ts';
-import { causedBy, kindAmong, predictRefusal, type Refusal } from '../../permissions/rules/table.ts';
-import { isEmptied } from '../../state/incident-tags.ts';
 import {
-  findWaitingRetries,
-  lastOfflineFailure,
-  nodesBeingMarked,
-  pendingJobs,
-  submittedOfflineJobs,
+  narrowRefusalKind,
+  predictRefusal,
+  type Refusal,
+  withFailedNodes,
+} from '../../permissions/rules/table.ts';
+import { hasEvacuationIncident } from '../../state/incident-tags.ts';
+import {
+  findLastOfflineFailure,
+  findScheduledOfflineRetries,
+  listNodesBeingMarkedOffline,
+  listPendingJobs,
+  listSubmittedOfflineJobs,
 } from './jobs.ts';
 import {
-  cooldownEnd,
+  countAllowedOfflineNodes,
+  findCooldownEnd,
+  listRecentlyOfflinedNodes,
   type MassFailure,
-  massFailureIn,
   type OfflineEvent,
-  offlineSlots,
-  usedSlots,
+  readMassFailureState,
 } from './limits.ts';
 
 /** The input of `decideOffline`. */
-export interface OfflineInput {
+export interface OfflineFacts {
   readonly states: readonly ObservedNodeState[];
   readonly situation: SituationFrom<'cluster' | 'overrides'>;
   /**
@@ -77,7 +82,7 @@ export type OfflineBlocker =
  * Whether the node is blocked only because other nodes failed at the same time.
  * `gnt-ha recover --ignore-limit` lifts this.
  */
-export function waitsForSlot(rule: string): boolean {
+export function isOfflineLimitBlocker(rule: string): boolean {
   return rule === 'limit' || rule === 'cooldown' || rule === 'candidates';
 }
 
@@ -114,7 +119,7 @@ interface SlotBlock {
  * Decides which nodes are marked offline now. Returns exactly one decision for each node, sorted by name, so
  * that the offline limit always selects the same nodes.
  */
-export function decideOffline(input: OfflineInput): readonly OfflineDecision[] {
+export function decideOffline(input: OfflineFacts): readonly OfflineDecision[] {
   const names = [...new Set(input.states.map(({ node }) => node))].sort();
   const decisions = names.map((node) => decideNode(node, input));
 
@@ -124,7 +129,7 @@ export function decideOffline(input: OfflineInput): readonly OfflineDecision[] {
 }
 
 /** Decides on one node, without the limits. */
-function decideNode(node: string, input: OfflineInput): OfflineDecision {
+function decideNode(node: string, input: OfflineFacts): OfflineDecision {
   const [state, ...duplicates] = input.states.filter((candidate) => candidate.node === node);
   const isGanetiNode = node !== '' && input.knownNodes.includes(node);
   if (state === undefined || duplicates.length > 0 || !isGanetiNode) {
@@ -164,9 +169,9 @@ function blockerOfUnknown(state: ObservedNodeState): OfflineBlocker {
 /**
  * Decides on a node whose failure is sufficiently proven, by checking what else forbids marking it offline.
  */
-function decideFailedNode(node: string, because: string, input: OfflineInput): OfflineDecision {
+function decideFailedNode(node: string, because: string, input: OfflineFacts): OfflineDecision {
   // A pause is reported last, because it neither withdraws a job nor changes which node is the master.
-  const refusal = predictRefusal(causedBy(input.situation, node), 'mark-offline');
+  const refusal = predictRefusal(withFailedNodes(input.situation, node), 'mark-offline');
   if (refusal !== undefined && refusal.kind !== 'pause') return refuse(node, because, refusal);
 
   if (input.master === undefined) {
@@ -190,9 +195,9 @@ function decideFailedNode(node: string, because: string, input: OfflineInput): O
  */
 function selectWithinLimits(
   wanted: readonly OfflineRequest[],
-  input: OfflineInput,
+  input: OfflineFacts,
 ): readonly OfflineDecision[] {
-  const exempt = nodesWithLiftedLimit(input.overrides, input.nowMs);
+  const exempt = listNodesWithLiftedLimit(input.overrides, input.nowMs);
   const rank = ({ node }: OfflineRequest): number => {
     if (exempt.has(node)) return 0;
     return input.retries.includes(node) ? 1 : 2;
@@ -222,9 +227,9 @@ function selectWithinLimits(
 }
 
 /** Blocks a node if no slot is left after the `nodesAhead` that come before it in this pass. */
-function findLimitBlock(nodesAhead: number, input: OfflineInput): SlotBlock | undefined {
-  const taken = takenSlots(input);
-  const slots = slotsOf(input);
+function findLimitBlock(nodesAhead: number, input: OfflineFacts): SlotBlock | undefined {
+  const taken = listNodesCountedAgainstLimit(input);
+  const slots = computeOfflineLimit(input);
   if (taken.length + nodesAhead < slots) return undefined;
 
   const used = taken.length === 0 ? '' : ` (${taken.join(', ')})`;
@@ -238,17 +243,17 @@ function findLimitBlock(nodesAhead: number, input: OfflineInput): SlotBlock | un
 /** Blocks a node during a mass failure and its cooldown, unless the node's offline job is being retried. */
 function findCooldownBlock(
   node: string,
-  { retries, massFailure, cooldownMs, nowMs }: OfflineInput,
+  { retries, massFailure, cooldownMs, nowMs }: OfflineFacts,
 ): SlotBlock | undefined {
   if (retries.includes(node)) return undefined;
 
-  const untilMs = cooldownEnd(massFailure, cooldownMs, nowMs);
+  const untilMs = findCooldownEnd(massFailure, cooldownMs, nowMs);
   if (untilMs === undefined) return undefined;
 
   const endText =
     untilMs === 'unknown'
       ? `until all failed nodes have a slot, and ${Math.round(cooldownMs / 1000)} s after that`
-      : `before ${timeOfDay(untilMs)}`;
+      : `before ${formatTimeOfDay(untilMs)}`;
   const why = `more nodes failed than the offline limit allows; no more are marked offline ${endText}`;
   return { rule: 'cooldown', why };
 }
@@ -262,7 +267,7 @@ function findCooldownBlock(
 function findCandidateBlock(
   node: string,
   beingMarked: readonly string[],
-  input: OfflineInput,
+  input: OfflineFacts,
 ): SlotBlock | undefined {
   const { candidates } = input;
   if (!candidates.includes(node)) return undefined;
@@ -277,7 +282,7 @@ function findCandidateBlock(
 }
 
 function refuse(node: string, because: string, refusal: Refusal): OfflineDecision {
-  const kind = kindAmong(refusal, 'no-quorum', 'pause');
+  const kind = narrowRefusalKind(refusal, 'no-quorum', 'pause');
   const rule = kind === 'pause' && refusal.isUnknown ? 'pause-unknown' : kind;
   return blocked(node, rule, `${because}; but ${refusal.text}`);
 }
@@ -299,38 +304,38 @@ function nothing(
  *
  * @param states The node states after the check over the network.
  */
-export function buildOfflineInput(
+export function buildOfflineFacts(
   snapshot: NodesSnapshot,
   states: readonly ObservedNodeState[],
-): OfflineInput {
+): OfflineFacts {
   const { ssconf, settings, entries, ganeti, nowMs } = snapshot;
-  const justFailed = findWaitingRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
+  const justFailed = findScheduledOfflineRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
 
   // A former master never logs the end of the jobs that outlived its role.
-  const pending = pendingJobs(snapshot.onMaster ? entries : [])
+  const pending = listPendingJobs(snapshot.onMaster ? entries : [])
     .filter(({ what }) => what === 'offline')
     .map(({ node }) => node);
-  const beingMarked = [...pending, ...nodesBeingMarked(ganeti)];
+  const beingMarked = [...pending, ...listNodesBeingMarkedOffline(ganeti)];
 
   const offline = ganeti?.nodes.filter((node) => node.offline).map(({ name }) => name) ?? [];
   const candidates = ganeti?.nodes.filter((node) => node.masterCandidate).map(({ name }) => name);
 
   return {
     states,
-    situation: situationOf(snapshot),
+    situation: situationFromSnapshot(snapshot),
     evidenceWanted: settings.evidence,
     master: ssconf.masterNode,
     offlineInGaneti: [...ssconf.offlineNodes, ...offline],
     pendingJobs: [...beingMarked, ...justFailed],
     beingMarked,
-    retries: ssconf.nodeList.filter((node) => lastOfflineFailure(entries, node) !== undefined),
+    retries: ssconf.nodeList.filter((node) => findLastOfflineFailure(entries, node) !== undefined),
     recentOfflinings: [
-      ...submittedOfflineJobs(entries),
+      ...listSubmittedOfflineJobs(entries),
       ...offlineEvents(snapshot),
       ...offlinedByPreviousMaster(snapshot),
     ].map(({ node, atMs }) => ({ node, atMs: atMs + snapshot.setForwardMs })),
     limit: settings.limit,
-    massFailure: massFailureIn(entries),
+    massFailure: readMassFailureState(entries),
     cooldownMs: settings.cooldownMs,
     candidates: candidates ?? ssconf.masterCandidates,
     overrides: snapshot.overrides,
@@ -348,10 +353,10 @@ function offlineEvents({ ganeti, nowMs }: Pick<NodesSnapshot, 'ganeti' | 'nowMs'
   const offline = nodes
     .filter((node) => node.offline)
     .map(({ name, changedMs }) => ({ node: name, atMs: changedMs ?? nowMs }));
-  const beingMarked = nodesBeingMarked(ganeti).map((node) => ({ node, atMs: nowMs }));
+  const beingMarked = listNodesBeingMarkedOffline(ganeti).map((node) => ({ node, atMs: nowMs }));
 
   // Nodes that the maintenance daemon has emptied have not failed, and must not delay the next failover.
-  const emptied = nodes.filter(({ tags }) => isEmptied(tags)).map(({ name }) => name);
+  const emptied = nodes.filter(({ tags }) => hasEvacuationIncident(tags)).map(({ name }) => name);
   return [...offline, ...beingMarked].filter(({ node }) => !emptied.includes(node));
 }
 
@@ -376,18 +381,18 @@ function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly OfflineEven
 }
 
 /** Whether all slots of the offline limit are in use. A limit of zero never counts as reached. */
-export function isLimitReached(input: OfflineInput): boolean {
-  const slots = slotsOf(input);
-  return slots > 0 && takenSlots(input).length >= slots;
+export function isLimitReached(input: OfflineFacts): boolean {
+  const slots = computeOfflineLimit(input);
+  return slots > 0 && listNodesCountedAgainstLimit(input).length >= slots;
 }
 
 /** Returns how many nodes of this cluster may be marked offline within the window of the offline limit. */
-export function slotsOf({ limit, knownNodes }: OfflineInput): number {
-  return offlineSlots(limit, new Set(knownNodes).size);
+export function computeOfflineLimit({ limit, knownNodes }: OfflineFacts): number {
+  return countAllowedOfflineNodes(limit, new Set(knownNodes).size);
 }
 
 /** Returns the nodes that use a slot: marked within the window, and still offline or about to be. */
-export function takenSlots(input: OfflineInput): readonly string[] {
+export function listNodesCountedAgainstLimit(input: OfflineFacts): readonly string[] {
   const offlineOrPending = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
-  return usedSlots(input.recentOfflinings, offlineOrPending, input.nowMs);
+  return listRecentlyOfflinedNodes(input.recentOfflinings, offlineOrPending, input.nowMs);
 }

@@ -1,12 +1,12 @@
 // When a master stops the master daemons on another node.
 
 import {
-  listReports,
-  majorityMaster,
-  masterByNoded,
+  excludeNodes,
+  findMajorityMaster,
+  findMasterNamedByNoded,
+  listReportedMasters,
   type PeerQuestion,
-  type Peers,
-  without,
+  type PeerReplies,
 } from '../../cluster/rules/votes.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
@@ -23,11 +23,11 @@ export interface OldMasterFacts {
   /** The old master of the failover to this node, or undefined if the agent found the role here already. */
   readonly takenFrom: string | undefined;
   /** The answers of the candidate's noded and, in a retry, of its confd. */
-  readonly answers?: Peers;
+  readonly answers?: PeerReplies;
   /** The answer of this master's own noded. */
-  readonly ownNoded?: Peers;
+  readonly ownNoded?: PeerReplies;
   /** The answers of noded on all other nodes. */
-  readonly allNodes?: Peers;
+  readonly allNodes?: PeerReplies;
   /** The serial of this master's configuration, which is undefined if the file cannot be read. */
   readonly own?: { readonly serial: number | undefined };
 }
@@ -69,7 +69,7 @@ export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | Miss
     return { missing: 'answers', questions };
   }
 
-  const named = masterByNoded(answers, node);
+  const named = findMasterNamedByNoded(answers, node);
   if (named === ssconf.masterNode) return { kind: 'stop' };
   if (!isRetry) return { kind: 'wait' };
 
@@ -93,7 +93,7 @@ export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | Miss
  */
 function decideWithoutNoded(
   { node, ssconf, takenFrom, ownNoded }: OldMasterFacts,
-  { peerAnswers }: Peers,
+  { peerAnswers }: PeerReplies,
 ): OldMasterDecision | MissingFact {
   const mayBeOldMaster = takenFrom === undefined || takenFrom === node;
   const isUp = peerAnswers.some(({ report }) => report.kind !== 'no-reply');
@@ -101,7 +101,7 @@ function decideWithoutNoded(
 
   // If our own noded does not answer either, the problem is here: a wrong certificate, or no time left.
   if (ownNoded === undefined) return { missing: 'ownNoded', questions: [askNoded([ssconf.masterNode])] };
-  if (masterByNoded(ownNoded, ssconf.masterNode) === undefined) return { kind: 'wait' };
+  if (findMasterNamedByNoded(ownNoded, ssconf.masterNode) === undefined) return { kind: 'wait' };
 
   const problem = `${node} is up, but its noded does not answer; master daemons that may still run there could not be stopped.`;
   return {
@@ -117,10 +117,10 @@ function decideWithoutNoded(
  */
 function hasOlderConfiguration(
   { node, ssconf, takenFrom, own, allNodes }: OldMasterFacts,
-  { peerAnswers }: Peers,
+  { peerAnswers }: PeerReplies,
   named: string,
 ): boolean | MissingFact {
-  const [report] = listReports(peerAnswers);
+  const [report] = listReportedMasters(peerAnswers);
   if (report !== undefined) {
     if (own === undefined) return { missing: 'own' };
     return own.serial !== undefined && report.serial < own.serial;
@@ -130,7 +130,10 @@ function hasOlderConfiguration(
 
   const { masterNode, nodeList } = ssconf;
   if (allNodes === undefined) {
-    return { missing: 'allNodes', questions: [askNoded(without(nodeList, masterNode), MAJORITY_TIMEOUT_MS)] };
+    return {
+      missing: 'allNodes',
+      questions: [askNoded(excludeNodes(nodeList, masterNode), MAJORITY_TIMEOUT_MS)],
+    };
   }
-  return majorityMaster(allNodes, nodeList) !== named;
+  return findMajorityMaster(allNodes, nodeList) !== named;
 }

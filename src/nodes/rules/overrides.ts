@@ -1,6 +1,10 @@
 // Which pauses and lifted limits have expired.
 
-import { liftedLimitProperty, type Overrides, pauseProperty } from '../../permissions/rules/overrides.ts';
+import {
+  type Overrides,
+  toLiftedLimitPropertyName,
+  toPausePropertyName,
+} from '../../permissions/rules/overrides.ts';
 import type { OfflineDecision } from './offline.ts';
 
 /** How long an expired pause is kept, so that a master with a fast clock does not delete an active one. */
@@ -20,12 +24,12 @@ export function findExpiredOverrides(
 
   const expiredPauses = overrides.pauses
     .filter(({ untilMs }) => untilMs !== undefined && untilMs + KEEP_PAUSE_MS < nowMs)
-    .map(({ id }) => pauseProperty(id));
+    .map(({ id }) => toPausePropertyName(id));
 
   const settled = new Set(decisions.filter(isMemberOrOffline).map(({ node }) => node));
-  const expiredLifts = overrides.releases
+  const expiredLifts = overrides.liftedLimits
     .filter(({ node, untilMs }) => untilMs <= nowMs || settled.has(node))
-    .map(({ node }) => liftedLimitProperty(node));
+    .map(({ node }) => toLiftedLimitPropertyName(node));
 
   return [...expiredPauses, ...expiredLifts];
 }

@@ -1,6 +1,6 @@
 // Makes the plan of a pass from a snapshot: one decision for each node, and the actions in order.
 
-import { isOff } from '../../cluster/rules/dead.ts';
+import { isPoweredOffByFencing } from '../../cluster/rules/dead.ts';
 import { isFullMember } from '../../cluster/rules/members.ts';
 import { examineMaster } from '../../cluster/rules/newer-master.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
@@ -9,25 +9,30 @@ import {
   type GanetiSnapshot,
   hasQuorum,
   type NodesSnapshot,
-  situationOf,
+  situationFromSnapshot,
 } from '../../cluster/rules/snapshot.ts';
-import { candidatesOf, checkPeerAgreement, type PeerAgreement, without } from '../../cluster/rules/votes.ts';
+import {
+  checkPeerAgreement,
+  excludeNodes,
+  listPeerNames,
+  type PeerAgreement,
+} from '../../cluster/rules/votes.ts';
 import { examineQueue, withConditions } from '../../permissions/rules/situation.ts';
-import { causedBy, predictRefusal, type Situation } from '../../permissions/rules/table.ts';
+import { predictRefusal, type Situation, withFailedNodes } from '../../permissions/rules/table.ts';
 import type { Evidence } from '../../state/event-log.ts';
 import {
   findDecisionsWithoutJob,
   findOfflinesWithoutPowerJob,
-  nodesBeingMarked,
+  listNodesBeingMarkedOffline,
+  listPendingJobs,
   type PendingJob,
-  pendingJobs,
 } from './jobs.ts';
 import {
-  buildOfflineInput,
+  buildOfflineFacts,
   decideOffline,
+  isOfflineLimitBlocker,
   type OfflineDecision,
-  type OfflineInput,
-  waitsForSlot,
+  type OfflineFacts,
 } from './offline.ts';
 import { decideReadmit, type ReadmitDecision } from './readmit.ts';
 
@@ -52,7 +57,7 @@ export type PassAction =
   | { readonly do: 'readmit'; readonly node: string; readonly because: string };
 
 /** What a pass does with this snapshot, and why. The agents carry it out, and the commands print it. */
-export interface Plan {
+export interface NodePassPlan {
   /** Whether the other candidates still agree with this master. */
   readonly master: PeerAgreement;
   /** The conditions against which the permissions table checks each action. */
@@ -68,7 +73,7 @@ export interface Plan {
    */
   readonly nodes: readonly NodeDecision[];
   /** The facts behind the offline limit. */
-  readonly input: OfflineInput;
+  readonly input: OfflineFacts;
   /** Nodes that must be probed over the network before they can be marked offline or powered off. */
   readonly unasked: readonly string[];
   /** Nodes that must pass the readmission checks before they can be set online. */
@@ -76,18 +81,18 @@ export interface Plan {
 }
 
 /** Plans a node pass, with a decision on every node. The same snapshot always gives the same plan. */
-export function decide(snapshot: NodesSnapshot): Plan {
+export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
   const states = applyNetworkAnswers(snapshot.cluster.states, snapshot.network);
-  const input = buildOfflineInput(snapshot, states);
+  const input = buildOfflineFacts(snapshot, states);
   const offline = decideOffline(input);
   const nodes = states.map((state) => decideNode(state, offline, snapshot));
 
   const toOffline = nodes.filter(({ kind }) => kind === 'offline');
   const toAsk = [...toOffline, ...listLatePowerOffs(states, snapshot)];
-  const unasked = [...new Set(without(nodesOf(toAsk), ...nodesOf(snapshot.network)))];
+  const unasked = [...new Set(excludeNodes(listNodeNames(toAsk), ...listNodeNames(snapshot.network)))];
 
   const toReadmit = nodes.filter(({ kind }) => kind === 'readmit');
-  const unchecked = without(nodesOf(toReadmit), ...nodesOf(snapshot.checks));
+  const unchecked = excludeNodes(listNodeNames(toReadmit), ...listNodeNames(snapshot.checks));
 
   const master = assessPeers(snapshot, input);
   const situation = withConditions(input.situation, {
@@ -102,13 +107,13 @@ export function decide(snapshot: NodesSnapshot): Plan {
 /**
  * Checks whether the peers agree with this master. Lists an outdated peer only if it may be corrected now.
  */
-function assessPeers(snapshot: NodesSnapshot, { situation }: OfflineInput): PeerAgreement {
+function assessPeers(snapshot: NodesSnapshot, { situation }: OfflineFacts): PeerAgreement {
   const { masterNode } = snapshot.ssconf;
   const peers = snapshot.peers ?? { peerAnswers: [], mySerial: undefined };
   const agreement = checkPeerAgreement({ me: masterNode, ssconfMaster: masterNode, ...peers });
 
   const outdated = agreement.outdated.filter(
-    ({ master }) => predictRefusal(causedBy(situation, master), 'assert-master') === undefined,
+    ({ master }) => predictRefusal(withFailedNodes(situation, master), 'assert-master') === undefined,
   );
   return { ...agreement, outdated };
 }
@@ -131,21 +136,21 @@ function isOfflineInGaneti(node: string, { ganeti, ssconf }: NodesSnapshot): boo
 }
 
 /**
- * Whether luxid must be asked to submit or follow jobs. `needsLuxidForMembers` covers the jobs for living
+ * Whether luxid must be asked to submit or follow jobs. `needsLuxidForReadmission` covers the jobs for living
  * nodes.
  */
-export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: Plan): boolean {
+export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: NodePassPlan): boolean {
   const { entries, nowMs, trigger } = snapshot;
 
   // A new master cancels the offline jobs of its predecessor for nodes that have rejoined.
   const hasEarlierWork =
-    pendingJobs(entries).length > 0 ||
+    listPendingJobs(entries).length > 0 ||
     findDecisionsWithoutJob(entries, nowMs).length > 0 ||
     trigger === 'master-start';
   const hasNewWork =
     listLatePowerOffs(plan.states, snapshot).length > 0 ||
     plan.master.outdated.length > 0 ||
-    needsMasterIp(snapshot) ||
+    needsMasterIpActivation(snapshot) ||
     plan.offline.some(dependsOnLuxid);
 
   return hasEarlierWork || (hasNewWork && !plan.master.isReplaced);
@@ -157,7 +162,7 @@ function dependsOnLuxid(decision: OfflineDecision): boolean {
 }
 
 /** Whether luxid must be asked, because a living node may have to be set online. */
-export function needsLuxidForMembers(snapshot: NodesSnapshot): boolean {
+export function needsLuxidForReadmission(snapshot: NodesSnapshot): boolean {
   const { cluster, settings, ssconf } = snapshot;
   if (!hasQuorum(cluster)) return false;
 
@@ -167,22 +172,22 @@ export function needsLuxidForMembers(snapshot: NodesSnapshot): boolean {
   return hasRejoined && settings.onReturn === 'readmit';
 }
 
-type Decisions = Omit<Plan, 'actions'>;
+type Decisions = Omit<NodePassPlan, 'actions'>;
 
 /** Returns the plan's actions of one kind, in order. */
-export function actionsOf<Kind extends PassAction['do']>(
-  { actions }: Plan,
+export function listActionsOfKind<Kind extends PassAction['do']>(
+  { actions }: NodePassPlan,
   kind: Kind,
 ): readonly (PassAction & { readonly do: Kind })[] {
   return actions.filter((action): action is PassAction & { readonly do: Kind } => action.do === kind);
 }
 
-export function nodesOf(items: readonly { readonly node: string }[]): readonly string[] {
+export function listNodeNames(items: readonly { readonly node: string }[]): readonly string[] {
   return items.map(({ node }) => node);
 }
 
 /** Returns the decisions that mark a node offline in this pass. */
-export function toMark({ offline }: Decisions): readonly OfflineDecision[] {
+export function listNodesToMarkOffline({ offline }: Decisions): readonly OfflineDecision[] {
   return offline.filter(({ kind }) => kind === 'offline');
 }
 
@@ -190,12 +195,12 @@ export function toMark({ offline }: Decisions): readonly OfflineDecision[] {
  * Whether the pass has to activate the master IP. Right after a failover or a boot, a missing address is
  * ignored, because Ganeti may still be activating it.
  */
-export function needsMasterIp({ isMasterIpMissing, trigger }: NodesSnapshot): boolean {
+export function needsMasterIpActivation({ isMasterIpMissing, trigger }: NodesSnapshot): boolean {
   return isMasterIpMissing === true && trigger !== 'master-start' && trigger !== 'start';
 }
 
 /** Whether this master may submit any job at all. A tag change is the test, as the least restricted job. */
-export function maySubmit({ situation }: Decisions): boolean {
+export function maySubmitJobs({ situation }: Decisions): boolean {
   const refusal = predictRefusal(situation, 'change-tags');
   // With a drained queue, the pass still reports the jobs that it cannot submit, and frees those that hang.
   return refusal === undefined || refusal.kind === 'queue-drained';
@@ -205,7 +210,7 @@ function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PassAct
   const { ganeti } = snapshot;
   const wereAllAsked =
     plan.unasked.length === 0 && snapshot.network.every(({ answers }) => answers !== undefined);
-  if (ganeti === undefined || !maySubmit(plan) || !wereAllAsked) return [];
+  if (ganeti === undefined || !maySubmitJobs(plan) || !wereAllAsked) return [];
 
   // Readmissions stay in the plan with a drained queue, because their own check reports that queue.
   const readmissions = planReadmissions(plan);
@@ -213,7 +218,7 @@ function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PassAct
 
   const actions = [...planTrafficBlock(plan, snapshot, ganeti), ...planOfflineJobs(plan, snapshot, ganeti)];
   for (const { node, job } of listLatePowerOffs(plan.states, snapshot)) {
-    if (isOfflineInGaneti(node, snapshot) || nodesBeingMarked(ganeti).includes(node)) {
+    if (isOfflineInGaneti(node, snapshot) || listNodesBeingMarkedOffline(ganeti).includes(node)) {
       actions.push({ do: 'power', node, offlineJob: job });
     }
   }
@@ -221,17 +226,17 @@ function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PassAct
   const { outdated } = plan.master;
   if (outdated.length > 0) {
     const because = outdated.map(({ peer, master }) => `${peer} still names ${master} as master`).join(', ');
-    actions.push({ do: 'push-config', nodes: candidatesOf(outdated), because });
+    actions.push({ do: 'push-config', nodes: listPeerNames(outdated), because });
   }
 
-  if (needsMasterIp(snapshot)) actions.push({ do: 'activate-master-ip' });
+  if (needsMasterIpActivation(snapshot)) actions.push({ do: 'activate-master-ip' });
   return [...actions, ...readmissions];
 }
 
 function planReadmissions(plan: Decisions): readonly PassAction[] {
   // An offline job may make Ganeti promote a node to master candidate, so readmissions wait for the next
   // pass.
-  if (toMark(plan).length > 0) return [];
+  if (listNodesToMarkOffline(plan).length > 0) return [];
 
   return plan.nodes
     .filter(({ kind }) => kind === 'readmit')
@@ -248,14 +253,17 @@ function planTrafficBlock(
   { cluster }: NodesSnapshot,
   ganeti: GanetiSnapshot,
 ): readonly PassAction[] {
-  if (toMark(plan).length === 0 && nodesBeingMarked(ganeti).length === 0) return [];
+  if (listNodesToMarkOffline(plan).length === 0 && listNodesBeingMarkedOffline(ganeti).length === 0)
+    return [];
 
   const isToBeMarked = (decision: OfflineDecision): boolean =>
-    decision.kind === 'offline' || (decision.kind === 'blocked' && waitsForSlot(decision.rule));
-  const delaying = nodesOf(plan.offline.filter(isToBeMarked));
+    decision.kind === 'offline' || (decision.kind === 'blocked' && isOfflineLimitBlocker(decision.rule));
+  const delaying = listNodeNames(plan.offline.filter(isToBeMarked));
 
   // A node that was power-cycled delays nothing, and the repairs must be able to ask it.
-  const states = cluster.states.filter((state) => isOff(state) && delaying.includes(state.node));
+  const states = cluster.states.filter(
+    (state) => isPoweredOffByFencing(state) && delaying.includes(state.node),
+  );
   return states.length === 0 ? [] : [{ do: 'block-traffic', states }];
 }
 
@@ -266,8 +274,8 @@ function planOfflineJobs(
   ganeti: GanetiSnapshot,
 ): readonly PassAction[] {
   const { usePoweroff, onReturn } = snapshot.settings;
-  const beingMarked = nodesBeingMarked(ganeti);
-  const nodes = toMark(plan)
+  const beingMarked = listNodesBeingMarkedOffline(ganeti);
+  const nodes = listNodesToMarkOffline(plan)
     .flatMap(({ node, text }) =>
       ganeti.nodes.filter(({ name }) => name === node).map((entry) => ({ ...entry, node, text })),
     )
@@ -301,9 +309,9 @@ function planOfflineJobs(
  */
 function listLatePowerOffs(states: readonly ClusterNode[], snapshot: NodesSnapshot): readonly PendingJob[] {
   const { settings, entries, nowMs } = snapshot;
-  if (!settings.usePoweroff || predictRefusal(situationOf(snapshot), 'power-job')) return [];
+  if (!settings.usePoweroff || predictRefusal(situationFromSnapshot(snapshot), 'power-job')) return [];
 
-  const gone = nodesOf(states.filter(({ state }) => hasVanished(state)));
+  const gone = listNodeNames(states.filter(({ state }) => hasVanished(state)));
   return findOfflinesWithoutPowerJob(entries, nowMs).filter(({ node }) => gone.includes(node));
 }
 

@@ -4,19 +4,19 @@
 import { hasRebootedEmpty } from '../../cluster/rules/dead.ts';
 import { findNode } from '../../cluster/rules/node.ts';
 import { hasReason } from '../../cluster/rules/node-state.ts';
-import { hasMajority } from '../../drbd/rules/authority.ts';
+import { hasMajority } from '../../drbd/rules/write-quorum.ts';
 import type { BootAnswer } from '../../ganeti/noded.ts';
 import {
+  FENCING_RETRY_MS,
   findPowerObstacle,
-  MAX_REQUESTS,
-  type MissingDecision,
-  type MissingFacts,
+  MAX_FENCING_REQUESTS,
   type MissingNode,
-  RETRY_MS,
+  type MissingNodeDecision,
+  type MissingNodeFacts,
 } from './missing.ts';
 
 /** The input of `decidePowerCycle` for one node. */
-export interface PowerCycleFacts extends Omit<MissingFacts, 'signOfLife' | 'power'> {
+export interface PowerCycleFacts extends Omit<MissingNodeFacts, 'signOfLife' | 'power'> {
   readonly boot: BootAnswer;
   /** The node's boot ID at the time when any host requested its power cycle, or undefined if none has. */
   readonly cycledBootId: string | undefined;
@@ -31,7 +31,7 @@ export interface PowerCycleFacts extends Omit<MissingFacts, 'signOfLife' | 'powe
 const JOIN_MS = 30_000;
 
 /** Decides the next step for a `lost` node. Anything that forbids its power cycle also restarts the delay. */
-export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): MissingDecision {
+export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): MissingNodeDecision {
   const { boot, cycledBootId, isOffline } = facts;
   const record = { requestsMs: facts.record.requestsMs };
   const hasRebooted = boot.kind === 'ok' && cycledBootId !== undefined && boot.value.bootId !== cycledBootId;
@@ -74,19 +74,19 @@ function findTie({ node }: MissingNode, { master, cluster }: PowerCycleFacts): s
 }
 
 /** Decides whether to request a power cycle of a node that has not rebooted yet. */
-function decideRequest(missing: MissingNode, facts: PowerCycleFacts, bootId: string): MissingDecision {
+function decideRequest(missing: MissingNode, facts: PowerCycleFacts, bootId: string): MissingNodeDecision {
   const { upMs } = facts;
   const { requestsMs, quietMs = upMs } = facts.record;
   const record = { requestsMs, quietMs };
 
-  const hasRecentRequest = requestsMs.some((atMs) => upMs - atMs < RETRY_MS);
+  const hasRecentRequest = requestsMs.some((atMs) => upMs - atMs < FENCING_RETRY_MS);
   if (hasRecentRequest) {
     return { kind: 'wait', text: 'was asked for a power cycle, and has not rebooted yet', record };
   }
 
   // Scenario: `a-node-that-ignores-its-power-cycle-keeps-its-guests`.
-  if (requestsMs.length >= MAX_REQUESTS) {
-    return { kind: 'blocked', text: `has not rebooted after ${MAX_REQUESTS} power cycles`, record };
+  if (requestsMs.length >= MAX_FENCING_REQUESTS) {
+    return { kind: 'blocked', text: `has not rebooted after ${MAX_FENCING_REQUESTS} power cycles`, record };
   }
 
   // Scenario: `a-slow-fence-device-comes-before-the-power-cycle`.
@@ -101,7 +101,7 @@ function decideRequest(missing: MissingNode, facts: PowerCycleFacts, bootId: str
 }
 
 /** Decides whether a node that has rebooted without guests is confirmed as fenced, or may still rejoin. */
-function decideConfirmation(facts: PowerCycleFacts, bootId: string): MissingDecision {
+function decideConfirmation(facts: PowerCycleFacts, bootId: string): MissingNodeDecision {
   const { upMs } = facts;
   const { requestsMs, poweredMs = upMs } = facts.record;
   const record = { requestsMs, poweredMs };

@@ -8,57 +8,61 @@ import {
   isFencingOn,
   type NodesSnapshot,
 } from '../../cluster/rules/snapshot.ts';
-import { obstaclesText, type Successors } from '../../cluster/rules/successors.ts';
+import { describeSuccessorObstacles, type Successors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
-import { inBrackets } from '../../env/format.ts';
+import { parenthesize } from '../../env/format.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
-import { adviseRecovery, isObserveOnly, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
-import { activePauses, type Overrides, pauseText } from '../../permissions/rules/overrides.ts';
+import { adviseRecovery, isObserveOnly, OBSERVE_MODE_REASON } from '../../permissions/rules/observe-only.ts';
+import { describePauses, listActivePauses, type Overrides } from '../../permissions/rules/overrides.ts';
 import type { ReasonCode } from '../../problems/codes.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy, THE_MASTER } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
-import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
+import { isInMaintenance, REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
 import type { OfflineBlocker, OfflineDecision } from './offline.ts';
-import type { NodeDecision, Plan } from './plan.ts';
+import type { NodeDecision, NodePassPlan } from './plan.ts';
 
 /** Returns the problem that Pacemaker does not answer on this node, with its error message. */
 export function describeSilentPacemaker(message: string): Problem {
-  const text = `Pacemaker does not answer on this node ${inBrackets(message)}; nothing was decided.`;
+  const text = `Pacemaker does not answer on this node ${parenthesize(message)}; nothing was decided.`;
   return { code: Reason.clusterStateUnknown, text };
 }
 
 /** Returns one problem if a pause is active, or if the pauses cannot be read. */
-export function listPauses(overrides: Overrides, nowMs: number): readonly Problem[] {
+export function listPauseProblems(overrides: Overrides, nowMs: number): readonly Problem[] {
   const nothing = 'failures are not handled';
   if (overrides.kind === 'unknown') {
     const text = `It is not known whether a pause is active (${overrides.message}); ${nothing}.`;
     return [{ code: Reason.pausesUnreadable, text }];
   }
 
-  const active = activePauses(overrides.value.pauses, nowMs);
+  const active = listActivePauses(overrides.value.pauses, nowMs);
   if (active.length === 0) return [];
 
-  return [{ code: Reason.paused, text: `Paused (${pauseText(active)}); ${nothing}.` }];
+  return [{ code: Reason.paused, text: `Paused (${describePauses(active)}); ${nothing}.` }];
 }
 
 /** Returns the problem that no other node can take the master role. */
 export function describeNoSuccessor(successors: Successors): Problem {
-  const text = `No other node can take the master role: ${obstaclesText(successors)}.`;
+  const text = `No other node can take the master role: ${describeSuccessorObstacles(successors)}.`;
   return { code: Reason.noSuccessor, text, remedy: successors.remedy ?? undefined };
 }
 
 /**
  * Returns one problem for each node that is not a member or is offline in Ganeti, except for planned work.
  */
-export function listNodeProblems(snapshot: NodesSnapshot, plan: Plan): readonly Problem[] {
+export function listNodeProblems(snapshot: NodesSnapshot, plan: NodePassPlan): readonly Problem[] {
   return plan.states
     .map((observed) => describeNode(observed, snapshot, plan))
     .filter((problem) => problem !== undefined);
 }
 
-function describeNode(observed: ClusterNode, snapshot: NodesSnapshot, plan: Plan): Problem | undefined {
+function describeNode(
+  observed: ClusterNode,
+  snapshot: NodesSnapshot,
+  plan: NodePassPlan,
+): Problem | undefined {
   const { node, state } = observed;
   const decision = plan.nodes.find((entry) => entry.node === node);
 
@@ -67,8 +71,8 @@ function describeNode(observed: ClusterNode, snapshot: NodesSnapshot, plan: Plan
 
   // A rehearsal readmits its own node, and is reported as GNH335. Following the usual advice would disturb
   // it.
-  if (tagsOf(node, snapshot).includes(rehearsalTag)) return undefined;
-  if (state === 'member') return describeRejoined(node, decision, snapshot);
+  if (tagsOf(node, snapshot).includes(REHEARSAL_TAG)) return undefined;
+  if (state === 'member') return describeRejoinedNode(node, decision, snapshot);
 
   const couldElectOldMaster = canWinVote(plan.states.length, snapshot.ssconf.offlineNodes.length);
   return findReportedFault(node, snapshot) ?? describeOfflineNode(observed, couldElectOldMaster);
@@ -123,12 +127,12 @@ function describeAbsentNode(
   }
 
   if (isObserving && state === 'lost') {
-    const text = `${node} is gone, and nothing is done, because ${ONLY_OBSERVES}.`;
+    const text = `${node} is gone, and nothing is done, because ${OBSERVE_MODE_REASON}.`;
     return { code: Reason.nodeNotFenced, node, cause: state, isPublic: true, text };
   }
 
   if (decision?.about === 'offline' && decision.kind === 'blocked') {
-    return describeBlocked(decision, snapshot.cluster);
+    return describeBlockedOffline(decision, snapshot.cluster);
   }
 
   const text = `${node} is ${state}, and not marked offline yet.`;
@@ -152,7 +156,7 @@ function findReportedFault(node: string, snapshot: NodesSnapshot): Problem | und
 }
 
 /** Returns the problem of a node that has rejoined the cluster, but is still offline in Ganeti. */
-export function describeRejoined(
+export function describeRejoinedNode(
   node: string,
   decision: NodeDecision | undefined,
   snapshot: NodesSnapshot,
@@ -181,12 +185,18 @@ export function describeRejoined(
 }
 
 /** A failed node, and the rule that keeps it from being marked offline. */
-export type BlockedOffline = Pick<Extract<OfflineDecision, { kind: 'blocked' }>, 'node' | 'rule' | 'text'>;
+export type BlockedOfflineDecision = Pick<
+  Extract<OfflineDecision, { kind: 'blocked' }>,
+  'node' | 'rule' | 'text'
+>;
 
 type BlockedCluster = Pick<ClusterSnapshot, 'states' | 'evidence' | 'answer'>;
 
 /** Returns the problem of a failed node that a rule keeps from being marked offline. */
-export function describeBlocked({ node, rule, text }: BlockedOffline, cluster: BlockedCluster): Problem {
+export function describeBlockedOffline(
+  { node, rule, text }: BlockedOfflineDecision,
+  cluster: BlockedCluster,
+): Problem {
   const remedy =
     rule === 'name' ? findNode(cluster, node).unmapped?.remedy : adviseOnFencing(rule, node, cluster);
   const state = cluster.states.find((entry) => entry.node === node)?.state;

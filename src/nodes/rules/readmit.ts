@@ -1,22 +1,22 @@
 // When an offline node that has rejoined is set online again, and the objections against it.
 
-import { healthySinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
+import { findHealthySinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState } from '../../cluster/rules/node-state.ts';
 import {
   findNodeState,
-  type NodeCheck,
   type NodesSnapshot,
-  situationOf,
+  type RejoinedNodeCheck,
+  situationFromSnapshot,
 } from '../../cluster/rules/snapshot.ts';
 import { formatTime } from '../../env/format.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
-import { adviseOn } from '../../permissions/rules/situation.ts';
-import { kindAmong, predictRefusal } from '../../permissions/rules/table.ts';
+import { adviseOnRefusal } from '../../permissions/rules/situation.ts';
+import { narrowRefusalKind, predictRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
-import { hasUnfinishedJob, listEndedJobs, nodesBeingMarked } from './jobs.ts';
+import { hasUnfinishedJob, listEndedJobs, listNodesBeingMarkedOffline } from './jobs.ts';
 
 /** The rule that decides whether a node that has rejoined stays offline in Ganeti. */
 type ReadmitRule =
@@ -80,7 +80,7 @@ export function decideReadmit(state: ClusterNode, snapshot: NodesSnapshot): Read
   if (blocker !== undefined) return keepOffline(node, blocker.rule, blocker.why);
 
   const { settings, conditions, nowMs } = snapshot;
-  const sinceMs = healthySinceMs(conditions, node) ?? nowMs;
+  const sinceMs = findHealthySinceMs(conditions, node) ?? nowMs;
   const untilMs = sinceMs + settings.readmitAfterMs;
   if (nowMs < untilMs) {
     const text = `${node} is back, but offline in Ganeti; it is set online at ${formatTime(untilMs)} if it stays healthy`;
@@ -115,9 +115,9 @@ function findBlocker(state: ClusterNode, snapshot: NodesSnapshot): ReadmitBlock 
     return { rule: 'on-return', why: 'the setting nodes.on-return is offline' };
   }
 
-  const refusal = predictRefusal(situationOf(snapshot), 'readmit');
+  const refusal = predictRefusal(situationFromSnapshot(snapshot), 'readmit');
   if (refusal !== undefined) {
-    return { rule: kindAmong(refusal, 'no-quorum', 'maintenance-mode', 'pause'), why: refusal.text };
+    return { rule: narrowRefusalKind(refusal, 'no-quorum', 'maintenance-mode', 'pause'), why: refusal.text };
   }
 
   const node = ganeti?.nodes.find(({ name }) => name === state.node);
@@ -156,8 +156,8 @@ const MAX_CLOCK_SKEW_MS = 150_000;
 export function findReadmitObjections(node: string, snapshot: NodesSnapshot): readonly ReadmitObjection[] {
   const found = [...listPacemakerObjections(node, snapshot), ...listGanetiObjections(node, snapshot)];
 
-  const refusal = predictRefusal(situationOf(snapshot, 'person'), 'readmit');
-  if (refusal !== undefined) found.push({ text: refusal.text, remedy: adviseOn(refusal) });
+  const refusal = predictRefusal(situationFromSnapshot(snapshot, 'person'), 'readmit');
+  if (refusal !== undefined) found.push({ text: refusal.text, remedy: adviseOnRefusal(refusal) });
 
   // The silent noded of a node that is down is not worth a second objection.
   const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
@@ -199,7 +199,7 @@ function listGanetiObjections(node: string, { ganeti }: NodesSnapshot): readonly
     });
   }
 
-  if (nodesBeingMarked(ganeti).includes(node)) {
+  if (listNodesBeingMarkedOffline(ganeti).includes(node)) {
     found.push({ text: `a job is about to mark ${node} offline`, remedy: advise('See', 'gnt-job list') });
   }
   if (ganeti?.queueDrained === true) {
@@ -208,7 +208,12 @@ function listGanetiObjections(node: string, { ganeti }: NodesSnapshot): readonly
   return found;
 }
 
-function listNodeObjections({ node, daemons, confd, primaries }: NodeCheck): readonly ReadmitObjection[] {
+function listNodeObjections({
+  node,
+  daemons,
+  confd,
+  primaries,
+}: RejoinedNodeCheck): readonly ReadmitObjection[] {
   if (daemons.kind === 'failed') return [describeSilentNoded(node, daemons.message)];
 
   const found: ReadmitObjection[] = [];

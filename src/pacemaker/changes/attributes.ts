@@ -8,7 +8,7 @@ import { CRM_TIMEOUT_MS, type HANDOVER_ATTRIBUTE, type SICK_ATTRIBUTE } from '..
 const ATTRD_TIMEOUT_MS = 5_000;
 
 /** Sets a mark, which is an attribute with the value `SECONDS:WORD`. No rule of Pacemaker reads it. */
-export function setNodeMark(
+export function setTimestampedAttribute(
   env: Env,
   node: string,
   name: typeof SICK_ATTRIBUTE | typeof HANDOVER_ATTRIBUTE,
@@ -34,7 +34,7 @@ export async function setAttributeOf(env: Env, node: string, name: string, value
  * Sets a transient attribute of a member or a remote node, given by its Pacemaker name. `attrd_updater`
  * cannot flag a node as remote, and Pacemaker 3.0.0 then never writes the value: "node's UUID is unknown".
  */
-export async function setAttributeOfAny(
+export async function setMemberOrRemoteAttribute(
   env: Env,
   node: string,
   name: string,
@@ -127,7 +127,7 @@ export function setStandby(env: Env, node: string, isStandby: boolean): Promise<
  * Tells Pacemaker to connect to a remote node, or to end the connection. The connection has the name of its
  * node.
  */
-export function setConnection(env: Env, node: string, isWanted: boolean): Promise<Attempt> {
+export function setRemoteConnectionEnabled(env: Env, node: string, isWanted: boolean): Promise<Attempt> {
   const args = isWanted ? ['-d', 'target-role'] : ['-p', 'target-role', '-v', 'Stopped'];
   const words = ['crm_resource', '-r', node, '--meta', ...args] as const;
   return change(env, `the connection to ${node}`, words);

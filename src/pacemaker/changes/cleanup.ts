@@ -54,7 +54,7 @@ export async function forgetFailCounts(env: Env, id: string, node: string): Prom
 }
 
 /** Runs a prepared command that changes Pacemaker's configuration. */
-export async function applyChange(env: Env, change: CommandLine): Promise<Attempt> {
+export async function runCibChangeCommand(env: Env, change: CommandLine): Promise<Attempt> {
   return toAttempt(await runTool(env, change, TIMEOUT_MS));
 }
 

@@ -4,14 +4,14 @@ import { type Attempt, toAttempt } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { runTool } from '../../env/tools.ts';
 import { escapeXml } from '../../ocf/metadata.ts';
-import { type Distrust, distrustId } from '../distrust.ts';
-import { deleteElement } from '../tools.ts';
+import { type DistrustedDevice, formatDistrustConstraintId } from '../distrust.ts';
+import { buildCibDeleteCommand } from '../xml.ts';
 
 const TIMEOUT_MS = 10_000;
 
 /** Bans a fence device from all members. An existing ban is no error. */
-export async function storeDistrust(env: Env, record: Distrust): Promise<Attempt> {
-  const id = escapeXml(distrustId(record));
+export async function storeDistrust(env: Env, record: DistrustedDevice): Promise<Attempt> {
+  const id = escapeXml(formatDistrustConstraintId(record));
 
   // A pattern, unlike a reference, does not prevent the deletion of the device. Pacemaker's wait for a
   // watchdog cannot be banned, and a ban of a resource `watchdog` would extend that wait to all nodes. See
@@ -27,6 +27,8 @@ export async function storeDistrust(env: Env, record: Distrust): Promise<Attempt
 }
 
 /** Deletes one ban of a fence device. Pacemaker uses the device again unless another ban remains. */
-export async function deleteDistrust(env: Env, record: Distrust): Promise<Attempt> {
-  return toAttempt(await runTool(env, deleteElement('rsc_location', distrustId(record)), TIMEOUT_MS));
+export async function deleteDistrust(env: Env, record: DistrustedDevice): Promise<Attempt> {
+  return toAttempt(
+    await runTool(env, buildCibDeleteCommand('rsc_location', formatDistrustConstraintId(record)), TIMEOUT_MS),
+  );
 }

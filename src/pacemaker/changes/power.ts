@@ -4,7 +4,7 @@ import { type Attempt, DONE, failure, toAttempt } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { runTool } from '../../env/tools.ts';
 import { hasTwoNode } from '../corosync-conf.ts';
-import { type Requester, TAG_PREFIX } from '../fencing.ts';
+import { type FencingRequester, REQUESTER_TAG_PREFIX } from '../fencing.ts';
 import { COROSYNC_TIMEOUT_MS } from '../quorum.ts';
 
 /** The timeout for switching a node's power. It exceeds the 120 s that stonith_admin gives a device. */
@@ -15,7 +15,7 @@ export async function switchPower(
   env: Env,
   node: string,
   power: 'on' | 'off',
-  requester: Requester,
+  requester: FencingRequester,
   timeoutMs = POWER_TIMEOUT_MS,
 ): Promise<Attempt> {
   return await askFencer(env, [power === 'on' ? '--unfence' : '--fence', node], requester, timeoutMs);
@@ -31,8 +31,15 @@ export function confirmPowerOff(env: Env, node: string, by: 'recover' | 'powercy
   return askFencer(env, ['--confirm', node], by, CONFIRM_TIMEOUT_MS);
 }
 
-async function askFencer(env: Env, order: string[], by: Requester, timeoutMs: number): Promise<Attempt> {
-  return toAttempt(await runTool(env, ['stonith_admin', ...order, '--tag', TAG_PREFIX + by], timeoutMs));
+async function askFencer(
+  env: Env,
+  order: string[],
+  by: FencingRequester,
+  timeoutMs: number,
+): Promise<Attempt> {
+  return toAttempt(
+    await runTool(env, ['stonith_admin', ...order, '--tag', REQUESTER_TAG_PREFIX + by], timeoutMs),
+  );
 }
 
 /**

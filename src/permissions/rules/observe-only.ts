@@ -1,22 +1,22 @@
 // Observe mode, in which ganeti-ha handles only the failure of a node that an administrator confirms to be
 // off.
 
-import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
+import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 
 /** The cluster tag for observe mode. Each node can read it without a master, quorum or Pacemaker. */
-export const OBSERVE_ONLY = 'ocf:observe-only';
+export const OBSERVE_ONLY_TAG = 'ocf:observe-only';
 
 /** The clause that gives observe mode as the reason why something was not done. */
-export const ONLY_OBSERVES = 'ganeti-ha only observes';
+export const OBSERVE_MODE_REASON = 'ganeti-ha only observes';
 
 export function isObserveOnly(clusterTags: readonly string[]): boolean {
-  return clusterTags.includes(OBSERVE_ONLY);
+  return clusterTags.includes(OBSERVE_ONLY_TAG);
 }
 
 interface ModeFacts {
   readonly ssconf: { readonly clusterTags: readonly string[] };
-  readonly cluster: { readonly answer: ClusterAnswer };
+  readonly cluster: { readonly answer: ClusterStateAnswer };
 }
 
 /** Returns the cluster's mode. If Pacemaker does not answer, the cluster tag alone decides. */
@@ -40,4 +40,4 @@ export function adviseRecovery(node: string): Remedy {
 }
 
 /** The message with which observe mode refuses a command that would have to move the master role. */
-export const ROLE_STAYS = `${ONLY_OBSERVES}, so it moves no master role. Run on the next master: gnt-cluster master-failover`;
+export const MASTER_MOVE_REFUSAL = `${OBSERVE_MODE_REASON}, so it moves no master role. Run on the next master: gnt-cluster master-failover`;

@@ -1,7 +1,7 @@
 // Pauses and lifted offline limits: when they are active, and their format as cluster properties.
 
-import { type Result, unlessThrown } from '../../env/attempt.ts';
-import { formatMinute, isoSeconds } from '../../env/format.ts';
+import { type Result, tryOrUndefined } from '../../env/attempt.ts';
+import { formatIsoSeconds, formatMinute } from '../../env/format.ts';
 
 /**
  * An administrator's request to start no new action. Several pauses can be active, and each ends separately.
@@ -22,12 +22,12 @@ export const MAX_PAUSE_MS = 24 * 3_600_000;
 export const DEFAULT_PAUSE_MS = 4 * 3_600_000;
 
 /** Returns the pauses that are active now. While there is one, nothing new is done to any node. */
-export function activePauses(pauses: readonly Pause[], nowMs: number): readonly Pause[] {
+export function listActivePauses(pauses: readonly Pause[], nowMs: number): readonly Pause[] {
   return pauses.filter(({ untilMs }) => untilMs === undefined || nowMs < untilMs);
 }
 
 /** Describes all pauses in one line, which is empty if there are none. */
-export function pauseText(pauses: readonly Pause[]): string {
+export function describePauses(pauses: readonly Pause[]): string {
   return pauses.map(describePause).join('; ');
 }
 
@@ -50,15 +50,15 @@ export const LIFTED_LIMIT_MS = 600_000;
 
 /** The pauses and lifted limits of the whole cluster. If they cannot be read, there may be a pause. */
 export type Overrides = Result<
-  { readonly pauses: readonly Pause[]; readonly releases: readonly LiftedLimit[] },
+  { readonly pauses: readonly Pause[]; readonly liftedLimits: readonly LiftedLimit[] },
   { readonly kind: 'unknown'; readonly message: string }
 >;
 
 /** Returns the nodes for which the offline limit is currently lifted. */
-export function nodesWithLiftedLimit(overrides: Overrides, nowMs: number): ReadonlySet<string> {
+export function listNodesWithLiftedLimit(overrides: Overrides, nowMs: number): ReadonlySet<string> {
   if (overrides.kind === 'unknown') return new Set();
 
-  const active = overrides.value.releases.filter(({ untilMs }) => nowMs < untilMs);
+  const active = overrides.value.liftedLimits.filter(({ untilMs }) => nowMs < untilMs);
   return new Set(active.map(({ node }) => node));
 }
 
@@ -71,17 +71,17 @@ const LIFTED_LIMIT_PREFIX = 'ganeti-ha-release-';
 
 const VALUE_PATTERN = /^(\S+) (\S+) (\S+)(?: (.*))?$/;
 
-export function pauseProperty(id: string): string {
+export function toPausePropertyName(id: string): string {
   return PAUSE_PREFIX + id;
 }
 
-export function liftedLimitProperty(node: string): string {
+export function toLiftedLimitPropertyName(node: string): string {
   return LIFTED_LIMIT_PREFIX + node;
 }
 
 /** Returns the value of the cluster property that stores a pause or a lifted limit. */
 export function formatOverride({ untilMs, sinceMs, who, why }: Override): string {
-  return [isoSeconds(untilMs), isoSeconds(sinceMs), who, toAscii(why)].join(' ').trim();
+  return [formatIsoSeconds(untilMs), formatIsoSeconds(sinceMs), who, toAscii(why)].join(' ').trim();
 }
 
 /**
@@ -125,7 +125,7 @@ function parseOverride(value: string): Override | undefined {
   if (Number.isNaN(untilMs) || Number.isNaN(sinceMs)) return undefined;
 
   // An administrator may have written the value by hand, without the encoding of `toAscii`.
-  return { untilMs, sinceMs, who, why: unlessThrown(() => decodeURIComponent(why)) ?? why };
+  return { untilMs, sinceMs, who, why: tryOrUndefined(() => decodeURIComponent(why)) ?? why };
 }
 
 /** Percent-encodes all but printable ASCII, because Pacemaker's tools accept nothing else in the C locale. */

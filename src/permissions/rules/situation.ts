@@ -1,10 +1,10 @@
 // Turns the observed state of the cluster into the conditions that the permissions table names.
 
-import type { ClusterAnswer } from '../../pacemaker/crm-mon.ts';
+import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { type Condition, REPAIRS_OFF_TAG, type TargetCondition } from './conditions.ts';
-import { isObserveOnly, ONLY_OBSERVES } from './observe-only.ts';
-import { activePauses, type Overrides, pauseText } from './overrides.ts';
+import { isObserveOnly, OBSERVE_MODE_REASON } from './observe-only.ts';
+import { describePauses, listActivePauses, type Overrides } from './overrides.ts';
 import type { Purpose, Refusal, Situation } from './table.ts';
 
 /**
@@ -28,7 +28,7 @@ export interface SituationFacts {
 }
 
 interface PacemakerFacts {
-  readonly answer: ClusterAnswer;
+  readonly answer: ClusterStateAnswer;
   readonly states?: readonly { readonly node: string; readonly state: string }[];
 }
 
@@ -62,19 +62,19 @@ export function assessSituation(
 
   const blank: Situation<never> = { purpose, observedMs, fenced, examined: {}, conditions: [] };
   const findings = { ...examinePacemaker(facts), ...examinePauses(facts) };
-  return withTags(withConditions(blank, findings), clusterTags);
+  return withTagConditions(withConditions(blank, findings), clusterTags);
 }
 
 /**
  * Adds the conditions that follow from the cluster tags.
  * Scenario: `observe-only-fences-no-missing-node-although-fencing-is-on`.
  */
-export function withTags<Examined extends Condition>(
+export function withTagConditions<Examined extends Condition>(
   situation: Situation<Examined>,
   clusterTags: readonly string[],
 ): Situation<Examined | TagCondition> {
   return withConditions(situation, {
-    'observe-only': isObserveOnly(clusterTags) && ONLY_OBSERVES,
+    'observe-only': isObserveOnly(clusterTags) && OBSERVE_MODE_REASON,
     'repairs-off': clusterTags.includes(REPAIRS_OFF_TAG) && 'repairs are switched off',
   });
 }
@@ -83,20 +83,20 @@ export function withTags<Examined extends Condition>(
  * The result of examining each condition: a clause if it holds, false if it does not, and undefined if it was
  * not examined. `unknown` has the clause for a condition that is assumed because its source does not answer.
  */
-export type Findings<Examined extends Condition> = Readonly<
+export type ConditionFindings<Examined extends Condition> = Readonly<
   Record<Examined, string | false | undefined | { readonly unknown: string }>
 >;
 
 /** Adds conditions to a situation. A condition that already holds continues to hold. */
 export function withConditions<Examined extends Condition, Added extends Condition>(
   situation: Situation<Examined>,
-  findings: Findings<Added>,
+  findings: ConditionFindings<Added>,
 ): Situation<Examined | Added> {
   const examined = { ...situation.examined } as Record<Examined | Added, boolean>;
   const conditions = [...situation.conditions];
 
   for (const kind of Object.keys(findings) as Added[]) {
-    const finding: Findings<Condition>[Condition] = findings[kind];
+    const finding: ConditionFindings<Condition>[Condition] = findings[kind];
     examined[kind] ||= finding !== undefined;
     if (typeof finding === 'string') conditions.push({ kind, text: finding });
     if (typeof finding === 'object') conditions.push({ kind, text: finding.unknown, isUnknown: true });
@@ -105,7 +105,7 @@ export function withConditions<Examined extends Condition, Added extends Conditi
   return { ...situation, examined, conditions };
 }
 
-function examinePacemaker({ cluster, isTwoNode }: SituationFacts): Findings<PacemakerCondition> {
+function examinePacemaker({ cluster, isTwoNode }: SituationFacts): ConditionFindings<PacemakerCondition> {
   if (cluster === 'no-pacemaker') {
     return { 'no-quorum': false, minority: false, 'fencing-off': false, 'maintenance-mode': false };
   }
@@ -131,7 +131,7 @@ function examinePacemaker({ cluster, isTwoNode }: SituationFacts): Findings<Pace
   };
 }
 
-function examinePauses({ overrides, nowMs }: SituationFacts): Findings<PauseCondition> {
+function examinePauses({ overrides, nowMs }: SituationFacts): ConditionFindings<PauseCondition> {
   if (overrides === undefined) return { pause: undefined, 'timed-pause': undefined };
 
   // Pauses that cannot be read have no expiry time, so they must not hold Pacemaker's fencing.
@@ -140,18 +140,18 @@ function examinePauses({ overrides, nowMs }: SituationFacts): Findings<PauseCond
     return { pause: { unknown }, 'timed-pause': false };
   }
 
-  const pauses = activePauses(overrides.value.pauses, nowMs);
-  const text = pauses.length > 0 && `paused: ${pauseText(pauses)}`;
+  const pauses = listActivePauses(overrides.value.pauses, nowMs);
+  const text = pauses.length > 0 && `paused: ${describePauses(pauses)}`;
   return { pause: text, 'timed-pause': pauses.some(({ untilMs }) => untilMs !== undefined) && text };
 }
 
 /** Describes the state of Ganeti's job queue. `isDrained` is undefined if that state is not known. */
-export function examineQueue(isDrained: boolean | undefined): Findings<'queue-drained'> {
+export function examineQueue(isDrained: boolean | undefined): ConditionFindings<'queue-drained'> {
   return { 'queue-drained': isDrained && 'the job queue is drained (gnt-cluster queue undrain ends that)' };
 }
 
 /** Returns what an administrator can do about a refusal. */
-export function adviseOn({ kind }: Refusal): Remedy {
+export function adviseOnRefusal({ kind }: Refusal): Remedy {
   if (kind === 'newer-master') return advise('See', 'gnt-ha why GNH109');
   return kind === 'pause' ? advise('Run', 'gnt-ha resume') : advise('See', 'gnt-ha status');
 }
@@ -169,7 +169,7 @@ export interface FencingTarget {
 }
 
 /** Adds the conditions that describe the node to be fenced. */
-export function withTarget<Examined extends Condition>(
+export function withFencingTarget<Examined extends Condition>(
   situation: Situation<Examined>,
   target: FencingTarget,
 ): Situation<Examined | TargetCondition> {

@@ -417,7 +417,7 @@ export function isAllowed<Action extends GuardedAction>(
 }
 
 /** Returns the refusal's kind if it is one that the caller explains itself, and `not-allowed` otherwise. */
-export function kindAmong<Kind extends Condition>(
+export function narrowRefusalKind<Kind extends Condition>(
   refusal: Refusal,
   ...known: readonly Kind[]
 ): Kind | 'not-allowed' {
@@ -425,7 +425,7 @@ export function kindAmong<Kind extends Condition>(
 }
 
 /** Returns the situation for an action that is due because one of the nodes in `causes` has failed. */
-export function causedBy<Given extends Situation<never>>(
+export function withFailedNodes<Given extends Situation<never>>(
   situation: Given,
   ...causes: readonly (string | undefined)[]
 ): Given {
@@ -433,8 +433,8 @@ export function causedBy<Given extends Situation<never>>(
 }
 
 /** Returns the situation for an action that serves the recovery of any fenced node. */
-export function forAnyRecovery<Given extends Situation<never>>(situation: Given): Given {
-  return causedBy(situation, ...situation.fenced);
+export function withAnyFencedNode<Given extends Situation<never>>(situation: Given): Given {
+  return withFailedNodes(situation, ...situation.fenced);
 }
 
 /** Returns the situation with `exception` in force if `applies` is true, and unchanged otherwise. */

@@ -1,10 +1,10 @@
 // Finds the placement rules that an instance would break on a node.
 // `test/contract/hail.test.ts` compares the results with `hail`.
 
-import { type BrokenRule, type NodeLoad, type Resident, SOFT_RULES, type SoftRule } from '../facts.ts';
+import { type BrokenRule, type NodeLoad, type PlacedInstance, SOFT_RULES, type SoftRule } from '../facts.ts';
 
 /** The node that an instance leaves, and the nodes that could take it. Their totals exclude the instance. */
-export interface Surroundings {
+export interface SourceAndGroupLoads {
   readonly source: NodeLoad | undefined;
   /** The nodes of the instance's group that stay in service. */
   readonly group: readonly NodeLoad[];
@@ -16,9 +16,9 @@ export interface Surroundings {
  * `hail` cannot answer this: it names only one rule for each node, and weighs location tags against the
  * balance.
  */
-export function createAssessor(
-  instance: Resident,
-  { source, group }: Surroundings,
+export function createRuleChecker(
+  instance: PlacedInstance,
+  { source, group }: SourceAndGroupLoads,
 ): (node: NodeLoad) => readonly BrokenRule[] {
   const conflictingNodes = group.filter((node) => findSharedTags(instance, node).length > 0);
 
@@ -26,7 +26,7 @@ export function createAssessor(
     const broken = [
       ...checkCapacity(instance, node),
       ...checkTags(instance, node, conflictingNodes),
-      ...checkPolicy(instance),
+      ...checkInstancePolicy(instance),
     ];
 
     const refusedTag = source?.migrationTags.find((tag) => !node.acceptedMigrationTags.includes(tag));
@@ -45,7 +45,10 @@ function toBrokenRule(rule: SoftRule, text: string, weight = 1): BrokenRule {
 }
 
 /** Yields the rules about memory and CPUs that the instance breaks on this node. */
-function* checkCapacity({ adminState, memory, vcpus }: Resident, node: NodeLoad): Generator<BrokenRule> {
+function* checkCapacity(
+  { adminState, memory, vcpus }: PlacedInstance,
+  node: NodeLoad,
+): Generator<BrokenRule> {
   const { name, capacity } = node;
   if (capacity === undefined) return;
 
@@ -70,7 +73,7 @@ function* checkCapacity({ adminState, memory, vcpus }: Resident, node: NodeLoad)
   }
 }
 
-function findSharedTags({ exclusionTags }: Resident, node: NodeLoad): readonly string[] {
+function findSharedTags({ exclusionTags }: PlacedInstance, node: NodeLoad): readonly string[] {
   return exclusionTags.filter((tag) => (node.exclusionTags.get(tag) ?? 0) > 0);
 }
 
@@ -80,7 +83,7 @@ function findSharedTags({ exclusionTags }: Resident, node: NodeLoad): readonly s
  * @param conflictingNodes The nodes that have another instance with one of its exclusion tags.
  */
 function* checkTags(
-  instance: Resident,
+  instance: PlacedInstance,
   node: NodeLoad,
   conflictingNodes: readonly NodeLoad[],
 ): Generator<BrokenRule> {
@@ -110,7 +113,7 @@ function* checkTags(
 }
 
 /** Checks an instance against the instance policy. The result is the same for each node of its group. */
-export function checkPolicy({ policyViolation }: Resident): readonly BrokenRule[] {
+export function checkInstancePolicy({ policyViolation }: PlacedInstance): readonly BrokenRule[] {
   if (policyViolation === undefined) return [];
 
   const text = `the instance policy of its group does not allow its ${policyViolation}`;
@@ -122,7 +125,7 @@ export function checkPolicy({ policyViolation }: Resident): readonly BrokenRule[
  *
  * @returns A negative number if `left` is less severe, a positive one if `right` is, and otherwise 0.
  */
-export function compareBroken(left: readonly BrokenRule[], right: readonly BrokenRule[]): number {
+export function compareBrokenRules(left: readonly BrokenRule[], right: readonly BrokenRule[]): number {
   if (left.length + right.length === 0) return 0;
 
   for (const rule of SOFT_RULES) {
@@ -137,12 +140,12 @@ function sumWeights(broken: readonly BrokenRule[], wanted: SoftRule): number {
 }
 
 /** Returns a clause that names each broken rule once, or an empty string if there is none. */
-export function describeBroken(broken: readonly BrokenRule[]): string {
+export function describeBrokenRules(broken: readonly BrokenRule[]): string {
   const firstOfEachRule = broken.filter(({ rule }, index) => broken[index - 1]?.rule !== rule);
   return firstOfEachRule.map(({ text }) => text).join(', and ');
 }
 
 /** Whether the instance policy is among the broken rules, so that the job needs `ignore_ipolicy`. */
-export function breaksPolicy(broken: readonly BrokenRule[] = []): boolean {
+export function breaksInstancePolicy(broken: readonly BrokenRule[] = []): boolean {
   return broken.some(({ rule }) => rule === 'instance-policy');
 }

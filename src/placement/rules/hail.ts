@@ -3,15 +3,15 @@
 import * as v from 'valibot';
 import { parseAs, parseJson } from '../../ganeti/json.ts';
 import type {
-  Advice,
-  Layout,
+  ClusterLayout,
+  HailAdvice,
   NodeLoad,
+  PlacedInstance,
   PlacementFacts,
   PlacementRequest,
-  Resident,
-  Target,
+  TargetNode,
 } from '../facts.ts';
-import { movedTo } from './layout.ts';
+import { withPrimaryNode } from './layout.ts';
 
 /**
  * The most work for which `hail` is asked, which takes it some tenths of a second. It rates every node of the
@@ -26,7 +26,7 @@ const MAX_RATINGS = 20_000;
 const RATINGS_PER_INSTANCE = 20;
 
 /** Returns the input for `hail`, or undefined if no instance has a choice or `hail` would take too long. */
-export function formatQuestion(
+export function formatHailInput(
   { targets, layout }: PlacementFacts,
   requests: readonly PlacementRequest[],
 ): string | undefined {
@@ -35,7 +35,7 @@ export function formatQuestion(
   const moving = requests.filter(({ move, isCopied }) => move !== 'none' && isCopied !== true);
   const withChoice = moving.filter(({ needs }) => needs[0]?.on === undefined);
   const groupBySource = new Map(
-    withChoice.map(({ instance, group }) => [layout.residents.get(instance)?.primary ?? '', group]),
+    withChoice.map(({ instance, group }) => [layout.instances.get(instance)?.primary ?? '', group]),
   );
   const candidates = targets.filter(
     ({ name, group }) =>
@@ -50,8 +50,8 @@ export function formatQuestion(
 
   // An instance without a choice is shown on the node to which it will move.
   const fixedTargets = new Map(moving.map(({ instance, needs }) => [instance, needs[0]?.on]));
-  const instances = [...layout.residents.values()]
-    .map((instance) => movedTo(instance, fixedTargets.get(instance.name) ?? instance.primary))
+  const instances = [...layout.instances.values()]
+    .map((instance) => withPrimaryNode(instance, fixedTargets.get(instance.name) ?? instance.primary))
     .filter((instance) => listNodes(instance).some((name) => groupByNode.has(name)));
 
   const ratings = withChoice.length * groupByNode.size ** 2 + instances.length * RATINGS_PER_INSTANCE;
@@ -71,10 +71,10 @@ export function formatQuestion(
  * @param groupByNode The group of each node that the instances leave, or may move to.
  */
 function formatCluster(
-  { nodes, clusterTags }: Layout,
+  { nodes, clusterTags }: ClusterLayout,
   groupByNode: ReadonlyMap<string, string>,
-  candidates: readonly Target[],
-  instances: readonly Resident[],
+  candidates: readonly TargetNode[],
+  instances: readonly PlacedInstance[],
 ): object {
   const byPrimary = Map.groupBy(instances, ({ primary }) => primary);
   const capacities = new Map(candidates.map(({ name }) => [name, nodes.get(name)?.capacity]));
@@ -103,7 +103,7 @@ function formatCluster(
  */
 const OTHER_GROUP = 'other';
 
-function listNodes({ primary, secondary }: Resident): readonly string[] {
+function listNodes({ primary, secondary }: PlacedInstance): readonly string[] {
   return secondary === undefined ? [primary] : [primary, secondary];
 }
 
@@ -126,7 +126,7 @@ function formatGroup(name: string, vcpuRatio = -1): unknown {
 function formatNode(
   { tags, capacity }: Pick<NodeLoad, 'tags' | 'capacity'>,
   group: string | undefined,
-  instances: readonly Resident[],
+  instances: readonly PlacedInstance[],
 ): unknown {
   const used = instances.reduce((sum, { adminState, memory }) => sum + (adminState === 'up' ? memory : 0), 0);
 
@@ -152,7 +152,7 @@ function formatNode(
   };
 }
 
-function formatInstance(instance: Resident): unknown {
+function formatInstance(instance: PlacedInstance): unknown {
   const { memory, vcpus, adminState, secondary, exclusionTags, desiredLocations } = instance;
   return {
     nodes: listNodes(instance),
@@ -180,7 +180,7 @@ const ANSWER = v.object({
  * Parses the output of `hail`. Returns undefined if it has refused the whole request, or the text is
  * malformed.
  */
-export function parseAdvice(text: string): Advice | undefined {
+export function parseHailAdvice(text: string): HailAdvice | undefined {
   const answer = parseAs(ANSWER, parseJson(text));
   if (answer === undefined) return undefined;
 

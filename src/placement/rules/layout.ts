@@ -3,9 +3,9 @@
 import type { InstancePolicy, InstanceSpec, NodeResources } from '../../ganeti/capacity.ts';
 import type { ConfiguredCluster, ConfiguredNode, InstanceJob } from '../../ganeti/instances.ts';
 import { resolveName } from '../../ganeti/names.ts';
-import type { Layout, NodeLoad, Resident } from '../facts.ts';
+import type { ClusterLayout, NodeLoad, PlacedInstance } from '../facts.ts';
 
-/** The data from Ganeti out of which a `Layout` is built. */
+/** The data from Ganeti out of which a `ClusterLayout` is built. */
 export interface LayoutSources {
   readonly cluster: Pick<ConfiguredCluster, 'tags' | 'nodes' | 'instances' | 'hypervisor'>;
   /** The jobs that have not ended. */
@@ -17,7 +17,7 @@ export interface LayoutSources {
 }
 
 /** Sums up the instances of each node, as they will be placed when the unfinished jobs have ended. */
-export function buildLayout(sources: LayoutSources): Layout {
+export function buildLayout(sources: LayoutSources): ClusterLayout {
   const { cluster, jobs } = sources;
   const instances = new Map(listInstances(sources).map((instance) => [instance.name, instance]));
   const byPrimary = Map.groupBy(instances.values(), ({ primary }) => primary);
@@ -33,15 +33,15 @@ export function buildLayout(sources: LayoutSources): Layout {
     if (instance === undefined || target === undefined) continue;
 
     const adminState = job.opcodes.includes('OP_INSTANCE_STARTUP') ? 'up' : instance.adminState;
-    instances.set(instance.name, { ...movedTo(instance, target), adminState });
+    instances.set(instance.name, { ...withPrimaryNode(instance, target), adminState });
   }
 
-  for (const instance of instances.values()) count(nodes, instance, 1);
-  return { clusterTags: cluster.tags, nodes, residents: instances };
+  for (const instance of instances.values()) adjustNodeLoads(nodes, instance, 1);
+  return { clusterTags: cluster.tags, nodes, instances: instances };
 }
 
 /** Returns the existing instances, and the forthcoming ones for which Ganeti reserves resources. */
-function listInstances({ cluster, policies, specs }: LayoutSources): readonly Resident[] {
+function listInstances({ cluster, policies, specs }: LayoutSources): readonly PlacedInstance[] {
   const exclusionPrefixes = readPrefixes(cluster.tags, 'iextags');
   const locationPrefixes = readPrefixes(cluster.tags, 'desiredlocation');
   const groups = new Map(cluster.nodes.map(({ name, group }) => [name, group]));
@@ -53,7 +53,7 @@ function listInstances({ cluster, policies, specs }: LayoutSources): readonly Re
   }
 
   const existing = cluster.instances.map(
-    (instance): Resident => ({
+    (instance): PlacedInstance => ({
       name: instance.name,
       primary: instance.primary,
       secondary: instance.secondaries[0],
@@ -69,7 +69,7 @@ function listInstances({ cluster, policies, specs }: LayoutSources): readonly Re
   const forthcoming = specs
     .filter((spec) => spec.forthcoming)
     .map(
-      (spec): Resident => ({
+      (spec): PlacedInstance => ({
         name: spec.name,
         primary: spec.pnode,
         secondary: undefined,
@@ -98,10 +98,10 @@ function selectTags(tags: readonly string[], prefixes: readonly string[], separa
   return tags.filter((tag) => prefixes.some((prefix) => tag.startsWith(prefix + separator)));
 }
 
-/** Returns the tags and the capacity of a node, with totals of zero that `count` fills in. */
+/** Returns the tags and the capacity of a node, with totals of zero that `adjustNodeLoads` fills in. */
 function createEmptyLoad(
   { name, group, tags }: ConfiguredNode,
-  instances: readonly Resident[],
+  instances: readonly PlacedInstance[],
   { cluster, reports, policies }: LayoutSources,
 ): NodeLoad {
   const migrationTags = selectTags(tags, readPrefixes(cluster.tags, 'migration'), ':');
@@ -193,7 +193,7 @@ function findPolicyViolation(spec: InstanceSpec, policy: InstancePolicy | undefi
 /**
  * Returns the instance with a new primary node. A DRBD instance that moves to its secondary swaps its nodes.
  */
-export function movedTo(instance: Resident, node: string): Resident {
+export function withPrimaryNode(instance: PlacedInstance, node: string): PlacedInstance {
   const { primary, secondary } = instance;
   return { ...instance, primary: node, secondary: secondary === node ? primary : secondary };
 }
@@ -202,7 +202,7 @@ export function movedTo(instance: Resident, node: string): Resident {
  * Adds an instance to the totals of its nodes, or subtracts it. The entries of `nodes` are replaced rather
  * than modified, so copies of the map are not affected.
  */
-export function count(nodes: Map<string, NodeLoad>, instance: Resident, sign: 1 | -1): void {
+export function adjustNodeLoads(nodes: Map<string, NodeLoad>, instance: PlacedInstance, sign: 1 | -1): void {
   const { primary, secondary = '', adminState, exclusionTags } = instance;
   const primaryLoad = nodes.get(primary);
   const secondaryLoad = nodes.get(secondary);

@@ -1,19 +1,19 @@
 // Chooses the nodes for instances. Failovers, evacuations, maintenances and predictions all choose here.
 
-import { findLack } from '../../ganeti/needs.ts';
+import { findUnmetRequirement } from '../../ganeti/requirements.ts';
 import type {
   BrokenRule,
-  Fit,
-  Need,
+  FoundPlacement,
   NodeLoad,
+  PlacedInstance,
   Placement,
   PlacementFacts,
   PlacementRequest,
-  Resident,
-  Target,
+  ResourceNeed,
+  TargetNode,
 } from '../facts.ts';
-import { checkPolicy, compareBroken, createAssessor, describeBroken } from './broken.ts';
-import { count, movedTo } from './layout.ts';
+import { checkInstancePolicy, compareBrokenRules, createRuleChecker, describeBrokenRules } from './broken.ts';
+import { adjustNodeLoads, withPrimaryNode } from './layout.ts';
 
 /** The placement of each instance, by its name. */
 export type Placements = ReadonlyMap<string, Placement>;
@@ -32,7 +32,7 @@ const MAX_REORDERED = 200;
  *
  * @param requests The requests in the order in which they get free resources, the most important first.
  */
-export function placeAll(facts: PlacementFacts, requests: readonly PlacementRequest[]): Placements {
+export function placeInstances(facts: PlacementFacts, requests: readonly PlacementRequest[]): Placements {
   if (requests.length === 0) return new Map();
 
   let best = new Placer(facts).placeInOrder(requests);
@@ -94,7 +94,7 @@ function shareMemory(
 /** A guest that boots on its new node. */
 interface StartingGuest {
   readonly instance: string;
-  readonly fit: Fit;
+  readonly fit: FoundPlacement;
   /** The ordinary memory that the guest requires, in MiB. */
   readonly memory: number;
   /** The further memory that the guest takes if it is free, in MiB. */
@@ -114,7 +114,7 @@ function listStartingGuests(
     if (move !== 'cold' || fit?.kind !== 'fits' || !need?.memory) continue;
 
     const { memory } = computeDemand(facts, fit.node ?? '', instance, need);
-    const maxMemory = facts.layout?.residents.get(instance)?.memory ?? memory;
+    const maxMemory = facts.layout?.instances.get(instance)?.memory ?? memory;
     const extraMemory = facts.survey?.needs.preallocating.has(instance) ? 0 : maxMemory - memory;
     guests.push({ instance, fit, memory, extraMemory });
   }
@@ -131,7 +131,7 @@ function computeDemand(
   { survey, layout }: PlacementFacts,
   node: string,
   instance: string,
-  need: Need,
+  need: ResourceNeed,
 ): Resources {
   const { memory, disk } = need;
   if (memory === 0 || survey?.needs.preallocating.has(instance) !== true) {
@@ -139,7 +139,7 @@ function computeDemand(
   }
 
   // A guest with a `mem_path` takes its whole `maxmem`, from the node's huge pages if that path has some.
-  const maxMemory = layout?.residents.get(instance)?.memory ?? memory;
+  const maxMemory = layout?.instances.get(instance)?.memory ?? memory;
   const hasHugePages = survey.answers.get(node)?.hugeMemory !== undefined;
   return hasHugePages
     ? { memory: 0, hugeMemory: maxMemory, disk }
@@ -160,7 +160,7 @@ function isBetter(next: Placements, before: Placements): boolean {
   );
   if (gains.some((gain) => gain !== 0)) return gains.every((gain) => gain >= 0);
 
-  return compareBroken(listBrokenRules(next), listBrokenRules(before)) < 0;
+  return compareBrokenRules(listBrokenRules(next), listBrokenRules(before)) < 0;
 }
 
 /** Returns 0 for no place, 1 for a place that is left to Ganeti's allocator, and 2 for a chosen node. */
@@ -193,13 +193,15 @@ export function findObjectionsToReturn(
   for (const instance of instances) {
     const assess = placer.createAssessor(instance, group);
     const brokenAtHome = assess(home);
-    const brokenNow = assess(facts.layout?.residents.get(instance)?.primary ?? '');
-    const lack = facts.survey?.mayBePrepared ? undefined : findLack(facts.survey, instance, home, true);
+    const brokenNow = assess(facts.layout?.instances.get(instance)?.primary ?? '');
+    const lack = facts.survey?.mayBePrepared
+      ? undefined
+      : findUnmetRequirement(facts.survey, instance, home, true);
 
     if (lack !== undefined) {
       objections.set(instance, lack);
-    } else if (compareBroken(brokenAtHome, brokenNow) > 0) {
-      objections.set(instance, describeBroken(brokenAtHome));
+    } else if (compareBrokenRules(brokenAtHome, brokenNow) > 0) {
+      objections.set(instance, describeBrokenRules(brokenAtHome));
     } else {
       placer.move(instance, home);
     }
@@ -208,7 +210,7 @@ export function findObjectionsToReturn(
 }
 
 /** A target node, with the resources that the instances placed so far have left. */
-interface Room extends Target {
+interface Room extends TargetNode {
   readonly free: Resources | undefined;
   instances: number;
 }
@@ -230,7 +232,7 @@ class Placer {
   readonly #facts: PlacementFacts;
   readonly #rooms: readonly Room[];
   readonly #loads: Map<string, NodeLoad>;
-  readonly #moved = new Map<string, Resident>();
+  readonly #moved = new Map<string, PlacedInstance>();
 
   constructor(facts: PlacementFacts) {
     this.#facts = facts;
@@ -253,18 +255,18 @@ class Placer {
 
   /** Counts the instance on this node, or on its original node if `node` is undefined. */
   move(instance: string, node: string | undefined): void {
-    const original = this.#facts.layout?.residents.get(instance);
+    const original = this.#facts.layout?.instances.get(instance);
     if (original === undefined) return;
 
-    const moved = node === undefined ? original : movedTo(original, node);
-    count(this.#loads, this.#moved.get(instance) ?? original, -1);
-    count(this.#loads, moved, 1);
+    const moved = node === undefined ? original : withPrimaryNode(original, node);
+    adjustNodeLoads(this.#loads, this.#moved.get(instance) ?? original, -1);
+    adjustNodeLoads(this.#loads, moved, 1);
     this.#moved.set(instance, moved);
   }
 
   /** Returns a function that lists the soft rules that the instance would break on a node. */
   createAssessor(instance: string, group: string): (node: string) => readonly BrokenRule[] {
-    const original = this.#facts.layout?.residents.get(instance);
+    const original = this.#facts.layout?.instances.get(instance);
     if (original === undefined) return () => [];
 
     // Subtract the instance from a copy of its nodes' totals, so that it does not compete with itself.
@@ -274,14 +276,14 @@ class Placer {
       const load = this.#loads.get(name);
       if (load !== undefined) ownLoads.set(name, load);
     }
-    count(ownLoads, current, -1);
+    adjustNodeLoads(ownLoads, current, -1);
 
     const loadOf = (name: string): NodeLoad | undefined => ownLoads.get(name) ?? this.#loads.get(name);
     const groupLoads = this.#rooms
       .filter((room) => room.group === group)
       .map((room) => loadOf(room.name))
       .filter((load) => load !== undefined);
-    const assess = createAssessor(original, { source: loadOf(original.primary), group: groupLoads });
+    const assess = createRuleChecker(original, { source: loadOf(original.primary), group: groupLoads });
 
     return (name) => {
       const load = loadOf(name);
@@ -312,19 +314,19 @@ class Placer {
     const node = mustNameNodes || first?.room.free !== undefined ? first?.room.name : undefined;
     if (move !== 'none' && node !== undefined) this.move(instance, node);
 
-    const fit: Fit = { kind: 'fits', node, broken: first?.broken ?? [] };
+    const fit: FoundPlacement = { kind: 'fits', node, broken: first?.broken ?? [] };
     return mustNameNodes ? { ...fit, named: chosen.map(({ room }) => room.name) } : fit;
   }
 
   /** Returns the best node for one need, or why there is none. */
-  #choose(request: PlacementRequest, need: Need, taken: readonly Choice[]): Choice | NoPlace {
+  #choose(request: PlacementRequest, need: ResourceNeed, taken: readonly Choice[]): Choice | NoPlace {
     const { instance, group, move, isCopied = false } = request;
     const { layout, advice } = this.#facts;
     const capable = this.#listCapableNodes(request, need);
     if ('kind' in capable) return capable;
 
-    const original = layout?.residents.get(instance);
-    const brokenEverywhere = original === undefined ? [] : checkPolicy(original);
+    const original = layout?.instances.get(instance);
+    const brokenEverywhere = original === undefined ? [] : checkInstancePolicy(original);
     const assess = move === 'none' ? () => brokenEverywhere : this.createAssessor(instance, group);
     const assessed = capable.map((room) => ({ room, broken: assess(room.name) }));
 
@@ -353,7 +355,7 @@ class Placer {
    * Returns the nodes that a need allows and that could run the instance, or why there are none.
    * Scenario: `a-failover-avoids-nodes-that-lack-a-bridge-a-file-or-the-storage`.
    */
-  #listCapableNodes(request: PlacementRequest, need: Need): readonly Room[] | NoPlace {
+  #listCapableNodes(request: PlacementRequest, need: ResourceNeed): readonly Room[] | NoPlace {
     const possible = this.#rooms
       .filter((room) => (need.on === undefined ? room.group === request.group : room.name === need.on))
       .filter((room) => !need.not.includes(room.name));
@@ -368,10 +370,10 @@ class Placer {
 
   #findLack({ instance, needs }: PlacementRequest, node: string): string | undefined {
     const getsDisks = needs.some(({ disk }) => disk > 0);
-    return findLack(this.#facts.survey, instance, node, getsDisks);
+    return findUnmetRequirement(this.#facts.survey, instance, node, getsDisks);
   }
 
-  #hasRoom({ name, free }: Room, instance: string, need: Need): boolean {
+  #hasRoom({ name, free }: Room, instance: string, need: ResourceNeed): boolean {
     // Ganeti requires `minmem` of ordinary memory to be free, even for a guest on huge pages.
     if (free === undefined || free.memory < need.memory) return false;
 
@@ -427,9 +429,15 @@ const ROOMY_SHARE = 0.9;
  * Chooses a node by the soft rules, then by the advice of `hail`, the free resources and the fewest
  * instances.
  */
-function selectBest(fitting: readonly Choice[], need: Need, advised: string | undefined): Choice | undefined {
-  const [leastBroken] = fitting.toSorted((left, right) => compareBroken(left.broken, right.broken));
-  const equallyGood = fitting.filter(({ broken }) => compareBroken(broken, leastBroken?.broken ?? []) === 0);
+function selectBest(
+  fitting: readonly Choice[],
+  need: ResourceNeed,
+  advised: string | undefined,
+): Choice | undefined {
+  const [leastBroken] = fitting.toSorted((left, right) => compareBrokenRules(left.broken, right.broken));
+  const equallyGood = fitting.filter(
+    ({ broken }) => compareBrokenRules(broken, leastBroken?.broken ?? []) === 0,
+  );
 
   const advisedChoice = equallyGood.find(({ room }) => room.name === advised);
   if (advisedChoice !== undefined) return advisedChoice;

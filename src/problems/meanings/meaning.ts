@@ -1,7 +1,7 @@
 // The properties that every reason code has.
 
 /** The way in which a problem reaches the cluster's health, and thus status, metrics and notifications. */
-export type Origin =
+export type ReasonOrigin =
   /** The problem is derived from a fresh snapshot. Monitors do not publish it, because their copy is older. */
   | 'view'
   /** A node's monitor publishes the problem for as long as it lasts. */
@@ -16,7 +16,7 @@ export type Origin =
   | 'command';
 
 /** A property of a reason code that rules test in place of a list of codes. */
-export type Trait =
+export type ReasonTrait =
   /** No instance is repaired while the problem lasts. */
   | 'stops-repairs'
   /** The daemon's passes do not finish, or cannot submit jobs. The next complete pass replaces the problem. */
@@ -49,8 +49,8 @@ export type Severity = 'warning' | 'critical';
 export interface ReasonMeaning {
   readonly severity: Severity;
   readonly title: string;
-  readonly origin: Origin;
-  readonly is?: readonly Trait[];
+  readonly origin: ReasonOrigin;
+  readonly is?: readonly ReasonTrait[];
   /**
    * How long the maintenance daemon must have seen the problem before it is shown. The delay hides transient
    * states, such as a busy luxid, a node that is about to be fenced, or a guest that is about to be started.

@@ -1,21 +1,21 @@
 // What an administrator should do about an instance that is not healthy. The safe remedy comes first.
 
 import { DOCS_DIR } from '../../env/paths.ts';
-import { findBadCopy, isOnlyOld } from '../../instances/rules/mirror.ts';
-import { adviseOn } from '../../permissions/rules/situation.ts';
+import { findBadCopy, isUsableWithConsent } from '../../instances/rules/mirror.ts';
+import { adviseOnRefusal } from '../../permissions/rules/situation.ts';
 import type { Refusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type {
   BrokenDiagnosis,
   InstancePlan,
-  Policy,
   RepairFacts,
   RepairInstance,
   RepairNode,
+  RepairPolicy,
 } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
-import { storageOf } from './diagnose.ts';
-import { adviseReturn } from './observed.ts';
+import { getStorageKind } from './diagnose.ts';
+import { adviseNodeReturn } from './observed.ts';
 import { formatTagRemoval } from './policy.ts';
 
 type RepairNodes = RepairFacts['nodes'];
@@ -45,7 +45,7 @@ export function adviseOnInstance(plan: InstancePlan, nodes: RepairNodes, stop: R
 /** Whether no node in service has the current data of the instance. */
 function isDataUnreachable(instance: RepairInstance, nodes: RepairNodes): boolean {
   const { primary, secondary = primary, observed } = instance;
-  if (storageOf(instance) === 'shared' || isInService(nodes.get(primary))) return false;
+  if (getStorageKind(instance) === 'shared' || isInService(nodes.get(primary))) return false;
 
   const hasOtherCopy = isInService(nodes.get(secondary)) && findBadCopy(observed, secondary) === undefined;
   return !hasOtherCopy;
@@ -76,11 +76,11 @@ function adviseOnUnreachableData(instance: RepairInstance, nodes: RepairNodes): 
   }
 
   const badCopy = findBadCopy(observed, secondary);
-  const mayHaveUsableCopy = secondary !== primary && (badCopy === undefined || isOnlyOld(badCopy));
+  const mayHaveUsableCopy = secondary !== primary && (badCopy === undefined || isUsableWithConsent(badCopy));
   const lastResort = mayHaveUsableCopy
     ? `the copy on ${secondary} may be usable: see ${DOCS_DIR}/how-to/drbd.md`
     : 'restore a backup.';
-  return [...adviseReturn(primary), ...advise(`If ${primary} is lost for good, ${lastResort}`)];
+  return [...adviseNodeReturn(primary), ...advise(`If ${primary} is lost for good, ${lastResort}`)];
 }
 
 /** Returns the remedy that follows from the tags and the state of the repair. */
@@ -103,7 +103,7 @@ function adviseOnRepair(plan: InstancePlan, nodes: RepairNodes, stop: Refusal | 
 
   if (state === 'not-allowed' && diagnosis.kind === 'broken') {
     const deadNode = [primary, secondary].find((node) => nodes.get(node)?.state === 'dead');
-    const bringBack = deadNode === undefined ? [] : adviseReturn(deadNode);
+    const bringBack = deadNode === undefined ? [] : adviseNodeReturn(deadNode);
     const byHand = diagnosis.step === 'start' ? advise('Run', `gnt-instance startup ${name}`) : bringBack;
     return [...byHand, ...advisePolicy(policy, diagnosis)];
   }
@@ -137,7 +137,7 @@ function adviseOnWait({ state, action, lack, subject }: InstancePlan, stop: Refu
 }
 
 /** Says how to allow a repair. The most specific tag wins, so the cluster's setting does not always help. */
-function advisePolicy(policy: Policy, { type }: BrokenDiagnosis): Remedy {
+function advisePolicy(policy: RepairPolicy, { type }: BrokenDiagnosis): Remedy {
   const from = policy.kind === 'none' ? undefined : policy.from;
   if (from?.object === 'instance' || from?.object === 'group') {
     const tag = AUTOREPAIR_PREFIX + type;
@@ -152,7 +152,7 @@ function adviseOnStop(instance: string, stop: Refusal | undefined): Remedy {
   // Scenario: `in-observe-mode-the-advice-starts-a-guest-whose-node-is-back`.
   const isLeftToAdministrator = stop?.kind === 'observe-only' || stop?.kind === 'repairs-off';
   if (isLeftToAdministrator) return advise('Run', `gnt-ha repair ${instance}`);
-  if (stop?.kind === 'newer-master') return adviseOn(stop);
+  if (stop?.kind === 'newer-master') return adviseOnRefusal(stop);
 
   return advise('Fix what stops the repairs. To end a pause, run', 'gnt-ha resume');
 }

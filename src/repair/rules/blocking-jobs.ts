@@ -1,28 +1,28 @@
 // Which jobs block a recovery, and which of them are ended or postponed.
 
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
-import { listSome } from '../../env/format.ts';
-import { opcodeSource } from '../../ganeti/job.ts';
+import { formatTruncatedList } from '../../env/format.ts';
+import { findOpcodeSource } from '../../ganeti/job.ts';
 import { isAgentSource, isOwnOpcode } from '../../ganeti/jobs.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import { findBlockers, listDependencies, type OpenJob } from '../../ganeti/open-jobs.ts';
 import type { GanetiLock } from '../../ganeti/queries.ts';
 import type { RunningHook } from '../../ganeti/running-hooks.ts';
-import { isAbsent } from '../../instances/rules/health.ts';
-import { forAnyRecovery, isAllowed } from '../../permissions/rules/table.ts';
+import { isGuestAbsent } from '../../instances/rules/health.ts';
+import { isAllowed, withAnyFencedNode } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
-import type { RepairFacts, RepairPlan, Submitted } from '../facts.ts';
-import { isUrgent, readRepairId } from './jobs.ts';
-import { mayStart } from './policy.ts';
+import type { RepairFacts, RepairPlan, SubmittedRepairJob } from '../facts.ts';
+import { isUrgentStep, readRepairId } from './jobs.ts';
+import { mayStartRepair } from './policy.ts';
 
 /** The opcode of `gnt-backup export`. */
-export const EXPORT = 'OP_BACKUP_EXPORT';
+export const EXPORT_OPCODE = 'OP_BACKUP_EXPORT';
 
 /** Whether an opcode exports to a node of this cluster, which locks all nodes (lib/cmdlib/backup.py). */
 function isLocalExport(op: Opcode): boolean {
-  return op.OP_ID === EXPORT && op.mode !== 'remote';
+  return op.OP_ID === EXPORT_OPCODE && op.mode !== 'remote';
 }
 
 /** Whether an opcode is a local export that changes no data. */
@@ -35,7 +35,10 @@ function mayEnd(op: Opcode, clusterTags: readonly string[]): boolean {
 }
 
 /** Whether one of these running opcodes would hold up each failover until its end. */
-export function hasLastingExport(running: readonly Opcode[], clusterTags: readonly string[]): boolean {
+export function hasUninterruptibleExport(
+  running: readonly Opcode[],
+  clusterTags: readonly string[],
+): boolean {
   return running.some((op) => isLocalExport(op) && !mayEnd(op, clusterTags));
 }
 
@@ -67,7 +70,7 @@ function canStepAside({ status, ops }: OpenJob, isOnInstance: boolean): boolean 
 }
 
 /** Returns the running or removable jobs for which a job waits, directly or through other waiting jobs. */
-export function listObstacles(id: number, { jobs, locks }: QueueFacts): readonly OpenJob[] {
+export function listBlockingJobs(id: number, { jobs, locks }: QueueFacts): readonly OpenJob[] {
   const byId = new Map(jobs.map((job) => [job.id, job]));
   const reached = new Set([id]);
   const obstacles = new Set<OpenJob>();
@@ -115,7 +118,7 @@ export interface UnblockingPlan {
  */
 export function planUnblocking(recovery: readonly OpenJob[], facts: QueueFacts): UnblockingPlan {
   const { jobs, slots, clusterTags, stranded } = facts;
-  const obstacles = [...new Set(recovery.flatMap(({ id }) => listObstacles(id, facts)))];
+  const obstacles = [...new Set(recovery.flatMap(({ id }) => listBlockingJobs(id, facts)))];
   const end = jobs
     .filter((job) => obstacles.includes(job) || stranded.includes(job.id))
     .filter(({ running }) => running !== undefined && mayEnd(running, clusterTags));
@@ -149,7 +152,7 @@ export function canUseOtherTarget({ id, ops }: OpenJob, obstacle: OpenJob, { loc
 }
 
 function isOfRepair(op: Opcode): boolean {
-  return readRepairId(opcodeSource(op)) !== undefined;
+  return readRepairId(findOpcodeSource(op)) !== undefined;
 }
 
 /**
@@ -184,7 +187,7 @@ export function findOfflinedNode(
   hook: RunningHook,
   { nodes }: RepairFacts,
 ): string | undefined {
-  const isOwnOfflineJob = running?.offline === true && isAgentSource(opcodeSource(running));
+  const isOwnOfflineJob = running?.offline === true && isAgentSource(findOpcodeSource(running));
 
   // Check the node itself, because Ganeti also runs the `config-update` hooks after an opcode has failed.
   const node = nodes.get(hook.target);
@@ -199,7 +202,7 @@ export function describeSlowHook(
   { path }: RunningHook,
   instances: readonly string[],
 ): Problem {
-  const text = `The recovery of ${listSome(instances)} waits for the hook ${path} of job ${id}`;
+  const text = `The recovery of ${formatTruncatedList(instances)} waits for the hook ${path} of job ${id}`;
   const remedy = advise('Let that hook do its slow work in the background.');
   return { code: Reason.recoveryWaitsForJob, topic: `job-${id}`, job: id, instances, text, remedy };
 }
@@ -214,17 +217,17 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
       ? advise('To let a recovery end backups', 'gnt-ha setup --set repairs.keep-exports=false')
       : advise('See', `gnt-job info ${id}`);
 
-  const text = `The recovery of ${listSome(instances)} waits for the locks of job ${id} (${what})`;
+  const text = `The recovery of ${formatTruncatedList(instances)} waits for the locks of job ${id} (${what})`;
   return { code: Reason.recoveryWaitsForJob, topic: `job-${id}`, job: id, instances, text, remedy };
 }
 
 /** The jobs for which the guests that are down have to wait. */
-export interface Recovery extends Pick<QueueFacts, 'stranded'> {
+export interface RecoveryJobs extends Pick<QueueFacts, 'stranded'> {
   /** The jobs that bring guests back, each with its instances. A shared job has several. */
   readonly jobs: ReadonlyMap<number, readonly string[]>;
 }
 
-export const NO_RECOVERY: Recovery = { jobs: new Map(), stranded: [] };
+export const NO_RECOVERY: RecoveryJobs = { jobs: new Map(), stranded: [] };
 
 /**
  * Finds the jobs for which absent guests wait after a pass. During a pause it finds none, so nothing gives
@@ -233,12 +236,12 @@ export const NO_RECOVERY: Recovery = { jobs: new Map(), stranded: [] };
 export function findRecovery(
   facts: RepairFacts,
   plan: RepairPlan,
-  submitted: readonly Submitted[],
-): Recovery {
-  if (!isAllowed(forAnyRecovery(facts.situation), 'move-instance')) return NO_RECOVERY;
+  submitted: readonly SubmittedRepairJob[],
+): RecoveryJobs {
+  if (!isAllowed(withAnyFencedNode(facts.situation), 'move-instance')) return NO_RECOVERY;
 
   const absent = facts.instances.filter(
-    ({ adminState, observed }) => adminState === 'up' && isAbsent(observed.state),
+    ({ adminState, observed }) => adminState === 'up' && isGuestAbsent(observed.state),
   );
   const down = absent.filter(({ observed }) => observed.state.kind === 'down');
   const onDeadNode = absent.filter(({ primary }) => facts.nodes.get(primary)?.state === 'dead');
@@ -264,9 +267,9 @@ interface AbsentGuests {
 
 function findRecoveryJobs(
   facts: RepairFacts,
-  submitted: readonly Submitted[],
+  submitted: readonly SubmittedRepairJob[],
   guests: AbsentGuests,
-): Recovery['jobs'] {
+): RecoveryJobs['jobs'] {
   const earlierJobs = facts.jobs.filter(({ status, repair, isReconciling, step, instances }) => {
     // An administrator's failover from a dead node takes the place of ours.
     // Scenario: `a-backup-is-ended-for-a-failover-by-hand-from-a-dead-node`.
@@ -280,7 +283,7 @@ function findRecoveryJobs(
     const [name = ''] = instances;
 
     // For a guest that is down even a tag job counts, because its start is submitted only after that job.
-    const isAwaited = isUrgent(step) ? guests.all.has(name) : guests.down.has(name);
+    const isAwaited = isUrgentStep(step) ? guests.all.has(name) : guests.down.has(name);
     if (isAwaited) jobs.set(id, [...(jobs.get(id) ?? []), name]);
   }
   return jobs;
@@ -294,7 +297,8 @@ function listStrandedJobs(facts: RepairFacts, plan: RepairPlan, guests: AbsentGu
   const mayStartGuests = isAllowed(facts.situation, 'start-instance');
   const waitingGuests = new Set(guests.onDeadNode);
   for (const { instance, diagnosis, policy } of plan.instances) {
-    const isDue = diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
+    const isDue =
+      diagnosis.kind === 'broken' && isUrgentStep(diagnosis.step) && mayStartRepair(policy, diagnosis);
     if (isDue && mayStartGuests && guests.down.has(instance)) waitingGuests.add(instance);
   }
 

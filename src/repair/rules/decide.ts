@@ -2,45 +2,45 @@
 // docs/internals/repair.md has the diagram.
 
 import { formatTime } from '../../env/format.ts';
-import { isAbsent } from '../../instances/rules/health.ts';
+import { isGuestAbsent } from '../../instances/rules/health.ts';
 import type {
   BrokenDiagnosis,
   Diagnosis,
-  HealthState,
   InstancePlan,
   PendingRepair,
-  Policy,
   PolicySource,
   RepairFacts,
+  RepairHealthState,
   RepairInstance,
   RepairJob,
+  RepairPolicy,
   RepairType,
+  RepairWait,
   StepKind,
   TagChange,
-  Wait,
 } from '../facts.ts';
 import {
-  formatPending,
-  formatResult,
+  formatPendingTag,
+  formatResultTag,
   formatStartTag,
   type RepairOutcome,
   type RepairTagState,
 } from '../tags.ts';
-import { isUrgent, type JobIndex } from './jobs.ts';
-import { isBlockedByObservation } from './observed.ts';
-import { mayStart, permits, stepType } from './policy.ts';
+import { isUrgentStep, type JobIndex } from './jobs.ts';
+import { isBlockedByGuestState } from './observed.ts';
+import { getRepairTypeOfStep, mayStartRepair, permitsRepairType } from './policy.ts';
 import {
-  describeFailures,
+  describeFailedAttempts,
   describeJobOutcome,
-  explainNoMove,
-  findRecentStart,
-  listFailures,
+  explainForbiddenMove,
+  findRecentStartRepairId,
+  listFailedAttempts,
 } from './restart.ts';
 import { findMirrorWait } from './resync.ts';
-import { decideNextAttempt, mayHaveEmptyDisks, mayReinstall } from './retry.ts';
+import { decideNextAttempt, mayBeReinstallJob, mayHaveEmptyDisks } from './retry.ts';
 
 /** Everything that is known about one instance before the decision. */
-export interface InstanceCase
+export interface InstanceRepairFacts
   extends Pick<RepairFacts, 'nowMs' | 'reinstallDelayMs' | 'mirrorWaitMs' | 'nodes'> {
   /** The clause that says why no new step may begin, or undefined if one may. */
   readonly stopped: string | undefined;
@@ -48,7 +48,7 @@ export interface InstanceCase
   readonly noMove?: string | undefined;
   readonly instance: RepairInstance;
   readonly diagnosis: Diagnosis;
-  readonly policy: Policy;
+  readonly policy: RepairPolicy;
   readonly records: RepairTagState;
   readonly jobs: JobIndex;
 }
@@ -62,24 +62,24 @@ export function listPendingRepairs({ active, later }: RepairTagState): readonly 
 export type InstanceDecision = Pick<InstancePlan, 'state' | 'action' | 'because' | 'ended' | 'lack'>;
 
 /** Returns the state that follows from the tags, the diagnosis and the policy, before any change. */
-function deriveHealthState({ records, diagnosis, policy }: InstanceCase): HealthState {
+function deriveHealthState({ records, diagnosis, policy }: InstanceRepairFacts): RepairHealthState {
   if (records.active !== undefined) return 'pending';
   if (diagnosis.kind === 'healthy') return 'healthy';
-  if (isBlockedByObservation(diagnosis)) return 'not-healthy';
-  return mayStart(policy, diagnosis) ? 'needs-repair' : 'not-allowed';
+  if (isBlockedByGuestState(diagnosis)) return 'not-healthy';
+  return mayStartRepair(policy, diagnosis) ? 'needs-repair' : 'not-allowed';
 }
 
-function doNothing(state: HealthState, because: string): InstanceDecision {
+function doNothing(state: RepairHealthState, because: string): InstanceDecision {
   return { state, action: { kind: 'none' }, because };
 }
 
 /** Returns the decision to leave an instance alone until a later pass. */
-export function waitFor(state: HealthState, { wait, because }: Wait): InstanceDecision {
+export function decideToWait(state: RepairHealthState, { wait, because }: RepairWait): InstanceDecision {
   return { state, action: { kind: 'wait', wait }, because };
 }
 
 function changeTags(
-  state: HealthState,
+  state: RepairHealthState,
   { set, remove }: TagChange,
   because: string,
   ended?: InstancePlan['ended'],
@@ -95,20 +95,20 @@ function changeTags(
  * are empty.
  * Scenario: `a-failed-migration-forbids-no-failover-and-is-forgotten-when-a-person-has-mended-it`.
  */
-function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceCase): boolean {
+function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceRepairFacts): boolean {
   if (type === 'reinstall') return false;
   if (diagnosis.kind !== 'broken') return diagnosis.kind === 'healthy';
 
   const isOtherUrgentStep =
     diagnosis.step === 'start' || (diagnosis.step === 'failover' && type !== 'failover');
-  return isOtherUrgentStep && mayStart(policy, diagnosis);
+  return isOtherUrgentStep && mayStartRepair(policy, diagnosis);
 }
 
 /**
  * Decides about an instance with a `failure` tag, and returns undefined for any other. As in Ganeti's design,
  * such an instance is skipped, but only until the failure is over.
  */
-function decideFailed(instanceCase: InstanceCase): InstanceDecision | undefined {
+function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | undefined {
   const { diagnosis, records } = instanceCase;
   const [failure] = records.failures;
   if (failure === undefined) return undefined;
@@ -121,7 +121,7 @@ function decideFailed(instanceCase: InstanceCase): InstanceDecision | undefined 
   }
 
   const jobWait = findRunningWork(instanceCase);
-  if (jobWait !== undefined) return waitFor('failed', jobWait);
+  if (jobWait !== undefined) return decideToWait('failed', jobWait);
 
   // Clean up before removing the failures. Without its result, a leftover `pending` tag would count again.
   const change = records.tidy ?? { set: [], remove: records.failures.map(({ tag }) => tag) };
@@ -134,7 +134,7 @@ function decideFailed(instanceCase: InstanceCase): InstanceDecision | undefined 
  * Decides about an instance that is suspended or has an unreadable tag, and returns undefined for any other.
  * Such an instance is skipped completely, so its pending repairs get no result either.
  */
-function decideSkipped({ instance, policy, records }: InstanceCase): InstanceDecision | undefined {
+function decideSkipped({ instance, policy, records }: InstanceRepairFacts): InstanceDecision | undefined {
   if (policy.kind === 'suspended') {
     const endText = policy.untilMs === undefined ? 'that tag is removed' : formatTime(policy.untilMs);
     const source = describeSource(policy.from);
@@ -169,7 +169,7 @@ interface RepairJobs {
 }
 
 /** Finds the jobs of a pending repair, both by the IDs in its tag and by the reason trails of the jobs. */
-export function findRepairJobs(pending: PendingRepair, { instance, jobs }: InstanceCase): RepairJobs {
+export function findRepairJobs(pending: PendingRepair, { instance, jobs }: InstanceRepairFacts): RepairJobs {
   const { byId, byRepair } = jobs;
 
   // An administrator who sets `pending` tags by hand may use the same ID for several instances.
@@ -193,7 +193,7 @@ export function findRepairJobs(pending: PendingRepair, { instance, jobs }: Insta
  * Returns the wait for a job that works on the instance or whose outcome is unknown, if there is such a job.
  * Nothing new begins for the instance until that job has ended.
  */
-export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
+export function findRunningWork(instanceCase: InstanceRepairFacts): RepairWait | undefined {
   const jobs = instanceCase.jobs.unfinished.get(instanceCase.instance.name) ?? [];
 
   // While one of our tag jobs is unfinished, the tags that this pass has read are outdated.
@@ -213,9 +213,9 @@ export function findRunningWork(instanceCase: InstanceCase): Wait | undefined {
 }
 
 /** Whether the start or failover of a guest that is down may go ahead of somebody else's waiting job. */
-function mayOvertake(job: RepairJob, { diagnosis, instance }: InstanceCase): boolean {
+function mayOvertake(job: RepairJob, { diagnosis, instance }: InstanceRepairFacts): boolean {
   const needsUrgentStep =
-    diagnosis.kind === 'broken' && isUrgent(diagnosis.step) && instance.observed.state.kind === 'down';
+    diagnosis.kind === 'broken' && isUrgentStep(diagnosis.step) && instance.observed.state.kind === 'down';
   if (!needsUrgentStep || !job.isStandingBy) return false;
 
   // If an administrator's failover ran first after all, ours would stop the guest again.
@@ -223,7 +223,7 @@ function mayOvertake(job: RepairJob, { diagnosis, instance }: InstanceCase): boo
   return !isSecondFailover;
 }
 
-function findPendingJob(pending: PendingRepair, instanceCase: InstanceCase): Wait | undefined {
+function findPendingJob(pending: PendingRepair, instanceCase: InstanceRepairFacts): RepairWait | undefined {
   const { known, unaccounted } = findRepairJobs(pending, instanceCase);
   const unfinished = known.filter(({ status }) => status === 'unfinished').map(({ id }) => id);
   if (unfinished.length > 0) return waitForJobs(`job ${unfinished.join(', ')} of its repair has not ended`);
@@ -232,7 +232,7 @@ function findPendingJob(pending: PendingRepair, instanceCase: InstanceCase): Wai
   return waitForJobs(`the result of job ${unaccounted.join(', ')} of its repair is not known yet`);
 }
 
-function waitForJobs(because: string): Wait {
+function waitForJobs(because: string): RepairWait {
   return { wait: 'jobs-running', because };
 }
 
@@ -242,7 +242,7 @@ function waitForJobs(because: string): Wait {
  * @replaceable
  */
 export function endRepairs(
-  instanceCase: InstanceCase,
+  instanceCase: InstanceRepairFacts,
   pendings: readonly PendingRepair[],
   outcome: RepairOutcome,
 ): TagChange {
@@ -250,7 +250,7 @@ export function endRepairs(
   const endedSeconds = Math.floor(nowMs / 1_000);
   const set = pendings.map((pending) => {
     const jobs = [...pending.jobs, ...findRepairJobs(pending, instanceCase).unlisted];
-    return formatResult({ type: pending.type, id: pending.id, at: endedSeconds, outcome, jobs });
+    return formatResultTag({ type: pending.type, id: pending.id, at: endedSeconds, outcome, jobs });
   });
 
   // Ganeti fails the whole job if it is to remove a tag that does not exist.
@@ -265,7 +265,7 @@ export function endRepairs(
  * @param failed The repair, with the `type` of the step that has failed. `isFailureOver` depends on that
  * type.
  */
-function failRepair(instanceCase: InstanceCase, failed: PendingRepair, why: string): InstanceDecision {
+function failRepair(instanceCase: InstanceRepairFacts, failed: PendingRepair, why: string): InstanceDecision {
   const change = endRepairs(instanceCase, [failed], 'failure');
   return changeTags('failed', change, `its repair has failed: ${why}`, 'failure');
 }
@@ -274,7 +274,7 @@ function failRepair(instanceCase: InstanceCase, failed: PendingRepair, why: stri
  * Decides about a healthy instance on which no job works. Its pending repairs end, no matter who repaired it.
  * @replaceable
  */
-export function decideHealthy(instanceCase: InstanceCase): InstanceDecision {
+export function decideHealthy(instanceCase: InstanceRepairFacts): InstanceDecision {
   const { diagnosis, records } = instanceCase;
   const pendings = listPendingRepairs(records);
   if (pendings.length === 0) return doNothing('healthy', diagnosis.because);
@@ -293,7 +293,7 @@ export function decideHealthy(instanceCase: InstanceCase): InstanceDecision {
  * Returns why the instance may not be healthy although its nodes are online. An unfinished reinstallation
  * leaves empty disks.
  */
-function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string | undefined {
+function findDoubt(pending: PendingRepair, instanceCase: InstanceRepairFacts): string | undefined {
   const { instance, records } = instanceCase;
   const { known } = findRepairJobs(pending, instanceCase);
   const last = known.at(-1);
@@ -302,13 +302,13 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceCase): string |
   }
 
   // A stopped instance is suspect only after a reinstallation. In other cases an administrator stopped it.
-  const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
+  const wasReinstallTried = known.some((job) => mayBeReinstallJob(job, pending.type));
   const isStopped = wasReinstallTried && instance.adminState !== 'up' && records.starts.has(pending.id);
   return isStopped ? 'it was up before its reinstallation, but it is down now' : undefined;
 }
 
 /** Decides about an instance that is not healthy and has no pending repair. */
-function decideNewRepair(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
+function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
   const { diagnosis, instance, policy, records, nowMs, stopped } = instanceCase;
   if (diagnosis.kind !== 'broken') return doNothing(deriveHealthState(instanceCase), diagnosis.because);
   if (policy.kind !== 'allowed') {
@@ -317,24 +317,24 @@ function decideNewRepair(instanceCase: InstanceCase, newId: () => string): Insta
 
   const { step, type, because } = diagnosis;
   const nowSeconds = Math.floor(nowMs / 1_000);
-  if (!permits(policy.type, stepType(diagnosis))) {
+  if (!permitsRepairType(policy.type, getRepairTypeOfStep(diagnosis))) {
     const why = describeForbidden(diagnosis, `its repair policy only allows ${policy.type}`);
     const isRecorded = records.enoperm.some((result) => result.type === type);
     if (isRecorded) return doNothing('not-allowed', why);
 
-    const result = formatResult({ type, id: newId(), at: nowSeconds, outcome: 'enoperm', jobs: [] });
+    const result = formatResultTag({ type, id: newId(), at: nowSeconds, outcome: 'enoperm', jobs: [] });
     return changeTags('not-allowed', { set: [result], remove: records.finished }, why, 'not-allowed');
   }
 
   if (stopped !== undefined) return waitUntilAllowed('needs-repair', because, stopped);
 
-  const resumedId = step === 'start' ? findRecentStart(records, nowMs) : undefined;
+  const resumedId = step === 'start' ? findRecentStartRepairId(records, nowMs) : undefined;
   const id = resumedId ?? newId();
 
   // A policy may allow the first step but not the last. The repair then ends early, with safer data than
   // before.
-  const allowedType = permits(policy.type, type) ? type : policy.type;
-  const set = [formatPending({ type: allowedType, id, since: nowSeconds, jobs: [] })];
+  const allowedType = permitsRepairType(policy.type, type) ? type : policy.type;
+  const set = [formatPendingTag({ type: allowedType, id, since: nowSeconds, jobs: [] })];
 
   // A reinstallation stops the instance first, so a tag has to record now that the instance was up.
   if (step === 'reinstall' && instance.adminState === 'up') set.push(formatStartTag(id));
@@ -351,28 +351,29 @@ function describeForbidden({ step, because }: BrokenDiagnosis, limit: string): s
   return step === 'reinstall' ? because : `${because}, and ${limit}`;
 }
 
-function waitUntilAllowed(state: HealthState, because: string, stopped: string): InstanceDecision {
-  return waitFor(state, { wait: 'stopped', because: `${because}; no new repair starts: ${stopped}` });
+function waitUntilAllowed(state: RepairHealthState, because: string, stopped: string): InstanceDecision {
+  return decideToWait(state, { wait: 'stopped', because: `${because}; no new repair starts: ${stopped}` });
 }
 
 /** Decides about an instance that is not healthy and has a pending repair, but no running job. */
-function decidePendingRepair(instanceCase: InstanceCase, pending: PendingRepair): InstanceDecision {
+function decidePendingRepair(instanceCase: InstanceRepairFacts, pending: PendingRepair): InstanceDecision {
   const { diagnosis, instance, records, stopped } = instanceCase;
   if (diagnosis.kind !== 'broken') return doNothing('pending', diagnosis.because);
 
   const { known } = findRepairJobs(pending, instanceCase);
   const next = decideNextAttempt(known, pending, diagnosis, instanceCase);
-  const wasReinstallTried = known.some((job) => mayReinstall(job, pending.type));
+  const wasReinstallTried = known.some((job) => mayBeReinstallJob(job, pending.type));
   if (next.kind === 'failure') {
-    const type = wasReinstallTried ? 'reinstall' : stepType(diagnosis);
+    const type = wasReinstallTried ? 'reinstall' : getRepairTypeOfStep(diagnosis);
     return failRepair(instanceCase, { ...pending, type }, next.because);
   }
-  if (!permits(pending.type, stepType(diagnosis))) return endTooWeakRepair(instanceCase, pending, diagnosis);
-  if (next.kind === 'wait') return waitFor('pending', next);
+  if (!permitsRepairType(pending.type, getRepairTypeOfStep(diagnosis)))
+    return endTooWeakRepair(instanceCase, pending, diagnosis);
+  if (next.kind === 'wait') return decideToWait('pending', next);
 
   const { step, because } = next.instead ?? diagnosis;
   const nodeWait = findNodeReturnWait({ step, because }, pending, known, instanceCase);
-  if (nodeWait !== undefined) return waitFor('pending', nodeWait);
+  if (nodeWait !== undefined) return decideToWait('pending', nodeWait);
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
 
   // The start tag must match the admin state, unless an earlier reinstallation has stopped the instance.
@@ -391,8 +392,8 @@ function findNodeReturnWait(
   { step, because }: Pick<BrokenDiagnosis, 'step' | 'because'>,
   pending: PendingRepair,
   jobs: readonly RepairJob[],
-  instanceCase: InstanceCase,
-): Wait | undefined {
+  instanceCase: InstanceRepairFacts,
+): RepairWait | undefined {
   const { instance, nowMs, reinstallDelayMs = 0 } = instanceCase;
   if (step === 'replace-secondary') return findMirrorWait(instance, instanceCase);
 
@@ -406,11 +407,11 @@ function findNodeReturnWait(
 
 /**
  * Ends a repair whose type does not allow the step that is needed now. If the policy allows a start or
- * failover, no result is reported, because `planAhead` begins a new repair in the same job.
+ * failover, no result is reported, because `planTagsAndSteps` begins a new repair in the same job.
  * Scenario: `failed-starts-do-not-delay-a-failover`.
  */
 function endTooWeakRepair(
-  instanceCase: InstanceCase,
+  instanceCase: InstanceRepairFacts,
   pending: PendingRepair,
   diagnosis: BrokenDiagnosis,
 ): InstanceDecision {
@@ -419,7 +420,7 @@ function endTooWeakRepair(
   const state = deriveHealthState({ ...instanceCase, records: { ...records, active: records.later[0] } });
   const change = endRepairs(instanceCase, [pending], 'enoperm');
 
-  const isReplaced = isUrgent(diagnosis.step) && mayStart(policy, diagnosis);
+  const isReplaced = isUrgentStep(diagnosis.step) && mayStartRepair(policy, diagnosis);
   return changeTags(state, change, why, isReplaced ? undefined : 'not-allowed');
 }
 
@@ -427,7 +428,7 @@ function endTooWeakRepair(
  * Describes the failed attempts to bring the guest up, once they are worth reporting. The description remains
  * while the next attempt runs, so that the problem does not come and go.
  */
-function findWhySlow(instanceCase: InstanceCase): string | undefined {
+function findWhySlow(instanceCase: InstanceRepairFacts): string | undefined {
   const { diagnosis, records } = instanceCase;
   const step = findNeededStep(instanceCase);
   if (records.active === undefined || (step !== 'start' && step !== 'failover')) return undefined;
@@ -435,16 +436,18 @@ function findWhySlow(instanceCase: InstanceCase): string | undefined {
   const { known } = findRepairJobs(records.active, instanceCase);
   const endedJobs = known.filter(({ status }) => status !== 'unfinished');
   const whyNoMove =
-    diagnosis.kind === 'broken' ? explainNoMove(diagnosis, records.active.type, instanceCase) : undefined;
-  return describeFailures(listFailures(endedJobs, step, instanceCase), whyNoMove);
+    diagnosis.kind === 'broken'
+      ? explainForbiddenMove(diagnosis, records.active.type, instanceCase)
+      : undefined;
+  return describeFailedAttempts(listFailedAttempts(endedJobs, step, instanceCase), whyNoMove);
 }
 
 /** Returns the step that the instance needs. An absent guest on which a job works still needs its start. */
-function findNeededStep({ diagnosis, instance }: InstanceCase): StepKind | undefined {
+function findNeededStep({ diagnosis, instance }: InstanceRepairFacts): StepKind | undefined {
   if (diagnosis.kind === 'broken') return diagnosis.step;
 
   const isBusy = diagnosis.kind === 'blocked' && diagnosis.rule === 'busy';
-  return isBusy && isAbsent(instance.observed.state) ? 'start' : undefined;
+  return isBusy && isGuestAbsent(instance.observed.state) ? 'start' : undefined;
 }
 
 /**
@@ -459,7 +462,7 @@ function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): 
 }
 
 /** Decides what this pass does with one instance. The plan checks free resources and limits afterwards. */
-export function decideInstance(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
+export function decideInstance(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
   const settled = decideFailed(instanceCase) ?? decideSkipped(instanceCase);
   if (settled !== undefined) return writeDeferred(settled, instanceCase);
 
@@ -477,7 +480,7 @@ export function decideInstance(instanceCase: InstanceCase, newId: () => string):
  * Gives a skipped instance a tag job if it has deferred tags, because they record which node it came from.
  * Scenario: `an-instance-that-is-suspended-during-its-failover-can-be-brought-back`.
  */
-function writeDeferred(settled: InstanceDecision, instanceCase: InstanceCase): InstanceDecision {
+function writeDeferred(settled: InstanceDecision, instanceCase: InstanceRepairFacts): InstanceDecision {
   const isDue = instanceCase.instance.writtenTags !== undefined && settled.action.kind === 'none';
   if (!isDue || findRunningWork(instanceCase) !== undefined) return settled;
 
@@ -486,17 +489,17 @@ function writeDeferred(settled: InstanceDecision, instanceCase: InstanceCase): I
 }
 
 /** Decides about an instance that is not skipped. While a job works on it, any action becomes a wait. */
-function decideByRepairs(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
+function decideByRepairs(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
   const jobWait = findRunningWork(instanceCase);
   if (jobWait === undefined) return correctTags(instanceCase) ?? decideByDiagnosis(instanceCase, newId);
-  if (instanceCase.records.active !== undefined) return waitFor('pending', jobWait);
+  if (instanceCase.records.active !== undefined) return decideToWait('pending', jobWait);
 
   const wanted = decideByDiagnosis(instanceCase, newId);
-  return wanted.action.kind === 'none' ? wanted : waitFor(wanted.state, jobWait);
+  return wanted.action.kind === 'none' ? wanted : decideToWait(wanted.state, jobWait);
 }
 
 /** Decides whether a repair ends, begins or continues, as if no job worked on the instance. */
-function decideByDiagnosis(instanceCase: InstanceCase, newId: () => string): InstanceDecision {
+function decideByDiagnosis(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
   const { diagnosis, records } = instanceCase;
   if (diagnosis.kind === 'healthy') return decideHealthy(instanceCase);
   if (records.active === undefined) return decideNewRepair(instanceCase, newId);
@@ -507,7 +510,7 @@ function decideByDiagnosis(instanceCase: InstanceCase, newId: () => string): Ins
  * Cleans up outdated tags, or adds the ended jobs of the oldest pending repair to its tag. A job cannot add
  * itself, because its ID is not known when it is built.
  */
-function correctTags(instanceCase: InstanceCase): InstanceDecision | undefined {
+function correctTags(instanceCase: InstanceRepairFacts): InstanceDecision | undefined {
   const { active, tidy } = instanceCase.records;
   if (tidy !== undefined) {
     return changeTags(deriveHealthState(instanceCase), tidy, 'first its outdated tags are cleaned up');
@@ -517,7 +520,7 @@ function correctTags(instanceCase: InstanceCase): InstanceDecision | undefined {
   if (active === undefined || instanceCase.diagnosis.kind === 'healthy') return undefined;
 
   const { unlisted } = findRepairJobs(active, instanceCase);
-  const tag = formatPending({ ...active, jobs: [...active.jobs, ...unlisted] });
+  const tag = formatPendingTag({ ...active, jobs: [...active.jobs, ...unlisted] });
   if (unlisted.length === 0 || tag === active.tag) return undefined;
 
   const because = `job ${unlisted.join(', ')} belongs to its repair ${active.id}, and is added to its tag`;

@@ -1,15 +1,15 @@
 // The rules for deferred tags. To save time, a job that starts a guest writes no tags. Its reason trail names
 // the tags that are due, and a later job writes them.
 
-import { isDepartureTag, KEEP_VOLUMES } from '../../state/departure-tags.ts';
+import { isDepartureTag, KEEP_VOLUMES_TAG } from '../../state/departure-tags.ts';
 import type { PendingRepair, RepairInstance, RepairJob, TagChange } from '../facts.ts';
-import { applyTagChange, compareTags, readRepairTagState, readTag } from '../tags.ts';
+import { applyTagChange, diffTags, parseRepairTag, readRepairTagState } from '../tags.ts';
 
 const SET = 'set-later:';
 const REMOVE = 'remove-later:';
 
 /** Encodes a tag change as elements of a reason trail, which Ganeti copies to all master candidates. */
-export function formatDeferred({ set, remove }: TagChange): readonly string[] {
+export function formatDeferredTags({ set, remove }: TagChange): readonly string[] {
   return [...set.map((tag) => SET + tag), ...remove.map((tag) => REMOVE + tag)];
 }
 
@@ -17,8 +17,8 @@ export function formatDeferred({ set, remove }: TagChange): readonly string[] {
  * Whether a tag is a mere record of a repair. Anyone can write a reason trail, so no other tag is accepted.
  */
 function isDeferrable(tag: string): boolean {
-  const kind = readTag(tag)?.kind;
-  return kind === 'pending' || kind === 'result' || (isDepartureTag(tag) && tag !== KEEP_VOLUMES);
+  const kind = parseRepairTag(tag)?.kind;
+  return kind === 'pending' || kind === 'result' || (isDepartureTag(tag) && tag !== KEEP_VOLUMES_TAG);
 }
 
 function findPending({ set }: TagChange): PendingRepair | undefined {
@@ -31,15 +31,15 @@ function findPending({ set }: TagChange): PendingRepair | undefined {
  * The change must begin a repair, because the tags of that repair later show whether it was written. A tag
  * that protects data is never deferred.
  */
-export function canDefer(change: TagChange, instance: RepairInstance): boolean {
+export function canDeferTags(change: TagChange, instance: RepairInstance): boolean {
   const written = readRepairTagState(instance.writtenTags ?? instance.tags);
   const isNewRepair = written.active === undefined && findPending(change) !== undefined;
   return isNewRepair && [...change.set, ...change.remove].every(isDeferrable);
 }
 
 /** Combines a planned change with the deferred one, so that it applies to the tags that Ganeti really has. */
-export function includeDeferred(change: TagChange, { tags, writtenTags }: RepairInstance): TagChange {
-  return writtenTags === undefined ? change : compareTags(writtenTags, applyTagChange(tags, change));
+export function includeDeferredTags(change: TagChange, { tags, writtenTags }: RepairInstance): TagChange {
+  return writtenTags === undefined ? change : diffTags(writtenTags, applyTagChange(tags, change));
 }
 
 /**
@@ -51,7 +51,7 @@ function isRepairAttempt({ repair, status, untouched }: RepairJob): boolean {
 }
 
 /** A tag change, and the ID of the job that has deferred it. */
-export interface Deferral {
+export interface DeferredTags {
   readonly job: number;
   readonly change: TagChange;
 }
@@ -62,7 +62,10 @@ export interface Deferral {
  *
  * @param jobs The jobs on this instance, oldest first.
  */
-export function findDeferral(tags: readonly string[], jobs: readonly RepairJob[]): Deferral | undefined {
+export function findDeferredTags(
+  tags: readonly string[],
+  jobs: readonly RepairJob[],
+): DeferredTags | undefined {
   const job = jobs.findLast(isRepairAttempt);
   if (job === undefined) return undefined;
 
@@ -70,7 +73,7 @@ export function findDeferral(tags: readonly string[], jobs: readonly RepairJob[]
   const pending = findPending(change);
   if (pending === undefined) return undefined;
 
-  const isWritten = tags.map(readTag).some((tag) => {
+  const isWritten = tags.map(parseRepairTag).some((tag) => {
     if (tag?.kind === 'pending') return tag.pending.id === pending.id;
 
     // A guest that crashes again reuses the ID of its last repair, so an older result does not count.
@@ -91,6 +94,6 @@ function readDeferredTags({ reasons = [] }: RepairJob, prefix: string): readonly
  * them.
  * Scenario: `a-removed-result-tag-does-not-come-back`.
  */
-export function wasWritten({ job }: Deferral, tagJobs: readonly RepairJob[]): boolean {
+export function wereDeferredTagsWritten({ job }: DeferredTags, tagJobs: readonly RepairJob[]): boolean {
   return tagJobs.some(({ id, repair, status }) => id > job && repair !== undefined && status === 'success');
 }

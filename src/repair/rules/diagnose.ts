@@ -1,30 +1,30 @@
 // What is wrong with an instance, and which step repairs it.
 
-import { adviseProof } from '../../cluster/rules/dead.ts';
+import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
 import { advise } from '../../problems/remedy.ts';
 import { isDisplaced } from '../../state/departure-tags.ts';
-import { findEvacuation, findFencing } from '../../state/incident-tags.ts';
-import { isInMaintenance, rehearsalTag } from '../../state/maintenance-tags.ts';
+import { findEvacuationMode, findFencingIncident } from '../../state/incident-tags.ts';
+import { isInMaintenance, REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
 import type {
   BlockReason,
   BrokenDiagnosis,
   Diagnosis,
-  Escape,
+  FallbackMove,
   RepairFacts,
   RepairInstance,
   RepairNode,
   RepairNodeState,
   StepKind,
 } from '../facts.ts';
-import { STORAGE } from '../facts.ts';
-import { adviseReturn, applyObservation, block } from './observed.ts';
+import { STORAGE_BY_TEMPLATE } from '../facts.ts';
+import { adviseNodeReturn, applyGuestState, toBlockedDiagnosis } from './observed.ts';
 import {
-  MIRRORED,
-  ON_ONE_NODE,
-  type Storage,
+  MIRRORED_DECISIONS,
+  type StorageKind,
+  type TableNodeState,
   type TableOutcome,
-  type TableState,
   toTableState,
+  UNMIRRORED_DECISIONS,
 } from './table.ts';
 
 /** The sorted names of the nodes that can take instances, by the UUID of their node group. */
@@ -43,11 +43,11 @@ export function hasOtherOnlineNode(onlineNodes: OnlineNodes, { name, group }: Re
 }
 
 /** Returns where the data of an instance is, or undefined if this version does not know its disk template. */
-export function storageOf(
+export function getStorageKind(
   instance: Pick<RepairInstance, 'template' | 'isDeclaredLocal'>,
-): Storage | undefined {
+): StorageKind | undefined {
   if (instance.isDeclaredLocal) return 'local';
-  return instance.template === 'unknown' ? undefined : STORAGE[instance.template];
+  return instance.template === 'unknown' ? undefined : STORAGE_BY_TEMPLATE[instance.template];
 }
 
 /** The nodes of an instance. A node is undefined if Ganeti names none, or names one that it does not list. */
@@ -80,7 +80,7 @@ export function diagnose(instance: RepairInstance, given: InstanceNodes): Diagno
   }
 
   const expected = diagnoseByNodes(instance, primary, nodes);
-  const diagnosis = applyObservation(expected, instance, primary);
+  const diagnosis = applyGuestState(expected, instance, primary);
 
   const isStart = diagnosis.kind === 'broken' && diagnosis.step === 'start';
   if (isStart) return { ...diagnosis, escape: findEscape(instance, nodes) };
@@ -102,23 +102,23 @@ function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
 const NOT_COPYABLE = 'its disks are only on that node, and Ganeti cannot copy them';
 
 /** Returns the clause for a storage provider that is not declared as shared. */
-export function describeUndeclared(provider: string): string {
+export function describeUndeclaredStorage(provider: string): string {
   return `the setting repairs.storage does not declare ${provider} as shared`;
 }
 
 /** Returns how an instance that is down can leave its running primary node. */
-function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: InstanceNodes): Escape {
+function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: InstanceNodes): FallbackMove {
   const { primary, tags, undeclared, observed } = instance;
-  const impossible = (because: string): Escape => ({ kind: 'impossible', because });
+  const impossible = (because: string): FallbackMove => ({ kind: 'impossible', because });
 
-  const storage = storageOf(instance);
+  const storage = getStorageKind(instance);
   if (storage === undefined) return impossible('its disk template is not known');
   if (instance.isDeclaredLocal) return impossible(NOT_COPYABLE);
 
   // Undeclared storage may be local, so such an instance moves on only if a node's failure has displaced it.
   // Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
   if (undeclared !== undefined && !isDisplaced(tags, primary)) {
-    return impossible(describeUndeclared(undeclared));
+    return impossible(describeUndeclaredStorage(undeclared));
   }
 
   if (storage !== 'mirrored') {
@@ -145,14 +145,14 @@ function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes
   const target = diagnosis.step === 'migrate' || diagnosis.step === 'failover' ? secondary : undefined;
   if (target?.isGoingDown) {
     const remedy = advise(`Wait until ${target.name} is back.`);
-    return block('node-off', `it is not moved, because ${target.name} is shutting down`, remedy);
+    return toBlockedDiagnosis('node-off', `it is not moved, because ${target.name} is shutting down`, remedy);
   }
 
   const offNode = [primary, target].find((node) => node?.isOff === true);
   if (offNode === undefined) return undefined;
 
   const remedy = advise(`Boot ${offNode.name}.`);
-  return block('node-off', `it is not moved, because ${offNode.name} is powered off`, remedy);
+  return toBlockedDiagnosis('node-off', `it is not moved, because ${offNode.name} is powered off`, remedy);
 }
 
 /** Diagnoses an instance by the states of its nodes, assuming that it runs where Ganeti expects it. */
@@ -166,27 +166,31 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
 
   const fault = describeNodes(instance, nodes);
   const isRepairable = outcome.kind === 'broken' || outcome.rule === 'last-copy';
-  if (storageOf(instance) === undefined && isRepairable) {
+  if (getStorageKind(instance) === undefined && isRepairable) {
     const remedy = advise('Move it by hand.');
-    return block('unknown-template', `${fault}, and its disk template is not supported`, remedy);
+    return toBlockedDiagnosis('unknown-template', `${fault}, and its disk template is not supported`, remedy);
   }
   if (outcome.kind === 'blocked') return blockByNodes(outcome.rule, fault, primary, secondary ?? primary);
 
   if (instance.adminState === 'offline') {
     const remedy = advise('To allow its repair, run', `gnt-instance modify --online ${instance.name}`);
-    return block('admin-offline', `${fault}, and its admin state is offline`, remedy);
+    return toBlockedDiagnosis('admin-offline', `${fault}, and its admin state is offline`, remedy);
   }
 
   const obstacle = findMoveObstacle(instance, outcome.step, nodes);
   if (obstacle !== undefined) {
     const remedy = advise('When it is ready, run', `gnt-ha readmit ${primary.name}`);
-    return block('no-target', `${fault}; ${obstacle}`, remedy);
+    return toBlockedDiagnosis('no-target', `${fault}; ${obstacle}`, remedy);
   }
 
   // Scenario: `a-drained-node-that-has-lost-its-storage-is-fenced-before-a-failover`.
-  const isFencingDue = primary.state === 'drained' && findFencing(primary.tags) !== undefined;
+  const isFencingDue = primary.state === 'drained' && findFencingIncident(primary.tags) !== undefined;
   if (isFencingDue) {
-    return block('node-unknown', `${fault}, and has to be fenced first`, advise('See', 'gnt-ha incidents'));
+    return toBlockedDiagnosis(
+      'node-unknown',
+      `${fault}, and has to be fenced first`,
+      advise('See', 'gnt-ha incidents'),
+    );
   }
 
   return adjustStep({ ...outcome, because: fault }, instance, primary);
@@ -204,7 +208,7 @@ function adjustStep(
   // enough.
   if (step === 'move' && instance.adminState === 'down') return { ...diagnosis, type: 'migrate' };
 
-  const isMigrationUnsafe = findEvacuation(primary.tags) === 'evacuate-failover';
+  const isMigrationUnsafe = findEvacuationMode(primary.tags) === 'evacuate-failover';
   if (!isMigrationUnsafe) return diagnosis;
 
   if (step === 'migrate') {
@@ -225,7 +229,7 @@ function findMoveObstacle(
   // there.
   // Scenario: `a-stopped-guest-stays-with-undeclared-storage`.
   if (undeclared !== undefined && adminState !== 'up') {
-    return `it is stopped, and ${describeUndeclared(undeclared)}`;
+    return `it is stopped, and ${describeUndeclaredStorage(undeclared)}`;
   }
 
   if (step !== 'move') return undefined;
@@ -241,34 +245,35 @@ function findRehearsal(
   // A rehearsal first moves all running instances away, so one that is still on the node has really failed.
   const candidates = adminState === 'up' ? [secondary] : [secondary, primary];
   const node = candidates.find(
-    (candidate) => candidate?.tags?.includes(rehearsalTag) === true && findTableState(candidate) !== 'online',
+    (candidate) =>
+      candidate?.tags?.includes(REHEARSAL_TAG) === true && findTableState(candidate) !== 'online',
   );
   if (node === undefined) return undefined;
 
   const remedy = advise(
     `Wait for ${node.name}. If it does not come back, run`,
-    `gnt-node remove-tags ${node.name} ${rehearsalTag}`,
+    `gnt-node remove-tags ${node.name} ${REHEARSAL_TAG}`,
   );
-  return block('rehearsal', `${node.name} was fenced for a rehearsal`, remedy);
+  return toBlockedDiagnosis('rehearsal', `${node.name} was fenced for a rehearsal`, remedy);
 }
 
 /** Looks the instance up in the decision table. */
 function findOutcome(instance: RepairInstance, primary: RepairNode, secondary?: RepairNode): TableOutcome {
-  const storage = storageOf(instance);
+  const storage = getStorageKind(instance);
   const primaryState = findTableState(primary);
-  if (storage === 'shared' || storage === 'local') return ON_ONE_NODE[storage][primaryState];
+  if (storage === 'shared' || storage === 'local') return UNMIRRORED_DECISIONS[storage][primaryState];
 
   const secondaryState = secondary === undefined ? 'online' : findTableState(secondary);
-  return MIRRORED[primaryState][secondaryState];
+  return MIRRORED_DECISIONS[primaryState][secondaryState];
 }
 
 /**
  * Returns a node's state in the decision table. A node in maintenance counts as online: `gnt-ha maintenance`
  * drains it only briefly and moves its instances itself, so new mirrors would be copied for nothing.
  */
-function findTableState({ state, tags }: RepairNode): TableState {
+function findTableState({ state, tags }: RepairNode): TableNodeState {
   const isDrainedForMaintenance =
-    state === 'drained' && isInMaintenance(tags) && findEvacuation(tags) === undefined;
+    state === 'drained' && isInMaintenance(tags) && findEvacuationMode(tags) === undefined;
   return isDrainedForMaintenance ? 'online' : toTableState(state);
 }
 
@@ -280,7 +285,7 @@ function describeNodes(instance: RepairInstance, { primary, secondary }: Instanc
     if (node === undefined || node.state === 'online') continue;
 
     const state = node.isFenced ? 'fenced, but not marked offline yet' : STATE_TEXTS[node.state];
-    if (storageOf(instance) === 'local') {
+    if (getStorageKind(instance) === 'local') {
       clauses.push(`its only disks are on ${node.name}, which is ${state}`);
     } else {
       clauses.push(`its ${role} node ${node.name} is ${state}`);
@@ -292,7 +297,7 @@ function describeNodes(instance: RepairInstance, { primary, secondary }: Instanc
 function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {
   const detail = name === '' ? 'Ganeti names none' : `Ganeti does not list ${name}`;
   const remedy = advise('Run', 'gnt-cluster verify');
-  return block('node-unknown', `its ${role} node is unknown (${detail})`, remedy);
+  return toBlockedDiagnosis('node-unknown', `its ${role} node is unknown (${detail})`, remedy);
 }
 
 /** Returns the diagnosis, with its remedy, for a blocked cell of the decision table. */
@@ -308,18 +313,21 @@ function blockByNodes(
       `To start it on ${secondary.name} instead, run`,
       `gnt-node modify ${flag} ${secondary.name}`,
     );
-    return block(rule, fault, [...adviseReturn(primary.name), ...remedy]);
+    return toBlockedDiagnosis(rule, fault, [...adviseNodeReturn(primary.name), ...remedy]);
   }
 
   const blockingState = rule === 'node-running' ? 'offline-running' : 'unknown';
   const { name, isFenced } = primary.state === blockingState ? primary : secondary;
-  if (isFenced) return block(rule, fault, advise('If this lasts, run', `gnt-ha why ${name}`));
+  if (isFenced) return toBlockedDiagnosis(rule, fault, advise('If this lasts, run', `gnt-ha why ${name}`));
 
   if (rule === 'node-running') {
-    return block(rule, fault, [
+    return toBlockedDiagnosis(rule, fault, [
       ...advise(`If ${name} is healthy, run`, `gnt-ha readmit --bring-back ${name}`),
       ...advise('Otherwise run', `gnt-ha fence ${name}`),
     ]);
   }
-  return block(rule, fault, [...advise(`Bring ${name} back if you can.`), ...adviseProof(name)]);
+  return toBlockedDiagnosis(rule, fault, [
+    ...advise(`Bring ${name} back if you can.`),
+    ...adviseFenceOrRecover(name),
+  ]);
 }

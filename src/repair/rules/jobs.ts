@@ -1,6 +1,6 @@
 // Which jobs belong to a repair, which of them are obsolete, and when failed tag jobs are tried again.
 
-import { timeOfDay } from '../../env/format.ts';
+import { formatTimeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { groupByInstance } from '../../instances/rules/jobs.ts';
 import type { Diagnosis, RepairFacts, RepairInstance, RepairJob, StepKind } from '../facts.ts';
@@ -38,13 +38,13 @@ export function readChosenNode(reasons: readonly string[] = []): string | undefi
 /**
  * Whether a step brings back an instance that is down. Such steps are submitted together, before all others.
  */
-export function isUrgent(step: StepKind | undefined): boolean {
+export function isUrgentStep(step: StepKind | undefined): boolean {
   return step === 'failover' || step === 'start';
 }
 
 /** Whether ganeti-ha has submitted the job to bring back an instance that is down. */
 export function isOwnUrgentJob({ step, repair }: RepairJob): boolean {
-  return repair !== undefined && isUrgent(step);
+  return repair !== undefined && isUrgentStep(step);
 }
 
 /** Whether ganeti-ha has submitted the job for a repair, and the job has not ended. */
@@ -141,7 +141,7 @@ const MAX_TAG_RETRY_MS = 300_000;
  * @param jobs All failed jobs that Ganeti has not archived yet, which it does after six hours.
  * @returns The reason for each object, which is named as in `instances` and `others` of `InstanceJob`.
  */
-export function findTagFailures(jobs: readonly InstanceJob[], nowMs: number): ReadonlyMap<string, string> {
+export function findTagJobBackoffs(jobs: readonly InstanceJob[], nowMs: number): ReadonlyMap<string, string> {
   const failed = jobs
     .filter((job) => job.failedAtTags && readRepairId(job.source) !== undefined)
     .flatMap((job) => [...job.instances, ...job.others].map((key) => ({ key, job })));
@@ -155,7 +155,7 @@ export function findTagFailures(jobs: readonly InstanceJob[], nowMs: number): Re
     const waitMs = Math.min(MAX_TAG_RETRY_MS, TAG_RETRY_MS * TAG_RETRY_FACTOR ** (failures.length - 2));
     if (Math.abs(nowMs - endedMs) >= waitMs) continue;
 
-    const retryTime = timeOfDay(endedMs + waitMs);
+    const retryTime = formatTimeOfDay(endedMs + waitMs);
     waiting.set(key, `job ${id} could not write its tags: ${error}; next attempt at ${retryTime}`);
   }
   return waiting;

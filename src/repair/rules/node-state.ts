@@ -1,12 +1,12 @@
 // The state of a node for repairs, from Ganeti's flags, Pacemaker and its answer on the network.
 
 import { isDead } from '../../cluster/rules/dead.ts';
-import { findUnwritable } from '../../cluster/rules/marks.ts';
 import { isGoingDown } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
-import { isUnproven, type NetworkAnswer } from '../../cluster/rules/node-state.ts';
+import { hasVanishedWithoutProof, type NetworkAnswer } from '../../cluster/rules/node-state.ts';
+import { findUnwritableDirectory } from '../../cluster/rules/sickness-attributes.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
-import { isInMaintenance, shutdownTag } from '../../state/maintenance-tags.ts';
+import { isInMaintenance, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
 import type { RepairNode } from '../facts.ts';
 
 /** What is known about whether a node runs. */
@@ -31,7 +31,7 @@ export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): Repa
     tags,
     ...judged,
     ...(isGoingDown(evidence.state) && { isGoingDown: true }),
-    ...(findUnwritable(evidence.state?.pacemaker) !== undefined && { isSick: true }),
+    ...(findUnwritableDirectory(evidence.state?.pacemaker) !== undefined && { isSick: true }),
   };
 }
 
@@ -57,7 +57,7 @@ function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
   if (answer.answers !== false) return { state: 'offline-running' };
   if (isDead({ ...proof, isOffline: true })) return { state: 'dead' };
 
-  const isRetired = state !== undefined && !isUnproven(state);
+  const isRetired = state !== undefined && !hasVanishedWithoutProof(state);
   return isRetired ? { state: 'unknown', isRetired } : { state: 'unknown' };
 }
 
@@ -82,7 +82,7 @@ export function findStartObstacle(
 
   // After a plain reboot, the guests that stayed on the node must not wait until all others have migrated
   // back.
-  const isBackFromReboot = tags.includes(shutdownTag) && !drained;
+  const isBackFromReboot = tags.includes(SHUTDOWN_TAG) && !drained;
   if (isInMaintenance(tags) && !isBackFromReboot) {
     return { kind: 'maintenance', because: `${name} is in maintenance` };
   }

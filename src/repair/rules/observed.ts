@@ -1,10 +1,15 @@
 // Corrects the diagnosis that follows from the node states with what the nodes report about the guest itself.
 
-import { adviseProof } from '../../cluster/rules/dead.ts';
+import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
 import type { BadCopy, InstanceState } from '../../instances/facts.ts';
-import { describeState, formatStopCopy, isObservedHealthy } from '../../instances/rules/health.ts';
-import { describeBadCopy, describeGivenUp, findBadCopy, isOnlyOld } from '../../instances/rules/mirror.ts';
+import { describeState, formatStopCopyCommand, isObservedHealthy } from '../../instances/rules/health.ts';
+import {
+  describeBadCopy,
+  describeGivenUpWrites,
+  findBadCopy,
+  isUsableWithConsent,
+} from '../../instances/rules/mirror.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import {
   type BlockReason,
@@ -15,17 +20,17 @@ import {
 } from '../facts.ts';
 
 /** Whether a repair is blocked by what the nodes report about the guest or its mirror. */
-export function isBlockedByObservation(diagnosis: Diagnosis): boolean {
+export function isBlockedByGuestState(diagnosis: Diagnosis): boolean {
   return diagnosis.kind === 'blocked' && OBSERVED_BLOCK_REASONS.some((rule) => rule === diagnosis.rule);
 }
 
 /** Returns the diagnosis for an instance that cannot be repaired safely now. */
-export function block(rule: BlockReason, because: string, remedy: Remedy): Diagnosis {
+export function toBlockedDiagnosis(rule: BlockReason, because: string, remedy: Remedy): Diagnosis {
   return { kind: 'blocked', rule, because, remedy };
 }
 
 /** Returns the advice to boot a failed node and bring its instances back. */
-export function adviseReturn(node: string): Remedy {
+export function adviseNodeReturn(node: string): Remedy {
   return advise(`Boot ${node}, then run`, `gnt-ha readmit --bring-back ${node}`);
 }
 
@@ -40,7 +45,7 @@ const AWAIT_RESYNC = advise('Wait for the resync to finish.');
 
 const CHECK_NODED = advise('Check that its nodes are up, and that ganeti-noded runs there.');
 
-const WAITS_FOR_MIRROR = block('resync', 'it moves when its mirror is in sync', AWAIT_RESYNC);
+const WAITS_FOR_MIRROR = toBlockedDiagnosis('resync', 'it moves when its mirror is in sync', AWAIT_RESYNC);
 
 /**
  * Corrects a diagnosis with the observed state of the guest and its DRBD copies. No instance is healthy, and
@@ -48,7 +53,7 @@ const WAITS_FOR_MIRROR = block('resync', 'it moves when its mirror is in sync', 
  *
  * @param expected The diagnosis if the guest ran where Ganeti expects it.
  */
-export function applyObservation(
+export function applyGuestState(
   expected: Diagnosis,
   instance: RepairInstance,
   primary: RepairNode,
@@ -58,14 +63,14 @@ export function applyObservation(
     const copy = state.nodes.find((node) => node !== instance.primary) ?? instance.primary;
     const remedy = advise(
       `Ganeti expects it on ${instance.primary}. Kill the other copy at once, and then check its data`,
-      formatStopCopy(instance.name, copy),
+      formatStopCopyCommand(instance.name, copy),
     );
-    return block('runs-twice', state.because, remedy);
+    return toBlockedDiagnosis('runs-twice', state.because, remedy);
   }
 
   if (state.kind === 'interrupted') {
     const remedy = advise('Do not migrate or start it by hand: ganeti-ha cleans this up.');
-    return block('migration', state.because, remedy);
+    return toBlockedDiagnosis('migration', state.because, remedy);
   }
   if (expected.kind === 'blocked') return expected;
 
@@ -73,7 +78,11 @@ export function applyObservation(
   const hasProcess = state.kind === 'running' || state.kind === 'paused';
   if (hasProcess && primary.state === 'dead') {
     const remedy = advise('If that node is healthy, run', `gnt-ha readmit --bring-back ${primary.name}`);
-    return block('node-running', `it still runs on ${primary.name}, which is marked offline`, remedy);
+    return toBlockedDiagnosis(
+      'node-running',
+      `it still runs on ${primary.name}, which is marked offline`,
+      remedy,
+    );
   }
 
   if (state.kind === 'unknown') return blockUnknownState(state, primary);
@@ -87,11 +96,14 @@ function blockUnknownState(
   { name }: RepairNode,
 ): Diagnosis {
   if (state.isNodeOff) {
-    return block('node-off', state.because, [...advise(`Boot ${name}.`), ...adviseProof(name)]);
+    return toBlockedDiagnosis('node-off', state.because, [
+      ...advise(`Boot ${name}.`),
+      ...adviseFenceOrRecover(name),
+    ]);
   }
 
   const remedy = state.rejectedBy ? advise('Run', `gnt-ha readmit ${state.rejectedBy}`) : CHECK_NODED;
-  return block('not-observed', state.because, remedy);
+  return toBlockedDiagnosis('not-observed', state.because, remedy);
 }
 
 function diagnoseByState(
@@ -108,13 +120,13 @@ function diagnoseByState(
       if (isBroken) return expected;
 
       const remedy = advise('Wait for that job. To follow it, run', `gnt-job watch ${state.job}`);
-      return block('busy', state.because, remedy);
+      return toBlockedDiagnosis('busy', state.because, remedy);
     }
     case 'paused': {
       if (isBroken) return checkTargetCopy(expected, instance, primary);
 
       const remedy = advise('Check its storage, then resume it. See', 'gnt-ha why GNH433');
-      return block('not-running', state.because, remedy);
+      return toBlockedDiagnosis('not-running', state.because, remedy);
     }
     case 'user-down':
       return diagnoseUserDown(expected, instance, state);
@@ -152,7 +164,7 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
   if (badCopy === undefined) return diagnosis;
 
   // During a resync DRBD reads from the newer copy, just as it does if the local one is unusable.
-  const dependsOnPeer = !isOnlyOld(badCopy) || observed.mirror === 'syncing';
+  const dependsOnPeer = !isUsableWithConsent(badCopy) || observed.mirror === 'syncing';
   if (dependsOnPeer) return checkBadPrimaryCopy(diagnosis, instance, badCopy);
 
   // No writes are given up as long as the mirror may still be reconnected: see `decideMirrorJob`.
@@ -165,14 +177,14 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
     const remedy = advise(
       `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`,
     );
-    return block('old-copy', 'each of its copies has writes that the other lacks', remedy);
+    return toBlockedDiagnosis('old-copy', 'each of its copies has writes that the other lacks', remedy);
   }
 
   const remedy = [
     ...advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`),
     ...adviseOldCopy(name),
   ];
-  return block('old-copy', describeBadCopy(badCopy), remedy);
+  return toBlockedDiagnosis('old-copy', describeBadCopy(badCopy), remedy);
 }
 
 /**
@@ -188,11 +200,11 @@ function checkBadPrimaryCopy(
 
   if (observed.mirror === 'syncing') {
     if (diagnosis.step === 'start') return diagnosis;
-    return block('resync', `${describeBadCopy(badCopy)}, and is catching up`, AWAIT_RESYNC);
+    return toBlockedDiagnosis('resync', `${describeBadCopy(badCopy)}, and is catching up`, AWAIT_RESYNC);
   }
 
   const remedy = advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`);
-  return block('bad-copy', describeBadCopy(badCopy), remedy);
+  return toBlockedDiagnosis('bad-copy', describeBadCopy(badCopy), remedy);
 }
 
 function isToSecondary(diagnosis: Diagnosis): boolean {
@@ -218,7 +230,7 @@ function diagnoseUserDown(
     'To have it moved while it stays stopped, run',
     `gnt-instance shutdown --ignore-offline ${name}`,
   );
-  return block('user-down', `${expected.because}; ${describeState(state)}`, remedy);
+  return toBlockedDiagnosis('user-down', `${expected.because}; ${describeState(state)}`, remedy);
 }
 
 /**
@@ -237,19 +249,19 @@ function diagnoseDown(
       noStart.kind === 'watcher-paused'
         ? startByHand
         : advise(`When ${name} is up and ready, run`, `gnt-ha readmit ${name}`);
-    return block('not-running', `it is not started, because ${noStart.because}`, remedy);
+    return toBlockedDiagnosis('not-running', `it is not started, because ${noStart.because}`, remedy);
   }
 
   // Scenario: `a-guest-that-got-the-power-button-waits-for-the-reboot-of-its-node`.
   if (orderlyEnd === 'power-off') {
-    return block('not-running', 'it was powered off, and has not crashed', startByHand);
+    return toBlockedDiagnosis('not-running', 'it was powered off, and has not crashed', startByHand);
   }
 
   // Every start would fail while the secondary node does not answer.
   // Scenario: `a-killed-guest-waits-for-its-secondary-node`.
   if (waitsFor !== undefined) {
     const because = `it cannot start while its secondary node ${waitsFor} does not answer`;
-    return block('not-running', because, CHECK_NODED);
+    return toBlockedDiagnosis('not-running', because, CHECK_NODED);
   }
 
   const type = expected.kind === 'broken' ? expected.type : 'fix-storage';
@@ -270,7 +282,7 @@ function checkTargetCopy(expected: Diagnosis, instance: RepairInstance, primary:
   if (badCopy === undefined) return expected;
 
   // The good copy is still reachable, so the outdated one is not used even with consent.
-  const canCatchUp = isOnlyOld(badCopy) && observed.state.kind === 'running';
+  const canCatchUp = isUsableWithConsent(badCopy) && observed.state.kind === 'running';
   return canCatchUp ? WAITS_FOR_MIRROR : blockByMirror(instance, badCopy);
 }
 
@@ -290,17 +302,18 @@ function checkSurvivingCopy(expected: Diagnosis, instance: RepairInstance, prima
     if (observed.mirror !== 'unknown') return expected;
 
     const because = `${offline}, and the state of its copy on ${secondary} is not known`;
-    return block('not-observed', because, CHECK_NODED);
+    return toBlockedDiagnosis('not-observed', because, CHECK_NODED);
   }
 
   // Ganeti would make an incomplete or failed copy the primary one, and then fail to start the guest.
   const fault = `${offline}, and ${describeBadCopy(badCopy)}`;
-  if (!isOnlyOld(badCopy)) return block('bad-copy', fault, adviseReturn(primary.name));
+  if (!isUsableWithConsent(badCopy))
+    return toBlockedDiagnosis('bad-copy', fault, adviseNodeReturn(primary.name));
 
   if (mayUseOldCopy === true) {
     return { ...expected, because: `${fault}; a failover to that copy is accepted` };
   }
-  return block('old-copy', fault, [...adviseReturn(primary.name), ...adviseOldCopy(name)]);
+  return toBlockedDiagnosis('old-copy', fault, [...adviseNodeReturn(primary.name), ...adviseOldCopy(name)]);
 }
 
 /** Diagnoses an instance whose nodes and guest are in order, by the state of its mirror. */
@@ -320,13 +333,14 @@ function checkMirror(instance: RepairInstance): Diagnosis {
     const remedy = advise(
       `Save what you need from that copy, then overwrite it: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`,
     );
-    return block('mirror-behind', describeGivenUp(givenUp), remedy);
+    return toBlockedDiagnosis('mirror-behind', describeGivenUpWrites(givenUp), remedy);
   }
 
   const badCopy = badCopies.find(({ kind }) => kind === 'failed') ?? badCopies[0];
   if (badCopy !== undefined) return blockByMirror(instance, badCopy);
-  if (mirror === 'syncing') return block('mirror-behind', 'its mirror is catching up', AWAIT_RESYNC);
-  return block(
+  if (mirror === 'syncing')
+    return toBlockedDiagnosis('mirror-behind', 'its mirror is catching up', AWAIT_RESYNC);
+  return toBlockedDiagnosis(
     'not-observed',
     `${primary} and ${secondary} do not both report a working mirror`,
     CHECK_NODED,
@@ -335,7 +349,7 @@ function checkMirror(instance: RepairInstance): Diagnosis {
 
 function blockByMirror(instance: RepairInstance, badCopy: BadCopy): Diagnosis {
   const because = `${describeBadCopy(badCopy)}, so it has only one good copy`;
-  return block('mirror-behind', because, adviseOnBadCopy(instance, badCopy));
+  return toBlockedDiagnosis('mirror-behind', because, adviseOnBadCopy(instance, badCopy));
 }
 
 function adviseOnBadCopy({ name, observed }: RepairInstance, badCopy: BadCopy): Remedy {

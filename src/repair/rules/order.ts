@@ -1,14 +1,14 @@
 // Decides in which order the failovers and starts of a pass run, and which failovers run side by side.
 
-import { findLack } from '../../ganeti/needs.ts';
-import type { Action, RepairFacts, RepairInstance, RepairJob, RepairLimits } from '../facts.ts';
+import { findUnmetRequirement } from '../../ganeti/requirements.ts';
+import type { PlannedAction, RepairFacts, RepairInstance, RepairJob, RepairLimits } from '../facts.ts';
 import { readRepairTagState } from '../tags.ts';
 import { isOpenRepairJob, isOwnUrgentJob } from './jobs.ts';
 import { createImportanceLookup } from './policy.ts';
 
 interface UrgentStep {
   readonly instance: RepairInstance;
-  readonly action: Pick<Extract<Action, { kind: 'repair' }>, 'step' | 'target' | 'memoryLimit'>;
+  readonly action: Pick<Extract<PlannedAction, { kind: 'repair' }>, 'step' | 'target' | 'memoryLimit'>;
 }
 
 /** The starts and failovers of one priority, which wait for the jobs of all higher priorities. */
@@ -103,7 +103,7 @@ export function isRecovering(facts: RepairFacts): boolean {
 }
 
 /** Whether one of our failovers has succeeded recently, while further guests wait for their jobs. */
-export function isMakingProgress(jobs: readonly RepairJob[], nowMs: number): boolean {
+export function isRecoveryProgressing(jobs: readonly RepairJob[], nowMs: number): boolean {
   const urgentJobs = jobs.filter(isOwnUrgentJob);
   const isRecentSuccess = ({ status, step, endedMs = 0 }: RepairJob): boolean =>
     status === 'success' && step === 'failover' && Math.abs(nowMs - endedMs) < MAX_WAIT_MS;
@@ -120,7 +120,7 @@ interface RecentJob {
  */
 function listRecentJobs({ jobs, instances, nowMs }: RepairFacts): readonly RecentJob[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
-  const isProgressing = isMakingProgress(jobs, nowMs);
+  const isProgressing = isRecoveryProgressing(jobs, nowMs);
 
   const recent: RecentJob[] = [];
   for (const job of jobs.filter(isOwnUrgentJob)) {
@@ -168,7 +168,10 @@ function canRunInSteps({ instance, action }: UrgentStep, { nodes, survey }: Repa
   }
 
   const target = action.target ?? instance.secondary ?? '';
-  return survey?.answers.has(target) === true && findLack(survey, instance.name, target, false) === undefined;
+  return (
+    survey?.answers.has(target) === true &&
+    findUnmetRequirement(survey, instance.name, target, false) === undefined
+  );
 }
 
 /** The most instances in a shared job. A start that fails or hangs delays the later instances of its job. */
@@ -182,7 +185,7 @@ const MAX_IN_ONE_JOB = 5;
  * @param keyOf Returns equal keys for steps that may share a job, and undefined for a step that needs its
  * own.
  */
-export function shareJobs<Step extends UrgentStep>(
+export function groupIntoSharedJobs<Step extends UrgentStep>(
   steps: readonly Step[],
   limits: RepairLimits,
   keyOf: (step: Step) => string | undefined,

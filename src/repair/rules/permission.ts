@@ -1,11 +1,11 @@
 // Maps a repair step to its row in the permissions table, and to the node whose failure has caused it.
 
 import {
-  causedBy,
   findRefusal,
-  forAnyRecovery,
   type Refusal,
   type Situation,
+  withAnyFencedNode,
+  withFailedNodes,
 } from '../../permissions/rules/table.ts';
 import type { Diagnosis, PendingRepair, RepairFacts, RepairInstance, StepKind } from '../facts.ts';
 
@@ -19,16 +19,16 @@ type StepFacts = Pick<RepairFacts, 'situation' | 'nowMs'>;
  *
  * @param active The instance's pending repair.
  */
-export function situationOfStep(
+export function narrowSituationToStep(
   { primary, secondary }: RepairInstance,
   step: StepKind,
   active: PendingRepair | undefined,
   { situation, nowMs }: StepFacts,
 ): Situation {
   const hasJustMoved = active?.type === 'failover' && Math.abs(nowMs - active.since * 1_000) < STARTS_MS;
-  if (step === 'start' && hasJustMoved) return forAnyRecovery(situation);
+  if (step === 'start' && hasJustMoved) return withAnyFencedNode(situation);
 
-  return causedBy(situation, step === 'replace-secondary' ? secondary : primary);
+  return withFailedNodes(situation, step === 'replace-secondary' ? secondary : primary);
 }
 
 /** Returns why the next step of this instance may not begin, or undefined if it may. */
@@ -40,5 +40,5 @@ export function findStepRefusal(
 ): Refusal | undefined {
   const step = diagnosis.kind === 'broken' ? diagnosis.step : 'failover';
   const verb = step === 'start' || step === 'reinstall' ? step : 'move';
-  return findRefusal(situationOfStep(instance, step, active, facts), `${verb}-instance`);
+  return findRefusal(narrowSituationToStep(instance, step, active, facts), `${verb}-instance`);
 }

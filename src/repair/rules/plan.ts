@@ -1,49 +1,54 @@
 // Makes the repair plan for all instances, within the free resources and the limits.
 
-import { causedBy, findRefusal, isAllowed } from '../../permissions/rules/table.ts';
-import type { Fit, Placement, PlacementRequest } from '../../placement/facts.ts';
-import { describeBroken } from '../../placement/rules/broken.ts';
-import { placeAll } from '../../placement/rules/place.ts';
+import { findRefusal, isAllowed, withFailedNodes } from '../../permissions/rules/table.ts';
+import type { FoundPlacement, Placement, PlacementRequest } from '../../placement/facts.ts';
+import { describeBrokenRules } from '../../placement/rules/broken.ts';
+import { placeInstances } from '../../placement/rules/place.ts';
 import type {
   InstancePlan,
   RepairAction,
   RepairFacts,
   RepairInstance,
   RepairPlan,
+  RepairWait,
   StepKind,
   TagChange,
-  Wait,
 } from '../facts.ts';
-import { applyTagChange, compareTags, RunningRepairs, readRepairTagState } from '../tags.ts';
+import { applyTagChange, diffTags, RunningRepairs, readRepairTagState } from '../tags.ts';
 import {
   decideInstance,
+  decideToWait,
   findRepairJobs,
-  type InstanceCase,
   type InstanceDecision,
+  type InstanceRepairFacts,
   listPendingRepairs,
-  waitFor,
 } from './decide.ts';
-import { diagnose, groupOnlineNodes, hasOtherOnlineNode, storageOf } from './diagnose.ts';
-import { indexJobs, isOpenRepairJob, isUrgent } from './jobs.ts';
+import { diagnose, getStorageKind, groupOnlineNodes, hasOtherOnlineNode } from './diagnose.ts';
+import { indexJobs, isOpenRepairJob, isUrgentStep } from './jobs.ts';
 import { findStepRefusal } from './permission.ts';
 import {
+  listNodesOfInstance,
+  pinToJobTarget,
+  toPlacementFacts,
+  toPlacementRequest,
+} from './placement-requests.ts';
+import {
+  compareByImportance,
   createImportanceLookup,
   createPolicyLookup,
   findExpiredSuspensions,
   type Importance,
-  mayStart,
-  moreImportantFirst,
-  tagWarnings,
+  listTagWarnings,
+  mayStartRepair,
 } from './policy.ts';
-import { keepPlace, listOwnNodes, requestPlace, toPlacementFacts } from './requests.ts';
-import { countTrailing } from './restart.ts';
+import { countTrailingJobs } from './restart.ts';
 
 /** Returns the instance's own nodes that a step puts under load, which are those that are not dead. */
 function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes']): readonly string[] {
-  return listOwnNodes(instance).filter((name) => nodes.get(name)?.state !== 'dead');
+  return listNodesOfInstance(instance).filter((name) => nodes.get(name)?.state !== 'dead');
 }
 
-interface DecidedCase extends InstanceCase {
+interface DecidedCase extends InstanceRepairFacts {
   readonly decided: InstanceDecision;
 }
 
@@ -53,7 +58,7 @@ interface DecidedCase extends InstanceCase {
  * @param cases The decided instances, the most important first.
  */
 function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): readonly InstanceDecision[] {
-  const placements = placeAll(toPlacementFacts(facts), listRequests(cases, facts));
+  const placements = placeInstances(toPlacementFacts(facts), listRequests(cases, facts));
   const running = countRunning(cases, facts);
   const interrupted = cases.filter(({ instance }) => instance.observed.state.kind === 'interrupted');
 
@@ -67,14 +72,17 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
 
     // All failovers and starts are submitted at once, so that Ganeti can begin the next one without another
     // pass. Ganeti itself enforces their limits.
-    const limitWait = isUrgent(action.step)
-      ? running.forbidden()
-      : (findCleanup(interrupted, nodes) ?? running.full(nodes));
+    const limitWait = isUrgentStep(action.step)
+      ? running.findZeroLimit()
+      : (findCleanup(interrupted, nodes) ?? running.findExceededLimit(nodes));
     if (limitWait !== undefined) {
-      return waitFor(state, { ...limitWait, because: `${decided.because}; it waits: ${limitWait.because}` });
+      return decideToWait(state, {
+        ...limitWait,
+        because: `${decided.because}; it waits: ${limitWait.because}`,
+      });
     }
 
-    if (!isUrgent(action.step)) running.add(nodes);
+    if (!isUrgentStep(action.step)) running.add(nodes);
     return placed;
   });
 }
@@ -104,7 +112,7 @@ function applyPlacement(
   const lack = placement.isLacking ? { lack: placement.because } : {};
   if (isAnnounced(decided)) return { ...decided, ...lack, because };
   if (action.kind !== 'repair') return decided;
-  return { ...waitFor(state, { wait: 'no-resources', because }), ...lack };
+  return { ...decideToWait(state, { wait: 'no-resources', because }), ...lack };
 }
 
 /** Returns the fallback of a retry for which no node is available now, or undefined if none is needed. */
@@ -117,7 +125,7 @@ function decideRetryFallback(decided: InstanceDecision, placement: Placement): I
   if (hasAvailableNode) return undefined;
 
   if (otherwise === 'start') return { ...decided, action: { ...action, step: 'start', retry: undefined } };
-  return waitFor(state, state === 'failed' ? { ...otherwise, because } : otherwise);
+  return decideToWait(state, state === 'failed' ? { ...otherwise, because } : otherwise);
 }
 
 /** Adds the chosen nodes to a step, together with the placement rules that the choice breaks. */
@@ -125,7 +133,7 @@ function assignNodes(
   decided: InstanceDecision,
   action: RepairAction,
   instance: RepairInstance,
-  fit: Fit,
+  fit: FoundPlacement,
 ): InstanceDecision {
   const [target, mirror] = listChosenNodes(action.step, instance, fit);
   const placed = { ...action, target };
@@ -136,7 +144,7 @@ function assignNodes(
   const broken = action.step === 'reinstall' ? [] : fit.broken;
   if (broken.length === 0) return { ...decided, action: placed };
 
-  const because = `${decided.because}; nothing fits better, although ${describeBroken(broken)}`;
+  const because = `${decided.because}; nothing fits better, although ${describeBrokenRules(broken)}`;
   return { ...decided, because, action: { ...placed, broken } };
 }
 
@@ -144,9 +152,12 @@ function assignNodes(
  * Returns the wait for the cleanup of an interrupted migration on one of these nodes. The cleanup needs their
  * locks, which another migration would keep for minutes.
  */
-function findCleanup(interrupted: readonly InstanceCase[], nodes: readonly string[]): Wait | undefined {
+function findCleanup(
+  interrupted: readonly InstanceRepairFacts[],
+  nodes: readonly string[],
+): RepairWait | undefined {
   const first = interrupted.find(({ instance }) =>
-    listOwnNodes(instance).some((node) => nodes.includes(node)),
+    listNodesOfInstance(instance).some((node) => nodes.includes(node)),
   );
   if (first === undefined) return undefined;
 
@@ -172,17 +183,17 @@ function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readon
     if (diagnosis.kind !== 'broken') continue;
 
     if (action.kind === 'repair') {
-      requests.push(requestPlace(facts, instance, action.step, action.start, action.retry));
+      requests.push(toPlacementRequest(facts, instance, action.step, action.start, action.retry));
     } else if (isReservationNeeded(instanceCase, decided)) {
-      const request = requestPlace(facts, instance, diagnosis.step, isRunningAfter(instanceCase));
-      requests.push(keepPlace(facts, request));
+      const request = toPlacementRequest(facts, instance, diagnosis.step, isRunningAfter(instanceCase));
+      requests.push(pinToJobTarget(facts, request));
     }
   }
   return requests;
 }
 
 /** Returns the placement requests about which `hail` is asked, or none if the plan would submit no job. */
-export function listOpenRequests(facts: RepairFacts): readonly PlacementRequest[] {
+export function listPlacementRequests(facts: RepairFacts): readonly PlacementRequest[] {
   const cases = decideCases(facts, () => 'request');
   const hasJobToSubmit = cases.some(
     ({ decided }) => decided.action.kind === 'repair' || decided.action.kind === 'tag',
@@ -204,18 +215,21 @@ function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedC
 function listChosenNodes(
   step: StepKind,
   instance: RepairInstance,
-  fit: Fit,
+  fit: FoundPlacement,
 ): readonly (string | undefined)[] {
   if (createsDisks(step)) return fit.named ?? [];
-  return step === 'move' || storageOf(instance) === 'shared' ? [fit.node] : [];
+  return step === 'move' || getStorageKind(instance) === 'shared' ? [fit.node] : [];
 }
 
 /** Whether a repair keeps its resources because it runs, or will begin as soon as possible. */
-function isReservationNeeded(instanceCase: InstanceCase, { state, action }: InstanceDecision): boolean {
+function isReservationNeeded(
+  instanceCase: InstanceRepairFacts,
+  { state, action }: InstanceDecision,
+): boolean {
   const { active } = instanceCase.records;
   if (active !== undefined && action.kind === 'wait' && action.wait === 'no-resources') {
     const { known } = findRepairJobs(active, instanceCase);
-    if (countTrailing(known, ({ noResources }) => noResources) >= MAX_REFUSALS) return false;
+    if (countTrailingJobs(known, ({ noResources }) => noResources) >= MAX_REFUSALS) return false;
   }
 
   return (state === 'pending' || state === 'needs-repair') && action.kind !== 'none';
@@ -228,7 +242,7 @@ function isReservationNeeded(instanceCase: InstanceCase, { state, action }: Inst
 const MAX_REFUSALS = 3;
 
 /** Whether the instance must run after the repair. An earlier attempt to reinstall it may have stopped it. */
-function isRunningAfter({ instance, records: { active, starts } }: InstanceCase): boolean {
+function isRunningAfter({ instance, records: { active, starts } }: InstanceRepairFacts): boolean {
   return instance.adminState === 'up' || (active !== undefined && starts.has(active.id));
 }
 
@@ -240,14 +254,14 @@ function countRunning(
   cases: readonly DecidedCase[],
   { nodes, limits, jobs, instances }: RepairFacts,
 ): RunningRepairs {
-  const ownJobs = jobs.filter((job) => isOpenRepairJob(job) && !job.tagsOnly && !isUrgent(job.step));
+  const ownJobs = jobs.filter((job) => isOpenRepairJob(job) && !job.tagsOnly && !isUrgentStep(job.step));
   const busyInstances = new Set(ownJobs.flatMap((job) => job.instances));
 
   for (const instanceCase of cases) {
     const known = listPendingRepairs(instanceCase.records).flatMap(
       (pending) => findRepairJobs(pending, instanceCase).known,
     );
-    if (known.some(({ status, step }) => status === 'unfinished' && !isUrgent(step))) {
+    if (known.some(({ status, step }) => status === 'unfinished' && !isUrgentStep(step))) {
       busyInstances.add(instanceCase.instance.name);
     }
   }
@@ -273,7 +287,7 @@ export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
     healthy: facts.instances.length - instances.length,
     // Suspensions are the administrator's tags, so removing them needs a permission of its own.
     expired: isAllowed(facts.situation, 'housekeeping') ? findExpiredSuspensions(facts) : [],
-    warnings: tagWarnings(facts),
+    warnings: listTagWarnings(facts),
   };
 }
 
@@ -290,14 +304,14 @@ export function needsFreeResources({ instances }: RepairPlan): boolean {
 }
 
 /** Returns a case for each instance that is unhealthy or has repair tags, the most important first. */
-function buildCases(facts: RepairFacts): readonly InstanceCase[] {
+function buildCases(facts: RepairFacts): readonly InstanceRepairFacts[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createImportanceLookup(facts);
   const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
   const onlineNodes = groupOnlineNodes(nodes);
   const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes };
 
-  const cases: (InstanceCase & { readonly importance: Importance })[] = [];
+  const cases: (InstanceRepairFacts & { readonly importance: Importance })[] = [];
   for (const instance of facts.instances) {
     const primary = nodes.get(instance.primary);
     const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);
@@ -308,11 +322,11 @@ function buildCases(facts: RepairFacts): readonly InstanceCase[] {
 
     const importance = importanceOf(instance, records.active?.since);
     const stopped = findStepRefusal(instance, diagnosis, records.active, facts)?.text;
-    const noMove = findRefusal(causedBy(facts.situation, instance.primary), 'move-instance')?.text;
+    const noMove = findRefusal(withFailedNodes(facts.situation, instance.primary), 'move-instance')?.text;
     const policy = policyOf(instance);
     cases.push({ ...shared, instance, diagnosis, records, stopped, noMove, policy, importance });
   }
-  cases.sort((left, right) => moreImportantFirst(left.importance, right.importance));
+  cases.sort((left, right) => compareByImportance(left.importance, right.importance));
 
   // Ganeti's allocator finds no node for a reinstallation while any mirror has an offline node (GlobalN1.hs),
   // so new mirrors must not wait then.
@@ -321,8 +335,8 @@ function buildCases(facts: RepairFacts): readonly InstanceCase[] {
   return cases.map((instanceCase) => ({ ...instanceCase, mirrorWaitMs: 0 }));
 }
 
-function isReinstallDue({ diagnosis, policy }: InstanceCase): boolean {
-  return diagnosis.kind === 'broken' && diagnosis.step === 'reinstall' && mayStart(policy, diagnosis);
+function isReinstallDue({ diagnosis, policy }: InstanceRepairFacts): boolean {
+  return diagnosis.kind === 'broken' && diagnosis.step === 'reinstall' && mayStartRepair(policy, diagnosis);
 }
 
 /** The most tag changes that are planned ahead of a step, such as a cleanup and then a new `pending` tag. */
@@ -332,7 +346,7 @@ const MAX_TAG_ROUNDS = 4;
  * Makes a plan in which one job both writes an instance's tags and carries out its step, so that no instance
  * waits only for its tags. To find the step, it plans again as if the tag changes were already written.
  */
-export function planAhead(facts: RepairFacts, newId: () => string): RepairPlan {
+export function planTagsAndSteps(facts: RepairFacts, newId: () => string): RepairPlan {
   const current = planPass(facts, newId);
 
   let ahead = current;
@@ -367,13 +381,15 @@ function mergePlans(
   if (ahead.action.step === 'reinstall') return deferReinstallation(current, facts);
 
   const merged = { ...ahead, subject, state };
-  const tags = compareTags(subject.tags, ahead.subject.tags);
+  const tags = diffTags(subject.tags, ahead.subject.tags);
   return tags.set.length + tags.remove.length > 0 ? { ...merged, tags } : merged;
 }
 
 /** Turns a reinstallation into a wait until the jobs that mark the instance's nodes offline have ended. */
 function deferReinstallation(plan: InstancePlan, { nodes }: RepairFacts): InstancePlan {
-  const hasOfflineJob = listOwnNodes(plan.subject).some((name) => nodes.get(name)?.offlineBy !== undefined);
+  const hasOfflineJob = listNodesOfInstance(plan.subject).some(
+    (name) => nodes.get(name)?.offlineBy !== undefined,
+  );
   if (plan.action.kind !== 'repair' || !hasOfflineJob) return plan;
 
   const because = `${plan.diagnosis.because}; first its node must be marked offline`;

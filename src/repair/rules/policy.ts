@@ -5,33 +5,33 @@ import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { isDepartureTag } from '../../state/departure-tags.ts';
-import { findEvacuation } from '../../state/incident-tags.ts';
+import { findEvacuationMode } from '../../state/incident-tags.ts';
 import {
   type BrokenDiagnosis,
   type Diagnosis,
-  type Policy,
   type PolicySource,
   REPAIR_TYPES,
   type RepairFacts,
   type RepairInstance,
   type RepairPlan,
+  type RepairPolicy,
   type RepairType,
 } from '../facts.ts';
 import {
-  CLUSTER,
+  CLUSTER_POLICY_SOURCE,
   listTaggedObjects,
-  PREFER_AVAILABILITY,
-  PRIORITY,
+  PREFER_AVAILABILITY_TAG,
+  PRIORITY_TAG_PREFIX,
+  parseRepairTag,
   readPriority,
   readRepairTagState,
   readStartTag,
-  readTag,
   type TagFacts,
-  UNPROTECTED,
+  UNPROTECTED_TAG,
 } from '../tags.ts';
 
 /** Whether a permission covers the needed kind of repair. Each kind also allows those with less risk. */
-export function permits(allowed: RepairType, needed: RepairType): boolean {
+export function permitsRepairType(allowed: RepairType, needed: RepairType): boolean {
   return REPAIR_TYPES.indexOf(needed) <= REPAIR_TYPES.indexOf(allowed);
 }
 
@@ -39,25 +39,25 @@ export function permits(allowed: RepairType, needed: RepairType): boolean {
  * Returns the repair type that the next step alone needs. A repair goes as far as its policy allows, because
  * even half a repair may save the data.
  */
-export function stepType({ step, type }: BrokenDiagnosis): RepairType {
+export function getRepairTypeOfStep({ step, type }: BrokenDiagnosis): RepairType {
   return step === 'replace-secondary' || step === 'start' ? 'fix-storage' : type;
 }
 
 /**
  * Whether the policy is missing or too weak for a failover. A suspension or an unreadable tag does not count.
  */
-export function lacksTag(policy: Policy): boolean {
+export function lacksFailoverPolicy(policy: RepairPolicy): boolean {
   return isTooWeak(policy, 'failover');
 }
 
-function isTooWeak(policy: Policy, needed: RepairType): boolean {
-  return policy.kind === 'none' || (policy.kind === 'allowed' && !permits(policy.type, needed));
+function isTooWeak(policy: RepairPolicy, needed: RepairType): boolean {
+  return policy.kind === 'none' || (policy.kind === 'allowed' && !permitsRepairType(policy.type, needed));
 }
 
 /** Whether policy allows at least the first step, as far as that step is known. */
-export function mayStart(policy: Policy, diagnosis: Diagnosis): boolean {
+export function mayStartRepair(policy: RepairPolicy, diagnosis: Diagnosis): boolean {
   if (policy.kind !== 'allowed') return false;
-  return diagnosis.kind !== 'broken' || permits(policy.type, stepType(diagnosis));
+  return diagnosis.kind !== 'broken' || permitsRepairType(policy.type, getRepairTypeOfStep(diagnosis));
 }
 
 /**
@@ -66,7 +66,7 @@ export function mayStart(policy: Policy, diagnosis: Diagnosis): boolean {
  */
 export function findExpiredSuspensions(facts: TagFacts & Pick<RepairFacts, 'nowMs'>): RepairPlan['expired'] {
   const isExpired = (tag: string): boolean => {
-    const parsed = readTag(tag);
+    const parsed = parseRepairTag(tag);
     return parsed?.kind === 'suspend' && parsed.untilMs !== undefined && parsed.untilMs <= facts.nowMs;
   };
 
@@ -82,7 +82,7 @@ const OWN_PREFIX = 'ocf:repair:';
 const MAX_WARNINGS = 20;
 
 /** Returns a problem for each tag that cannot be read or has no effect. */
-export function tagWarnings(facts: TagFacts): readonly Problem[] {
+export function listTagWarnings(facts: TagFacts): readonly Problem[] {
   const clusterPriority = findHighestPriority(facts.clusterTags);
 
   // Leave out our own tags on the cluster, which `listIgnoredTags` reports.
@@ -102,7 +102,7 @@ function checkTags(
   const warnings: Problem[] = [];
 
   for (const tag of tags) {
-    const parsed = readTag(tag);
+    const parsed = parseRepairTag(tag);
     const removal = formatTagRemoval(on, tag);
 
     if (parsed?.kind === 'unreadable-suspend' || (parsed?.kind === 'unclear' && parsed.about === 'policy')) {
@@ -112,7 +112,7 @@ function checkTags(
       continue;
     }
 
-    const why = tag.startsWith(PRIORITY)
+    const why = tag.startsWith(PRIORITY_TAG_PREFIX)
       ? checkPriority(tag, priority, clusterPriority)
       : checkPlace(on, tag);
     if (why !== undefined) {
@@ -142,21 +142,21 @@ function describeBadTag(on: PolicySource, tag: string, effect: string, remedy: R
 function checkPriority(tag: string, effective = -1, limit?: number): string | undefined {
   const priority = readPriority(tag);
   if (priority === undefined) return ': it needs a whole number from 0 to 100';
-  if (priority > effective) return `, because the cluster tag ${PRIORITY}${limit} is the limit`;
-  return priority === effective ? undefined : `, because ${PRIORITY}${effective} is higher`;
+  if (priority > effective) return `, because the cluster tag ${PRIORITY_TAG_PREFIX}${limit} is the limit`;
+  return priority === effective ? undefined : `, because ${PRIORITY_TAG_PREFIX}${effective} is higher`;
 }
 
 /**
  * Returns why a repair tag has no effect on this object, as the end of a sentence, or undefined if it has.
  */
 function checkPlace({ object }: PolicySource, tag: string): string | undefined {
-  const isRecord = ['unclear', 'pending', 'result'].includes(readTag(tag)?.kind ?? '');
-  const isValidAnywhere = !isRecord && (!tag.startsWith(OWN_PREFIX) || tag === PREFER_AVAILABILITY);
+  const isRecord = ['unclear', 'pending', 'result'].includes(parseRepairTag(tag)?.kind ?? '');
+  const isValidAnywhere = !isRecord && (!tag.startsWith(OWN_PREFIX) || tag === PREFER_AVAILABILITY_TAG);
   if (isValidAnywhere) return undefined;
 
   const misplaced = object === 'instance' ? ' on an instance' : ` on a ${object}`;
   const isInstanceTag =
-    isRecord || tag === UNPROTECTED || isDepartureTag(tag) || readStartTag(tag) !== undefined;
+    isRecord || tag === UNPROTECTED_TAG || isDepartureTag(tag) || readStartTag(tag) !== undefined;
   if (isInstanceTag) return object === 'instance' ? undefined : misplaced;
 
   // An unknown tag with our prefix is probably misspelled, and somebody relies on it.
@@ -173,7 +173,7 @@ function createTagLookup<Value>(
   { clusterTags, groups, nodes }: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
   read: (tags: readonly string[], from: PolicySource) => Value | undefined,
 ): (instance: TaggedInstance) => Value | undefined {
-  const ofCluster = read(clusterTags, CLUSTER);
+  const ofCluster = read(clusterTags, CLUSTER_POLICY_SOURCE);
   const ofGroups = new Map(
     [...groups.values()].map(({ uuid, name, tags }) => [uuid, read(tags, { object: 'group', name })]),
   );
@@ -185,7 +185,7 @@ function createTagLookup<Value>(
 /** Returns a function that finds the policy of an instance. */
 export function createPolicyLookup(
   facts: Pick<RepairFacts, 'nowMs' | 'clusterTags' | 'groups' | 'nodes'>,
-): (instance: TaggedInstance & { readonly secondary?: string | undefined }) => Policy {
+): (instance: TaggedInstance & { readonly secondary?: string | undefined }) => RepairPolicy {
   const byTags = createTagLookup(facts, (tags, from) => {
     const policy = readPolicy(tags, from, facts.nowMs);
     return policy.kind === 'none' ? undefined : policy;
@@ -196,7 +196,7 @@ export function createPolicyLookup(
 
     // A node that reports a fault must become empty, whatever the policies allow. A suspension still counts.
     for (const name of [instance.primary, instance.secondary ?? '']) {
-      const evacuation = findEvacuation(facts.nodes.get(name)?.tags);
+      const evacuation = findEvacuationMode(facts.nodes.get(name)?.tags);
       if (evacuation === undefined) continue;
 
       const type = evacuation === 'evacuate' ? 'migrate' : 'failover';
@@ -207,11 +207,11 @@ export function createPolicyLookup(
 }
 
 /** Returns the policy that the tags of one object set, or `none`. The most restrictive tag wins. */
-export function readPolicy(tags: readonly string[], from: PolicySource, nowMs: number): Policy {
+export function readPolicy(tags: readonly string[], from: PolicySource, nowMs: number): RepairPolicy {
   // Ganeti does not order tags. Sorting makes every pass name the same tag.
   const parsed = tags
     .toSorted()
-    .map(readTag)
+    .map(parseRepairTag)
     .filter((tag) => tag !== undefined);
 
   const getEndMs = ({ untilMs }: { untilMs: number | undefined }): number => untilMs ?? Number.MAX_VALUE;
@@ -275,7 +275,7 @@ export function createImportanceLookup(
  * Orders instances by priority, then those that should run first, then by the age of the repair, then by
  * name.
  */
-export function moreImportantFirst(left: Importance, right: Importance): number {
+export function compareByImportance(left: Importance, right: Importance): number {
   const order =
     right.priority - left.priority ||
     Number(right.isUp) - Number(left.isUp) ||

@@ -1,13 +1,13 @@
 // What the repair planner would do with the instances of nodes that fail now.
 
 import type { BadCopy } from '../../instances/facts.ts';
-import { isOnlyOld } from '../../instances/rules/mirror.ts';
-import { describeBroken } from '../../placement/rules/broken.ts';
-import type { InstancePlan, Policy, RepairFacts, RepairInstance, RepairNode } from '../facts.ts';
-import { UNPROTECTED } from '../tags.ts';
-import { describeUndeclared, storageOf } from './diagnose.ts';
-import { planAhead } from './plan.ts';
-import { createPolicyLookup, lacksTag } from './policy.ts';
+import { isUsableWithConsent } from '../../instances/rules/mirror.ts';
+import { describeBrokenRules } from '../../placement/rules/broken.ts';
+import type { InstancePlan, RepairFacts, RepairInstance, RepairNode, RepairPolicy } from '../facts.ts';
+import { UNPROTECTED_TAG } from '../tags.ts';
+import { describeUndeclaredStorage, getStorageKind } from './diagnose.ts';
+import { planTagsAndSteps } from './plan.ts';
+import { createPolicyLookup, lacksFailoverPolicy } from './policy.ts';
 import { describeCause } from './problems.ts';
 
 /**
@@ -33,7 +33,7 @@ export const RISKS = {
 export type Risk = keyof typeof RISKS;
 
 /** Whether an instance with this risk may come back all the same. */
-export function isUncertain(risk: string): boolean {
+export function isUncertainRisk(risk: string): boolean {
   return risk === 'unknown' || risk === 'undeclared-storage';
 }
 
@@ -50,7 +50,7 @@ export type InstancePrediction = {
 );
 
 /** Returns the facts that the first pass would have after these nodes were fenced and marked offline. */
-export function assumeFailure(facts: RepairFacts, failed: readonly string[]): RepairFacts {
+export function assumeNodeFailure(facts: RepairFacts, failed: readonly string[]): RepairFacts {
   const toOffline = (node: RepairNode): RepairNode =>
     failed.includes(node.name) ? { ...node, state: 'dead' } : node;
 
@@ -83,7 +83,7 @@ export function predictInstances(
   facts: RepairFacts,
   failed: readonly string[],
 ): readonly InstancePrediction[] {
-  const repairPlan = planAhead(assumeFailure(facts, failed), () => 'prediction');
+  const repairPlan = planTagsAndSteps(assumeNodeFailure(facts, failed), () => 'prediction');
   const plans = new Map(repairPlan.instances.map((plan) => [plan.instance, plan]));
 
   const predictions: InstancePrediction[] = [];
@@ -105,7 +105,8 @@ function toPrediction(instance: RepairInstance, plan: InstancePlan, facts: Repai
   });
 
   const risk = findRisk(instance, plan, facts);
-  if (risk === 'undeclared-storage') return staysDown(risk, describeUndeclared(instance.undeclared ?? ''));
+  if (risk === 'undeclared-storage')
+    return staysDown(risk, describeUndeclaredStorage(instance.undeclared ?? ''));
   if (risk === 'node-lacks') return staysDown(risk, plan.lack);
   if (risk === 'blocked') return staysDown(risk, describeCause(plan));
   if (risk !== undefined || plan.action.kind !== 'repair') return staysDown(risk ?? 'unknown');
@@ -118,7 +119,7 @@ function toPrediction(instance: RepairInstance, plan: InstancePlan, facts: Repai
   // Scenario: `a-full-disk-on-the-secondary-ends-the-protection`.
   if (facts.nodes.get(target)?.isSick) return staysDown('no-room', `${target} has a full or read-only disk`);
 
-  return { ...common, kind: 'fails-over', to: target, broken: describeBroken(plan.action.broken ?? []) };
+  return { ...common, kind: 'fails-over', to: target, broken: describeBrokenRules(plan.action.broken ?? []) };
 }
 
 function findRisk(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): Risk | undefined {
@@ -147,10 +148,14 @@ function findPlanRisk({ state, diagnosis, action, lack }: InstancePlan): Risk | 
 }
 
 /** Returns a risk that the facts of any pass already show, without a plan or further queries. */
-function findEvidentRisk(instance: RepairInstance, policy: Policy, facts: RepairFacts): Risk | undefined {
+function findEvidentRisk(
+  instance: RepairInstance,
+  policy: RepairPolicy,
+  facts: RepairFacts,
+): Risk | undefined {
   const { template, observed, mayUseOldCopy } = instance;
-  if (storageOf(instance) === 'local') return 'local-disks';
-  if (lacksTag(policy)) return 'no-tag';
+  if (getStorageKind(instance) === 'local') return 'local-disks';
+  if (lacksFailoverPolicy(policy)) return 'no-tag';
   if (policy.kind === 'suspended') return 'suspended';
   if (instance.undeclared !== undefined) return 'undeclared-storage';
 
@@ -158,7 +163,7 @@ function findEvidentRisk(instance: RepairInstance, policy: Policy, facts: Repair
   if (secondaryRisk !== undefined) return secondaryRisk;
   if (observed.isAsynchronous && mayUseOldCopy !== true) return 'mirror-behind';
 
-  const isAccepted = (copy: BadCopy): boolean => mayUseOldCopy === true && isOnlyOld(copy);
+  const isAccepted = (copy: BadCopy): boolean => mayUseOldCopy === true && isUsableWithConsent(copy);
   const hasBadCopy = observed.givenUp !== undefined || observed.badCopies?.some((copy) => !isAccepted(copy));
   return hasBadCopy || observed.mirror === 'syncing' ? 'mirror-behind' : undefined;
 }
@@ -175,7 +180,7 @@ export function createRiskLookup(
     if (instance.adminState !== 'up') return undefined;
 
     const risk = findEvidentRisk(instance, policyOf(instance), facts);
-    return risk !== undefined && instance.tags.includes(UNPROTECTED) ? 'accepted' : risk;
+    return risk !== undefined && instance.tags.includes(UNPROTECTED_TAG) ? 'accepted' : risk;
   };
 }
 
@@ -197,12 +202,14 @@ function findSecondaryRisk(
 }
 
 /**
- * Returns a function that says whether an administrator has accepted, with the tag `UNPROTECTED`, that an
+ * Returns a function that says whether an administrator has accepted, with the tag `UNPROTECTED_TAG`, that an
  * instance stays down. `gnt-ha check` and the metrics leave such instances out.
  */
-export function isRiskAccepted({ instances }: RepairFacts): (prediction: InstancePrediction) => boolean {
+export function createAcceptedRiskFilter({
+  instances,
+}: RepairFacts): (prediction: InstancePrediction) => boolean {
   const accepted = new Set(
-    instances.filter(({ tags }) => tags.includes(UNPROTECTED)).map(({ name }) => name),
+    instances.filter(({ tags }) => tags.includes(UNPROTECTED_TAG)).map(({ name }) => name),
   );
   return ({ instance }) => accepted.has(instance);
 }

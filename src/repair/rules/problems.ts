@@ -1,18 +1,18 @@
 // Turns a repair plan into problems, and merges those that have the same cause.
 
-import { listSome } from '../../env/format.ts';
-import { isAbsent, toShownState } from '../../instances/rules/health.ts';
+import { formatTruncatedList } from '../../env/format.ts';
+import { isGuestAbsent, toShownState } from '../../instances/rules/health.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { is } from '../../problems/reasons.ts';
+import { matchReason } from '../../problems/reasons.ts';
 import type { Remedy } from '../../problems/remedy.ts';
 import type { BlockReason, InstancePlan, RepairFacts, RepairInstance, WaitReason } from '../facts.ts';
 import { adviseOnInstance } from './advice.ts';
-import { isBlockedByObservation } from './observed.ts';
+import { isBlockedByGuestState } from './observed.ts';
 
 /** The reason code for each block or wait that is a problem. The others are intended, or end soon. */
-export const CODES: Partial<Readonly<Record<BlockReason | WaitReason, ReasonCode>>> = {
+export const CODE_BY_HOLDUP: Partial<Readonly<Record<BlockReason | WaitReason, ReasonCode>>> = {
   'node-unknown': Reason.repairNodeMayBeUp,
   'node-running': Reason.repairNodeMayBeUp,
   'last-copy': Reason.lastGoodCopy,
@@ -56,8 +56,8 @@ export function describeCause({ diagnosis, because, state }: InstancePlan): stri
 }
 
 /** Returns the code for a fault that the nodes report. It is a problem even if no policy allows a repair. */
-export function findObservedCode({ diagnosis }: InstancePlan): ReasonCode | undefined {
-  if (diagnosis.kind === 'blocked' && isBlockedByObservation(diagnosis)) return CODES[diagnosis.rule];
+export function findGuestFaultCode({ diagnosis }: InstancePlan): ReasonCode | undefined {
+  if (diagnosis.kind === 'blocked' && isBlockedByGuestState(diagnosis)) return CODE_BY_HOLDUP[diagnosis.rule];
   return diagnosis.kind === 'broken' && diagnosis.step === 'start' ? Reason.instanceDown : undefined;
 }
 
@@ -67,7 +67,7 @@ function findRepairCode(plan: InstancePlan): ReasonCode | undefined {
   if (plan.state === 'unclear' || !isRepairRequested(plan)) return undefined;
 
   const holdup = findHoldup(plan);
-  return holdup && CODES[holdup];
+  return holdup && CODE_BY_HOLDUP[holdup];
 }
 
 /**
@@ -95,7 +95,7 @@ export function listInstanceProblems(
 
   // A code that names a specific cause replaces those that only say that the guest is absent.
   const codes = listCodes(plan);
-  const specificCodes = codes.filter((code) => !is('absence')({ code }));
+  const specificCodes = codes.filter((code) => !matchReason('absence')({ code }));
   if (specificCodes.length > 0) return specificCodes.map((code) => ({ ...common, code }));
   if (overdueSinceMs === undefined) return codes.map((code) => ({ ...common, code }));
 
@@ -106,7 +106,7 @@ export function listInstanceProblems(
 function listCodes(plan: InstancePlan): readonly ReasonCode[] {
   // An instance that was stopped on purpose has no outage. Only its move is held up.
   const isStopped = toShownState(plan.subject.observed.state) === 'stopped';
-  const codes = [findRepairCode(plan), findObservedCode(plan)]
+  const codes = [findRepairCode(plan), findGuestFaultCode(plan)]
     .filter((code) => code !== undefined)
     .map((code) => (code === Reason.instanceDown && isStopped ? Reason.repairTooSlow : code));
   return [...new Set(codes)];
@@ -117,7 +117,7 @@ function chooseOverdueCode(
   codes: readonly ReasonCode[],
 ): ReasonCode {
   if (codes.includes(Reason.repairNodeMayBeUp)) return Reason.repairNodeMayBeUp;
-  if (adminState !== 'up' || !isAbsent(observed.state)) return Reason.repairTooSlow;
+  if (adminState !== 'up' || !isGuestAbsent(observed.state)) return Reason.repairTooSlow;
   return toShownState(observed.state) === 'unknown' ? Reason.instanceLocationUnknown : Reason.instanceDown;
 }
 
@@ -132,7 +132,7 @@ function isCausePublic({ state, diagnosis }: InstancePlan): boolean {
 /**
  * The most entries in each list of the repair state. Every monitor on the master reads it, so it stays small.
  */
-export const MAX_LISTED = 200;
+export const MAX_LISTED_ENTRIES = 200;
 
 /**
  * Returns a key that is equal for instances with the same fault, the same obstacle and the same remedy steps.
@@ -172,8 +172,8 @@ function mergeInstanceProblems(problem: Problem, others: readonly Problem[]): Pr
   const more = others.flatMap(({ instances = [] }) => instances);
   if (more.length === 0) return first;
 
-  const instances = [...(first.instances ?? []), ...more].slice(0, MAX_LISTED);
-  const group = { ...first, instances, text: `${first.text}. Also affected: ${listSome(more)}` };
+  const instances = [...(first.instances ?? []), ...more].slice(0, MAX_LISTED_ENTRIES);
+  const group = { ...first, instances, text: `${first.text}. Also affected: ${formatTruncatedList(more)}` };
 
   // A command names only the first instance, but one that protects data must be run for all of them.
   const [step, ...rest] = first.remedy ?? [];

@@ -2,16 +2,16 @@
 
 import type {
   BrokenDiagnosis,
-  Policy,
   RepairFacts,
   RepairJob,
+  RepairPolicy,
   RepairType,
-  Retry,
+  RepairWait,
+  RetryPlacement,
   StepKind,
-  Wait,
 } from '../facts.ts';
 import type { RepairTagState } from '../tags.ts';
-import { permits } from './policy.ts';
+import { permitsRepairType } from './policy.ts';
 
 /**
  * The number of starts that did not keep a guest running after which the guest counts as failing on its node.
@@ -27,7 +27,7 @@ const MIN_UPTIME_MS = 60_000;
  * move.
  * Scenario: `a-guest-that-crashes-after-each-start-tries-each-node-once`.
  */
-export function findRecentStart({ success }: RepairTagState, nowMs: number): string | undefined {
+export function findRecentStartRepairId({ success }: RepairTagState, nowMs: number): string | undefined {
   const isRecent = success?.type === 'fix-storage' && Math.abs(nowMs - success.at * 1_000) < MIN_UPTIME_MS;
   return isRecent ? success.id : undefined;
 }
@@ -42,7 +42,7 @@ const QUIET_MS = 3_600_000;
  * @param jobs The ended jobs of one repair, oldest first.
  * @param step The step that the guest needs now.
  */
-export function listFailures(
+export function listFailedAttempts(
   jobs: readonly RepairJob[],
   step: 'start' | 'failover',
   { nowMs, instance }: Pick<AttemptFacts, 'nowMs' | 'instance'>,
@@ -80,7 +80,7 @@ function hasRunAfter(job: RepairJob, next: RepairJob | undefined, nowMs: number)
 /** The input of the rules for the next attempt, apart from the earlier jobs. */
 export interface AttemptFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
   readonly instance: { readonly primary: string };
-  readonly policy: Policy;
+  readonly policy: RepairPolicy;
   /** Why the instance must not leave its primary node, or undefined if it may. */
   readonly noMove?: string | undefined;
 }
@@ -91,16 +91,16 @@ export type NextAttempt =
       readonly kind: 'go';
       /** The step to take in place of the diagnosed one. */
       readonly instead?: { readonly step: StepKind; readonly because: string };
-      readonly retry?: Retry;
+      readonly retry?: RetryPlacement;
     }
-  | ({ readonly kind: 'wait' } & Wait);
+  | ({ readonly kind: 'wait' } & RepairWait);
 
 /**
  * Decides the next attempt for a guest that is down. A node on which it has failed is tried again only after
  * a backoff, while every other node is tried at once.
  * Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
  *
- * @param failures The result of `listFailures`.
+ * @param failures The result of `listFailedAttempts`.
  * @param type The type of the pending repair.
  */
 export function decideRestart(
@@ -134,7 +134,7 @@ export function decideRestart(
   const isPrimaryResting = retry.resting.includes(primary);
   const mayMove =
     move.kind === 'possible' &&
-    explainNoMove(diagnosis, type, facts) === undefined &&
+    explainForbiddenMove(diagnosis, type, facts) === undefined &&
     (move.step !== 'move' || isWorthCopying(failures, primary));
   if (!mayMove) return isPrimaryResting ? { kind: 'wait', ...wait } : { kind: 'go' };
 
@@ -142,7 +142,7 @@ export function decideRestart(
   return { kind: 'go', instead, retry: { ...retry, otherwise: isPrimaryResting ? wait : 'start' } };
 }
 
-function describeBackoff(last: RepairJob, backoffMs: number): Wait {
+function describeBackoff(last: RepairJob, backoffMs: number): RepairWait {
   const seconds = Math.ceil(backoffMs / 1_000);
   return {
     wait: last.noResources ? 'no-resources' : 'retry-later',
@@ -195,11 +195,11 @@ function isStuck({ error = '' }: RepairJob): boolean {
 function isWithdrawn(failures: readonly RepairJob[]): boolean {
   if (failures.at(-1)?.step !== 'failover') return false;
 
-  const cancels = countTrailing(
+  const cancels = countTrailingJobs(
     failures,
     ({ status, untouched }) => status === 'canceled' && untouched === true,
   );
-  const deaths = countTrailing(failures, ({ hasDied }) => hasDied === true);
+  const deaths = countTrailingJobs(failures, ({ hasDied }) => hasDied === true);
   return (cancels > 0 && cancels <= MAX_STARTS) || deaths === 1;
 }
 
@@ -211,7 +211,7 @@ function planRetry(
   step: StepKind,
   backoffMs: number,
   { nowMs, instance }: AttemptFacts,
-): Required<Omit<Retry, 'otherwise'>> {
+): Required<Omit<RetryPlacement, 'otherwise'>> {
   const lastFailureByNode = new Map<string, RepairJob>();
   for (const job of failures) {
     const node = findFailingNode(job, instance.primary);
@@ -249,7 +249,7 @@ function isWorthCopying(failures: readonly RepairJob[], primary: string): boolea
  * Returns why an instance that needs a start may not leave its node, or undefined if it may or needs no
  * start.
  */
-export function explainNoMove(
+export function explainForbiddenMove(
   { escape: move }: BrokenDiagnosis,
   type: RepairType,
   { policy, noMove }: AttemptFacts,
@@ -257,7 +257,8 @@ export function explainNoMove(
   if (move === undefined) return undefined;
 
   const mayFailOver =
-    permits(type, 'failover') || (policy.kind === 'allowed' && permits(policy.type, 'failover'));
+    permitsRepairType(type, 'failover') ||
+    (policy.kind === 'allowed' && permitsRepairType(policy.type, 'failover'));
   if (!mayFailOver) return 'its repair policy allows no failover';
 
   return move.kind === 'impossible' ? move.because : noMove;
@@ -270,7 +271,7 @@ const REPORT_AFTER_MS = 120_000;
  * Returns a clause about failed attempts once they are worth reporting. A lack of resources is reported
  * apart.
  */
-export function describeFailures(
+export function describeFailedAttempts(
   failures: readonly RepairJob[],
   whyNoMove: string | undefined,
 ): string | undefined {
@@ -306,7 +307,7 @@ export function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs
 }
 
 /** Counts the consecutive jobs at the end of the list that match. */
-export function countTrailing(jobs: readonly RepairJob[], matches: (job: RepairJob) => unknown): number {
+export function countTrailingJobs(jobs: readonly RepairJob[], matches: (job: RepairJob) => unknown): number {
   const lastMismatch = jobs.findLastIndex((job) => !matches(job));
   return jobs.length - 1 - lastMismatch;
 }

@@ -1,13 +1,13 @@
 // The rules for DRBD resyncs, which may take hours: when a new mirror waits for its old node, and which jobs
 // that wait for a resync are ended.
 
-import { timeOfDay } from '../../env/format.ts';
+import { formatTimeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
-import { DISK_OPCODES } from '../../ganeti/resync-jobs.ts';
-import { findEvacuation } from '../../state/incident-tags.ts';
-import type { InstancePlan, RepairFacts, RepairInstance, Wait } from '../facts.ts';
-import { isUrgent, readRepairId } from './jobs.ts';
-import { mayStart } from './policy.ts';
+import { OPCODES_CONTINUING_AFTER_RESYNC } from '../../ganeti/resync-jobs.ts';
+import { findEvacuationMode } from '../../state/incident-tags.ts';
+import type { InstancePlan, RepairFacts, RepairInstance, RepairWait } from '../facts.ts';
+import { isUrgentStep, readRepairId } from './jobs.ts';
+import { mayStartRepair } from './policy.ts';
 
 /**
  * Returns why the instance gets no new mirror yet. A node that comes back needs only the writes it has
@@ -17,7 +17,7 @@ import { mayStart } from './policy.ts';
 export function findMirrorWait(
   { primary, secondary = '', observed }: RepairInstance,
   { nodes, nowMs, mirrorWaitMs = 0 }: Pick<RepairFacts, 'nodes' | 'nowMs' | 'mirrorWaitMs'>,
-): Wait | undefined {
+): RepairWait | undefined {
   const { state, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
   const isSecondaryOffline = state === 'dead' || state === 'offline-running';
   if (!isSecondaryOffline || changedMs === undefined) return undefined;
@@ -26,13 +26,13 @@ export function findMirrorWait(
   if (nodes.get(primary)?.state !== 'online') return undefined;
 
   // A faulty node, or a copy whose writes were given up, is not worth waiting for.
-  const isCopyUseless = findEvacuation(nodeTags) !== undefined || observed.givenUp !== undefined;
+  const isCopyUseless = findEvacuationMode(nodeTags) !== undefined || observed.givenUp !== undefined;
   if (isCopyUseless) return undefined;
 
   // Use the absolute difference, so that a clock that was set back does not prolong the wait.
   if (Math.abs(nowMs - changedMs) >= mirrorWaitMs) return undefined;
 
-  const endTime = timeOfDay(changedMs + mirrorWaitMs);
+  const endTime = formatTimeOfDay(changedMs + mirrorWaitMs);
   const because = `it has only one copy, and a new mirror waits until ${endTime} for that node to return`;
   return { wait: 'node-return', because };
 }
@@ -53,7 +53,7 @@ export function explainBlockingResync(
   if (dead !== undefined) return `${dead} is dead`;
   if (plan?.diagnosis.kind !== 'broken') return undefined;
 
-  const isDue = isUrgent(plan.diagnosis.step) && mayStart(plan.policy, plan.diagnosis);
+  const isDue = isUrgentStep(plan.diagnosis.step) && mayStartRepair(plan.policy, plan.diagnosis);
   return isDue ? 'its guest has to be started' : undefined;
 }
 
@@ -61,14 +61,15 @@ export function explainBlockingResync(
  * Returns other people's jobs that change disks on a dead primary node. If such a job waits for a resync, it
  * fails after a minute without cleaning up, so ending it now leaves the same state behind.
  */
-export function listDoomedJobs(
+export function listDiskJobsOnDeadNodes(
   jobs: readonly InstanceJob[],
   instances: readonly Pick<RepairInstance, 'name' | 'primary'>[],
   isDead: (node: string) => boolean,
 ): readonly number[] {
   return jobs
     .filter(
-      ({ status, opcodes }) => status === 'unfinished' && opcodes.some((id) => DISK_OPCODES.includes(id)),
+      ({ status, opcodes }) =>
+        status === 'unfinished' && opcodes.some((id) => OPCODES_CONTINUING_AFTER_RESYNC.includes(id)),
     )
     .filter((job) => instances.some(({ name, primary }) => job.instances.includes(name) && isDead(primary)))
     .filter(({ source }) => readRepairId(source) === undefined)

@@ -1,13 +1,20 @@
 // Decides from the ended jobs of a repair whether it continues, waits, or has failed.
 
-import type { BrokenDiagnosis, PendingRepair, RepairJob, RepairType, StepKind, Wait } from '../facts.ts';
+import type {
+  BrokenDiagnosis,
+  PendingRepair,
+  RepairJob,
+  RepairType,
+  RepairWait,
+  StepKind,
+} from '../facts.ts';
 import {
   type AttemptFacts,
-  countTrailing,
+  countTrailingJobs,
   decideRestart,
   describeJobOutcome,
   hasEndedWithin,
-  listFailures,
+  listFailedAttempts,
   type NextAttempt,
 } from './restart.ts';
 
@@ -58,7 +65,7 @@ function decideRetry(
   if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeJobOutcome(last));
   if (last.status !== 'success') return decideAfterFailure(jobs, last, type, nowMs);
 
-  const repetitions = countTrailing(jobs, (job) => job.status === 'success' && isSameStep(job, step));
+  const repetitions = countTrailingJobs(jobs, (job) => job.status === 'success' && isSameStep(job, step));
   if (repetitions >= MAX_SAME_STEPS) {
     return giveUp(`its last ${MAX_SAME_STEPS} jobs succeeded, but it is still not healthy`);
   }
@@ -90,13 +97,13 @@ function decideAfterFailure(
   nowMs: number,
 ): RetryDecision {
   const outcomeText = describeJobOutcome(last);
-  const retryAfter = (delayMs: number, wait: Wait['wait']): RetryDecision => {
+  const retryAfter = (delayMs: number, wait: RepairWait['wait']): RetryDecision => {
     const because = `${outcomeText}; the next attempt starts ${delayMs / 1_000} s after that`;
     return hasEndedWithin(last, delayMs, nowMs) ? { kind: 'wait', wait, because } : { kind: 'go' };
   };
 
   if (last.noResources) {
-    const refusals = countTrailing(jobs, ({ noResources }) => noResources);
+    const refusals = countTrailingJobs(jobs, ({ noResources }) => noResources);
     const { soon, later } = RESOURCES_RETRY_MS;
     return retryAfter(refusals <= MAX_SOON_RETRIES ? soon : later, 'no-resources');
   }
@@ -105,7 +112,7 @@ function decideAfterFailure(
 
   // A lack of free resources does not show whether the step itself works.
   const attempts = jobs.filter(({ noResources }) => !noResources);
-  const failures = countTrailing(attempts, ({ status }) => status !== 'success');
+  const failures = countTrailingJobs(attempts, ({ status }) => status !== 'success');
   const retryMs = RETRY_AFTER_MS[failures - 1];
   if (retryMs === undefined) return giveUp(`${outcomeText}, after ${failures - 1} other failures`);
   return retryAfter(retryMs, 'retry-later');
@@ -136,7 +143,7 @@ export function decideNextAttempt(
     if (last.status === 'success' && mayHaveDoneStep && isResultFresh(last, facts.nowMs)) {
       return waitForResult(last);
     }
-    return decideRestart(listFailures(jobs, step, facts), type, diagnosis, facts);
+    return decideRestart(listFailedAttempts(jobs, step, facts), type, diagnosis, facts);
   }
 
   // Failed starts say nothing about the next step.
@@ -170,13 +177,13 @@ function listTriedNodes(jobs: readonly RepairJob[], nodes: AttemptFacts['nodes']
 /**
  * Whether a job may be a reinstallation. An unknown job is assumed to do the worst that its repair allows.
  */
-export function mayReinstall({ reinstalls }: RepairJob, type: RepairType): boolean {
+export function mayBeReinstallJob({ reinstalls }: RepairJob, type: RepairType): boolean {
   return reinstalls ?? type === 'reinstall';
 }
 
 /** Whether a job may have left empty disks, because it did not succeed. */
 export function mayHaveEmptyDisks(job: RepairJob, type: RepairType): boolean {
-  return job.status !== 'success' && mayReinstall(job, type) && job.untouched !== true;
+  return job.status !== 'success' && mayBeReinstallJob(job, type) && job.untouched !== true;
 }
 
 function giveUp(because: string): RetryDecision {

@@ -3,7 +3,7 @@
 import type { RepairNodeState, RepairType, StepKind } from '../facts.ts';
 
 /** Where the data of an instance is, which decides how the instance can be repaired. */
-export type Storage =
+export type StorageKind =
   /** The data is on both of the instance's nodes (DRBD). */
   | 'mirrored'
   /** The data is on storage that all nodes can use, or the instance has no disk. */
@@ -12,13 +12,13 @@ export type Storage =
   | 'local';
 
 /** The node states that have rows and columns in the decision table. */
-export type TableState = Exclude<RepairNodeState, 'not-vm-capable'>;
+export type TableNodeState = Exclude<RepairNodeState, 'not-vm-capable'>;
 
 /**
  * Maps a node state to its row or column. A node that is not vm_capable counts as drained: it runs and its
  * copies are good, but no instance may stay.
  */
-export function toTableState(state: RepairNodeState): TableState {
+export function toTableState(state: RepairNodeState): TableNodeState {
   return state === 'not-vm-capable' ? 'drained' : state;
 }
 
@@ -56,15 +56,17 @@ const MOVE: TableOutcome = { kind: 'broken', step: 'move', type: 'failover' };
 const REINSTALL: TableOutcome = { kind: 'broken', step: 'reinstall', type: 'reinstall' };
 
 /** The decision table for local and shared storage, by the state of the primary node. */
-export const ON_ONE_NODE: Readonly<
-  Record<Exclude<Storage, 'mirrored'>, Readonly<Record<TableState, TableOutcome>>>
+export const UNMIRRORED_DECISIONS: Readonly<
+  Record<Exclude<StorageKind, 'mirrored'>, Readonly<Record<TableNodeState, TableOutcome>>>
 > = {
   shared: { online: HEALTHY, drained: MIGRATE, dead: FAILOVER, 'offline-running': RUNS, unknown: UNKNOWN },
   local: { online: HEALTHY, drained: MOVE, dead: REINSTALL, 'offline-running': RUNS, unknown: UNKNOWN },
 };
 
 /** The decision table for DRBD, by the state of the primary node and then of the secondary node. */
-export const MIRRORED: Readonly<Record<TableState, Readonly<Record<TableState, TableOutcome>>>> = {
+export const MIRRORED_DECISIONS: Readonly<
+  Record<TableNodeState, Readonly<Record<TableNodeState, TableOutcome>>>
+> = {
   online: { online: HEALTHY, drained: REPLACE, dead: REPLACE, 'offline-running': REPLACE, unknown: UNKNOWN },
   drained: {
     online: MIGRATE,

@@ -1,6 +1,6 @@
 // Distinguishes guest crashes from orderly stops, counts them, and reports instances that keep crashing.
 
-import { formatTime, listSome } from '../../env/format.ts';
+import { formatTime, formatTruncatedList } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import type { InstanceState } from '../../instances/facts.ts';
 import type { InstancesSnapshot, Membership } from '../../instances/observe.ts';
@@ -10,7 +10,7 @@ import type { RepairFacts } from '../../repair/facts.ts';
 import type { CrashRecord } from '../records.ts';
 
 /** A guest that was last seen with a process on its primary node. */
-export interface SeenGuest {
+export interface LastSeenGuest {
   readonly node: string;
   /** The id of the guest's process. Only KVM reports one. */
   readonly pid: number | undefined;
@@ -20,20 +20,20 @@ export interface SeenGuest {
 }
 
 /** A guest whose process has ended while its node was up. */
-export interface EndedGuest extends SeenGuest {
+export interface EndedGuest extends LastSeenGuest {
   readonly instance: string;
   /** Whether the guest already has a new process. */
   readonly isReplaced: boolean;
 }
 
 export interface GuestFacts {
-  readonly observation: Pick<InstancesSnapshot, 'cluster' | 'instances' | 'askedMs'>;
+  readonly instancesSnapshot: Pick<InstancesSnapshot, 'cluster' | 'instances' | 'askedMs'>;
   readonly membership: Membership;
 }
 
 interface GuestChanges {
   /** The guests to compare the next pass with, by instance name. */
-  readonly seen: ReadonlyMap<string, SeenGuest>;
+  readonly seen: ReadonlyMap<string, LastSeenGuest>;
   readonly ended: readonly EndedGuest[];
 }
 
@@ -42,24 +42,24 @@ interface GuestChanges {
  * forgotten.
  * Scenario: `a-reboot-of-the-node-or-a-job-of-an-administrator-is-no-crash`.
  */
-export function followGuests(
-  before: ReadonlyMap<string, SeenGuest>,
-  { observation, membership }: GuestFacts,
+export function trackGuestProcesses(
+  before: ReadonlyMap<string, LastSeenGuest>,
+  { instancesSnapshot, membership }: GuestFacts,
 ): GuestChanges {
-  const seen = new Map<string, SeenGuest>();
+  const seen = new Map<string, LastSeenGuest>();
   const ended: EndedGuest[] = [];
-  const ring = membership.view?.ring;
+  const ring = membership.cluster?.ring;
   const isAway = (node: string): boolean =>
-    membership.view !== undefined && membership.states.get(node)?.state !== 'member';
+    membership.cluster !== undefined && membership.states.get(node)?.state !== 'member';
 
-  for (const { name, primary: node } of observation.cluster.instances) {
-    const observed = observation.instances.get(name);
+  for (const { name, primary: node } of instancesSnapshot.cluster.instances) {
+    const observed = instancesSnapshot.instances.get(name);
     if (observed === undefined || isAway(node)) continue;
 
     const { state } = observed;
     const pid = observed.guests[0]?.pid;
     if (state.kind === 'running' || state.kind === 'paused') {
-      seen.set(name, { node, pid, seenMs: observation.askedMs, ring });
+      seen.set(name, { node, pid, seenMs: instancesSnapshot.askedMs, ring });
     }
 
     const last = before.get(name);
@@ -78,7 +78,7 @@ export function followGuests(
 
 /** Returns how the guest's process has ended, or undefined if it still exists or had an orderly end. */
 function findProcessEnd(
-  last: SeenGuest,
+  last: LastSeenGuest,
   state: InstanceState,
   pid: number | undefined,
 ): 'gone' | 'replaced' | undefined {
@@ -133,10 +133,10 @@ function isRecent({ atMs }: CrashRecord, nowMs: number): boolean {
 }
 
 /** Returns the crash records, updated with the new crashes and with the restarts of guests that run again. */
-export function noteCrashes(
+export function updateCrashRecords(
   before: readonly CrashRecord[],
   crashed: readonly Crash[],
-  running: ReadonlyMap<string, SeenGuest>,
+  running: ReadonlyMap<string, LastSeenGuest>,
   nowMs: number,
 ): CrashRecord[] {
   const records = new Map(before.map((record) => [record.instance, record]));
@@ -173,7 +173,7 @@ export function findRepeatedCrashes(
 
   const { instance, count, node, atMs } = newest;
   const names = [newest, ...others].map((record) => record.instance);
-  const more = others.length === 0 ? '' : ` Also crashing: ${listSome(names.slice(1))}.`;
+  const more = others.length === 0 ? '' : ` Also crashing: ${formatTruncatedList(names.slice(1))}.`;
   const text = `${instance} keeps crashing: ${count} times, last on ${node} at ${formatTime(atMs)}.${more}`;
   return [{ code: Reason.instanceKeepsCrashing, instances: names, text }];
 }

@@ -1,7 +1,7 @@
 // Builds the instance rows of a failure report: one per instance, or one per group if there are many.
 
-import { formatCount, listSome } from '../../env/format.ts';
-import { type InstanceHealth, isUnwell } from '../../health/rules/instances.ts';
+import { formatCount, formatTruncatedList } from '../../env/format.ts';
+import { type InstanceHealth, isInstanceUnavailable } from '../../health/rules/instances.ts';
 
 /** The outage of one instance, as a failure report shows it. */
 export interface ReportInstance {
@@ -30,13 +30,13 @@ const MAX_ROWS = 12;
  * null last.
  */
 export function listInstanceRows(instances: readonly ReportInstance[]): readonly InstanceRow[] {
-  if (instances.length <= MAX_ROWS) return instances.map((instance) => toRow([instance]));
+  if (instances.length <= MAX_ROWS) return instances.map((instance) => toInstanceRow([instance]));
 
   const byState = Map.groupBy(instances, (instance) =>
     [instance.to === null, isAsStarted(instance) || instance.now?.state].join(),
   );
   return [...byState.values()]
-    .map(toRow)
+    .map(toInstanceRow)
     .sort((left, right) => (left.seconds ?? 1e9) - (right.seconds ?? 1e9));
 }
 
@@ -44,7 +44,7 @@ export function listInstanceRows(instances: readonly ReportInstance[]): readonly
  * Returns one row for instances with the same outcome. A larger group is listed by name if it needs
  * attention.
  */
-export function toRow(group: readonly ReportInstance[]): InstanceRow {
+export function toInstanceRow(group: readonly ReportInstance[]): InstanceRow {
   const names = group.map(({ instance }) => instance);
   const started = group.map(({ seconds }) => seconds).filter((seconds) => seconds !== null);
   const times = {
@@ -54,8 +54,10 @@ export function toRow(group: readonly ReportInstance[]): InstanceRow {
   if (group.length === 1) return { ...times, text: `${names[0]} ${describeOutcome(group)}` };
 
   const first = started.length === 0 ? '' : `; the first ran after ${Math.min(...started).toFixed(1)} s`;
-  const needsAttention = group.some(({ to, now }) => to === null || (now !== null && isUnwell(now)));
-  const named = needsAttention ? `: ${listSome(names)}` : '';
+  const needsAttention = group.some(
+    ({ to, now }) => to === null || (now !== null && isInstanceUnavailable(now)),
+  );
+  const named = needsAttention ? `: ${formatTruncatedList(names)}` : '';
   const count = formatCount(group.length, 'instance');
   return { ...times, text: `${count} ${describeOutcome(group)}${named}${first}` };
 }

@@ -1,6 +1,6 @@
 // Merges two copies of the logbook, and keeps it small.
 
-import type { CrashRecord, FailureRecord, Logbook, Message } from '../records.ts';
+import type { CrashRecord, FailureRecord, Logbook, NotificationRecord } from '../records.ts';
 
 const MAX = { failures: 200, crashes: 500, messages: 60, characters: 400_000 } as const;
 
@@ -57,7 +57,10 @@ function mergeCrashes(records: readonly CrashRecord[]): CrashRecord[] {
   return oldestFirst.filter(({ instance }, index) => newest.get(instance) === index);
 }
 
-function mergeMessage(message: Message, { open, waitsFor }: Message): Message {
+function mergeMessage(
+  message: NotificationRecord,
+  { open, waitsFor }: NotificationRecord,
+): NotificationRecord {
   return {
     ...message,
     open: message.open.filter((key) => open.includes(key)),

@@ -1,17 +1,17 @@
 // Turns a failure record into the report that `gnt-ha report`, the status page and the notifications show.
 
-import { formatCount, formatTime, listSome } from '../../env/format.ts';
+import { formatCount, formatTime, formatTruncatedList } from '../../env/format.ts';
 import { type ClusterHealth, isIncomplete } from '../../health/rules/health.ts';
-import { isUnwell } from '../../health/rules/instances.ts';
+import { isInstanceUnavailable } from '../../health/rules/instances.ts';
 import { formatProblemLines } from '../../health/texts.ts';
-import { describeGivenUp } from '../../instances/rules/mirror.ts';
+import { describeGivenUpWrites } from '../../instances/rules/mirror.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
-import { HOLD_TEXTS } from '../../pacemaker/holds.ts';
-import { adviseRecovery, ONLY_OBSERVES } from '../../permissions/rules/observe-only.ts';
+import { HOLD_REASON_TEXTS } from '../../pacemaker/holds.ts';
+import { adviseRecovery, OBSERVE_MODE_REASON } from '../../permissions/rules/observe-only.ts';
 import { formatProblem } from '../../problems/problem.ts';
 import { formatRemedyLines } from '../../problems/remedy.ts';
-import type { FailedNode, FailureRecord, HitInstance } from '../records.ts';
-import { listInstanceRows, type ReportInstance, toRow } from './instance-rows.ts';
+import type { AffectedInstance, FailedNode, FailureRecord } from '../records.ts';
+import { listInstanceRows, type ReportInstance, toInstanceRow } from './instance-rows.ts';
 
 /** The kind of event in a report. In a `fencing`, the node was not seen to fail before its power was cut. */
 export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
@@ -35,7 +35,7 @@ interface ReportStep {
 }
 
 /** The report of one failure. Null means unknown. docs/reference/json.md describes each field. */
-export interface Report {
+export interface FailureReport {
   readonly id: string;
   /** The first known moment of the failure, from which all seconds in the report count. */
   readonly atMs: number;
@@ -59,11 +59,11 @@ export interface Report {
  *
  * @param health The cluster's current health, or undefined if only the record is available.
  */
-export function makeReport(record: FailureRecord, health: ClusterHealth | undefined): Report {
+export function makeReport(record: FailureRecord, health: ClusterHealth | undefined): FailureReport {
   const times = listTimes(record);
   const atMs = Math.round(Math.min(record.seenMs, ...times.map(({ endMs }) => endMs)));
   const instances = listOutages(record, health, atMs);
-  const kind = findKind(record.nodes);
+  const kind = classifyFailure(record.nodes);
 
   return {
     id: record.id,
@@ -96,11 +96,11 @@ function listOutages(
   record: FailureRecord,
   health: ClusterHealth | undefined,
   atMs: number,
-): Report['instances'] {
+): FailureReport['instances'] {
   if (record.instances === null) return null;
 
   const current = new Map(health?.instances?.map(({ instance, node, state }) => [instance, { node, state }]));
-  const toOutage = ({ instance, from, to, runningMs }: HitInstance): ReportInstance => {
+  const toOutage = ({ instance, from, to, runningMs }: AffectedInstance): ReportInstance => {
     const failed = record.nodes.find(({ node }) => node === from);
     const startableMs = failed?.offlineMs ?? failed?.returnedMs ?? atMs;
     const sinceMs = Math.min(startableMs, runningMs ?? Number.POSITIVE_INFINITY);
@@ -125,7 +125,7 @@ function listOutages(
  * Classifies an event as a failure, a fencing or a rehearsal. Mail, page, status and alerts all use this
  * word.
  */
-export function findKind(nodes: readonly FailedNode[]): ReportKind {
+export function classifyFailure(nodes: readonly FailedNode[]): ReportKind {
   if (nodes.some(({ hasFailed }) => hasFailed)) return 'failure';
 
   const isRehearsal = nodes.every(({ request }) => findRequesterOf(request?.client ?? '') === 'rehearsal');
@@ -139,7 +139,7 @@ function describeNodes(nodes: readonly FailedNode[]): string {
   });
 
   const parts = [...groups].map(([verb, group]) => {
-    const names = listSome(group.map(({ node }) => node));
+    const names = formatTruncatedList(group.map(({ node }) => node));
     if (verb !== 'fenced') return `${names} ${verb}`;
     return group.length === 1 ? `${names} was fenced` : `${names} were fenced`;
   });
@@ -159,7 +159,8 @@ function listFencingNotes(nodes: readonly FailedNode[]): readonly string[] {
   const notes: string[] = [];
 
   for (const { node, heldFor } of nodes) {
-    if (heldFor !== undefined) notes.push(`The fencing of ${node} was held back ${HOLD_TEXTS[heldFor]}.`);
+    if (heldFor !== undefined)
+      notes.push(`The fencing of ${node} was held back ${HOLD_REASON_TEXTS[heldFor]}.`);
   }
 
   for (const { node, hasFailedFencing } of nodes) {
@@ -176,13 +177,13 @@ function listFencingNotes(nodes: readonly FailedNode[]): readonly string[] {
   return notes;
 }
 
-function listInstanceNotes(instances: readonly HitInstance[]): readonly string[] {
+function listInstanceNotes(instances: readonly AffectedInstance[]): readonly string[] {
   const notes = instances
     .filter(({ hasKeptRunning }) => hasKeptRunning === true)
     .map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`);
 
   for (const { instance, from, givenUpSinceMs: sinceMs } of instances) {
-    if (sinceMs !== undefined) notes.push(`${instance}: ${describeGivenUp({ node: from, sinceMs })}.`);
+    if (sinceMs !== undefined) notes.push(`${instance}: ${describeGivenUpWrites({ node: from, sinceMs })}.`);
   }
 
   return notes;
@@ -196,7 +197,7 @@ function findWouldFence({
   node,
   withheld,
   returnedMs,
-}: FailedNode): Report['wouldFence'][number] | undefined {
+}: FailedNode): FailureReport['wouldFence'][number] | undefined {
   if (withheld === undefined) return undefined;
 
   const isInTime = withheld.heldFor !== undefined && returnedMs !== null && returnedMs < withheld.atMs;
@@ -204,7 +205,7 @@ function findWouldFence({
 }
 
 /** Whether a node that failed in observe mode is still gone, and needs `gnt-ha recover`. */
-export function isUnhandled({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode): boolean {
+export function needsManualRecovery({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode): boolean {
   return withheld !== undefined && fencedMs === null && offlineMs === null && returnedMs === null;
 }
 
@@ -216,7 +217,7 @@ function describeWithheld(failed: FailedNode): readonly string[] {
   const { atMs, heldFor, wasMaster } = withheld;
   const notes: string[] = [];
   if (heldFor !== undefined) {
-    notes.push(`Armed, ganeti-ha would have held the fencing of ${node} back ${HOLD_TEXTS[heldFor]}.`);
+    notes.push(`Armed, ganeti-ha would have held the fencing of ${node} back ${HOLD_REASON_TEXTS[heldFor]}.`);
   }
   if (findWouldFence(failed) === undefined) {
     return [...notes, `${node} was back before ${formatTime(atMs)}, so it would have kept its power.`];
@@ -230,7 +231,7 @@ function describeWithheld(failed: FailedNode): readonly string[] {
       `Then it would have ${role}marked the node offline, and started its instances on other nodes, as far as their tags allow.`,
     );
   }
-  if (isUnhandled(failed)) notes.push(...formatRemedyLines(adviseRecovery(node)));
+  if (needsManualRecovery(failed)) notes.push(...formatRemedyLines(adviseRecovery(node)));
 
   return notes;
 }
@@ -305,8 +306,8 @@ function describeResult(
   first: ReportStepKind | undefined,
 ): string {
   const { endedMs, nodes } = record;
-  if (findKind(nodes) === 'rehearsal') return 'This was a rehearsal.';
-  if (nodes.some(isUnhandled)) return `Nothing was done, because ${ONLY_OBSERVES}.`;
+  if (classifyFailure(nodes) === 'rehearsal') return 'This was a rehearsal.';
+  if (nodes.some(needsManualRecovery)) return `Nothing was done, because ${OBSERVE_MODE_REASON}.`;
   if (endedMs === null && !instances?.length) return 'The recovery is not complete.';
   if (instances === null) return 'Nothing is known about its instances.';
 
@@ -358,7 +359,7 @@ function listRemainingWork(
   const isOpen =
     endedMs === null ||
     nodes.some(({ node }) => health.problems.some((problem) => problem.node === node)) ||
-    instances.some(({ now }) => now !== null && isUnwell(now));
+    instances.some(({ now }) => now !== null && isInstanceUnavailable(now));
   if (isOpen || isIncomplete(health)) return health.problems.map(formatProblem);
   if (health.instances === null) return null;
 
@@ -368,14 +369,14 @@ function listRemainingWork(
 }
 
 /** Returns the headline of a report, such as `h3.example.org failed at 2026-11-21 18:00:30 UTC`. */
-export function describeFailure({ kind, what, atMs, steps }: Report): string {
+export function describeFailure({ kind, what, atMs, steps }: FailureReport): string {
   // A node may have failed long before it was fenced.
   const first = steps[0]?.step;
   const isExact = isDeath(first) || (first === 'fenced' && kind !== 'failure');
   return `${what} ${isExact ? 'at' : 'no later than'} ${formatTime(atMs)}`;
 }
 
-export function describeReportStep({ step, node }: Report['steps'][number]): string {
+export function describeReportStep({ step, node }: FailureReport['steps'][number]): string {
   return STEP_TEXTS[step].replace('NODE', node);
 }
 
@@ -385,9 +386,9 @@ export function describeReportStep({ step, node }: Report['steps'][number]): str
  * @param health The health that the report was built with.
  * @param isAll Whether to show one row for each instance, however many there are.
  */
-export function formatReport(report: Report, health?: ClusterHealth, isAll = false): string {
+export function formatReport(report: FailureReport, health?: ClusterHealth, isAll = false): string {
   const instances = report.instances ?? [];
-  const rows = isAll ? instances.map((instance) => toRow([instance])) : listInstanceRows(instances);
+  const rows = isAll ? instances.map((instance) => toInstanceRow([instance])) : listInstanceRows(instances);
 
   const lines = [
     `${describeFailure(report)}. ${report.result}`,

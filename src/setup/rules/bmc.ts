@@ -4,7 +4,7 @@
 
 import { talksToBmc } from '../../fencing/rules.ts';
 import { toAgentName } from './devices.ts';
-import { type DeviceEntry, findKey, type Mistake, mistake } from './entries.ts';
+import { type ConfigMistake, type DeviceEntry, findKeyForNode, toConfigMistake } from './entries.ts';
 import type { HostReport } from './facts.ts';
 
 /** A BMC address that a node has reported, and that setup offers to use. */
@@ -31,7 +31,7 @@ interface BmcFacts {
 export function proposeBmcs(
   device: DeviceEntry | undefined,
   { nodes, masterIp }: BmcFacts,
-): { readonly kind: 'proposed'; readonly proposals: readonly BmcProposal[] } | Mistake {
+): { readonly kind: 'proposed'; readonly proposals: readonly BmcProposal[] } | ConfigMistake {
   if (device === undefined || !talksToBmc(toAgentName(device))) return { kind: 'proposed', proposals: [] };
 
   const names = nodes.map(({ name }) => name);
@@ -43,7 +43,7 @@ export function proposeBmcs(
 
   const proposals: (BmcProposal & { readonly doubt: string | undefined })[] = [];
   for (const { name: node, report } of nodes) {
-    if (report === undefined || findKey(device.nodes, node, names) !== undefined) continue;
+    if (report === undefined || findKeyForNode(device.nodes, node, names) !== undefined) continue;
 
     const [address = ''] = report.bmcAddresses;
     const doubt = findDoubt(report.bmcAddresses, used);
@@ -58,7 +58,7 @@ export function proposeBmcs(
     return `Cannot determine the BMC address of ${nodeList}: ${doubt}`;
   });
   const example = refused.map(({ node }) => `${node}=ADDRESS`).join();
-  return mistake(`${causes.join('. ')}. Add: --bmc ${example}`);
+  return toConfigMistake(`${causes.join('. ')}. Add: --bmc ${example}`);
 }
 
 /**

@@ -1,17 +1,17 @@
 // Decides which parts Pacemaker's configuration must have after `gnt-ha setup`, and in which order they are
 // added.
 
-import { formatCount, listSome } from '../../env/format.ts';
+import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import type { FenceDevice } from '../../fencing/rules.ts';
-import { configuredAgents, configuredConnections } from '../../pacemaker/cib.ts';
-import type { XmlElement } from '../../pacemaker/tools.ts';
+import { listConfiguredAgents, listRemoteConnections } from '../../pacemaker/cib.ts';
+import type { XmlElement } from '../../pacemaker/xml.ts';
 import {
-  fencingConfiguration,
-  findOtherAgents,
-  keepProperties,
-  MEMBERS_ONLY_CONFIGURATION,
-  NO_NOTIFY_CONFIGURATION,
-  remoteConfiguration,
+  buildAgentResourcesXml,
+  buildFenceDevicesXml,
+  buildRemoteNodesXml,
+  DISABLE_CLONE_NOTIFY_XML,
+  listCustomAgentIds,
+  MASTER_ON_MEMBERS_ONLY_XML,
 } from '../cib.ts';
 import type { MembershipPlan, SetupStep } from './facts.ts';
 
@@ -42,7 +42,7 @@ export function planConfiguration(
     address: addresses[0] ?? name,
   }));
   const remote = connections.map(({ name }) => name);
-  const kept = isNodesOnly ? configuredConnections(present).map(({ id }) => id) : [];
+  const kept = isNodesOnly ? listRemoteConnections(present).map(({ id }) => id) : [];
   const changed = connections.filter(({ name }) => !kept.includes(name));
 
   // Pacemaker fences a new remote node that it cannot reach. The node's device is therefore added only after
@@ -57,7 +57,7 @@ export function planConfiguration(
   }
   if (changed.length > 0) {
     const text = `connect ${formatCount(changed.length, 'remote node')}`;
-    wanted.push({ text, xml: remoteConfiguration(changed), needsConnections: false });
+    wanted.push({ text, xml: buildRemoteNodesXml(changed), needsConnections: false });
   }
 
   const needsConnections = remote.length > 0;
@@ -70,7 +70,7 @@ export function planConfiguration(
 }
 
 function planFencingPart(devices: readonly FenceDevice[], hasWatchdog: boolean): ConfigurationPart {
-  return { text: describeFencing(devices, hasWatchdog), xml: fencingConfiguration(devices, hasWatchdog) };
+  return { text: describeFencing(devices, hasWatchdog), xml: buildFenceDevicesXml(devices, hasWatchdog) };
 }
 
 /**
@@ -78,7 +78,7 @@ function planFencingPart(devices: readonly FenceDevice[], hasWatchdog: boolean):
  *
  * @param remote Pacemaker's names of the remote nodes.
  */
-export function addWaits(
+export function addWaitSteps(
   parts: readonly ConfigurationPart[],
   remote: readonly string[],
 ): readonly SetupStep[] {
@@ -103,14 +103,14 @@ function planAgents(
   getsRemoteNodes: boolean,
   isNodesOnly: boolean,
 ): readonly Pick<ConfigurationPart, 'text' | 'xml'>[] {
-  if (findOtherAgents(present).length > 0) return [];
+  if (listCustomAgentIds(present).length > 0) return [];
 
-  const hasRemoteNodes = getsRemoteNodes || configuredConnections(present).length > 0;
-  const roles = keepProperties(present).xml.replace(
+  const hasRemoteNodes = getsRemoteNodes || listRemoteConnections(present).length > 0;
+  const roles = buildAgentResourcesXml(present).xml.replace(
     '"notify" value="true"',
     `"notify" value="${!hasRemoteNodes}"`,
   );
-  const hasClone = configuredAgents(present).some(({ containers }) =>
+  const hasClone = listConfiguredAgents(present).some(({ containers }) =>
     containers.some(({ attributes }) => attributes.id === 'ganeti-node-clone'),
   );
 
@@ -118,10 +118,10 @@ function planAgents(
   if (!isNodesOnly) {
     parts.push({ text: AGENTS, xml: roles });
   } else if (hasRemoteNodes && hasClone) {
-    parts.push({ text: NO_NOTIFY, xml: NO_NOTIFY_CONFIGURATION });
+    parts.push({ text: NO_NOTIFY, xml: DISABLE_CLONE_NOTIFY_XML });
   }
   if (getsRemoteNodes) {
-    parts.push({ text: 'keep the master role on full members', xml: MEMBERS_ONLY_CONFIGURATION });
+    parts.push({ text: 'keep the master role on full members', xml: MASTER_ON_MEMBERS_ONLY_XML });
   }
 
   return parts;
@@ -138,5 +138,5 @@ function describeFencing(devices: readonly FenceDevice[], hasWatchdog: boolean):
   const targets = devices.map(({ node, options }) => (options.ip ? `${node} at ${options.ip}` : node));
   const agents = [...new Set(devices.map(({ agent }) => agent))].join(' and ');
   const count = formatCount(devices.length, 'device');
-  return `let Pacemaker switch off a node that fails, with ${count} of ${agents}: ${listSome(targets)}`;
+  return `let Pacemaker switch off a node that fails, with ${count} of ${agents}: ${formatTruncatedList(targets)}`;
 }

@@ -3,29 +3,29 @@
 
 import {
   type CorosyncNode,
-  isOwnConf,
-  listEntries,
+  isWrittenBySetup,
   listLinks,
   listOutdatedLinks,
-  noteCopied,
+  parseCorosyncNodes,
   SETUP_HEADER,
+  withGanetiAddressesComment,
 } from '../../pacemaker/corosync-conf.ts';
 import {
+  type ConfItem,
+  type ConfSection,
   changeSection,
   formatConf,
-  type Item,
+  listSectionsNamed,
   listSettings,
   parseConf,
   readConfValue,
-  type Section,
   section,
-  sectionsIn,
   setting,
   withSetting,
 } from '../../pacemaker/corosync-syntax.ts';
-import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
+import { DEFAULT_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
 import type { SetupFacts, SetupNode } from './facts.ts';
-import { isCalled, reportOfMaster } from './remote.ts';
+import { findMasterReport, isNameOfNode } from './remote.ts';
 
 /** The time that each member beyond two adds to the token timeout. Corosync's default is 650 ms. */
 const TOKEN_COEFFICIENT_MS = 125;
@@ -34,8 +34,8 @@ const TOKEN_COEFFICIENT_MS = 125;
  * Reads the members from a corosync.conf that setup wrote. Returns none for other files, which may lack
  * names.
  */
-export function readEntries(conf: string): readonly CorosyncNode[] {
-  return isOwnConf(conf) ? listEntries(conf) : [];
+export function readManagedMembers(conf: string): readonly CorosyncNode[] {
+  return isWrittenBySetup(conf) ? parseCorosyncNodes(conf) : [];
 }
 
 /**
@@ -44,15 +44,15 @@ export function readEntries(conf: string): readonly CorosyncNode[] {
  *
  * @param facts The setup facts, without the remote nodes.
  */
-export function planConf(facts: SetupFacts): string {
-  const before = reportOfMaster(facts)?.corosyncConf ?? '';
-  const oldEntries = readEntries(before);
+export function planCorosyncConf(facts: SetupFacts): string {
+  const before = findMasterReport(facts)?.corosyncConf ?? '';
+  const oldEntries = readManagedMembers(before);
 
   // Nodes keep their ids when others are added or removed: Corosync must not mix up two members.
   let lastId = Math.max(0, ...oldEntries.map(({ id }) => id));
-  const members: Section[] = [];
+  const members: ConfSection[] = [];
   for (const node of facts.nodes) {
-    const old = oldEntries.find(({ name }) => isCalled(name, node));
+    const old = oldEntries.find(({ name }) => isNameOfNode(name, node));
     if (old !== undefined) {
       members.push(planEntry(node, old));
     } else if (!facts.offline.includes(node.name)) {
@@ -62,7 +62,7 @@ export function planConf(facts: SetupFacts): string {
   }
 
   // Running members reject another cluster name, so `gnt-cluster rename` must not change it.
-  let conf = isOwnConf(before) ? parseConf(before) : createConf(facts.clusterName);
+  let conf = isWrittenBySetup(before) ? parseConf(before) : createConf(facts.clusterName);
   conf = changeSection(conf, 'totem', (totem) => planTimeouts(totem, facts.tokenMs));
   conf = changeSection(conf, 'nodelist', (list) => [
     ...list.filter(({ kind }) => kind !== 'section'),
@@ -75,7 +75,7 @@ export function planConf(facts: SetupFacts): string {
   return formatConf(conf);
 }
 
-function createConf(clusterName: string): readonly Item[] {
+function createConf(clusterName: string): readonly ConfItem[] {
   return [
     { kind: 'text', text: SETUP_HEADER },
     section('totem', [
@@ -95,8 +95,8 @@ function createConf(clusterName: string): readonly Item[] {
  * Returns the `node` section of a member. Link addresses that were copied from Ganeti follow changes in
  * Ganeti. Addresses that an administrator has set are kept, unless the node was reinstalled.
  */
-function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): Section {
-  const isFresh = report !== undefined && !isOwnConf(report.corosyncConf);
+function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): ConfSection {
+  const isFresh = report !== undefined && !isWrittenBySetup(report.corosyncConf);
 
   let items = withSetting(old.items, 'name', report?.hostname ?? old.name);
   items = withSetting(items, 'nodeid', old.id);
@@ -110,7 +110,7 @@ function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): Section
     }
   }
 
-  return section('node', noteCopied(items, addresses));
+  return section('node', withGanetiAddressesComment(items, addresses));
 }
 
 /**
@@ -118,25 +118,25 @@ function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): Section
  * running Corosync refuses a new address (exec/totemconfig.c, check_things_have_not_changed), and the removed
  * link may be the only one that works.
  */
-export function hasMovedLinks(before: string, after: string): boolean {
-  const entries = readEntries(after);
-  return readEntries(before).some(({ id, items }) => {
+export function hasChangedLinkAddresses(before: string, after: string): boolean {
+  const entries = readManagedMembers(after);
+  return readManagedMembers(before).some(({ id, items }) => {
     const entry = entries.find((other) => other.id === id);
     return entry && listLinks(items).some(([key, address]) => readConfValue(entry.items, key) !== address);
   });
 }
 
-function planTimeouts(totem: readonly Item[], tokenMs: number | undefined): readonly Item[] {
+function planTimeouts(totem: readonly ConfItem[], tokenMs: number | undefined): readonly ConfItem[] {
   const coefficient = readConfValue(totem, 'token_coefficient') ?? TOKEN_COEFFICIENT_MS;
   const withToken = tokenMs === undefined ? totem : withSetting(totem, 'token', tokenMs);
   return withSetting(withToken, 'token_coefficient', coefficient);
 }
 
 /** Adds, updates or removes the quorum device in the `quorum` section. */
-function withDevice(quorum: readonly Item[], qdevice: SetupFacts['qdevice']): readonly Item[] {
+function withDevice(quorum: readonly ConfItem[], qdevice: SetupFacts['qdevice']): readonly ConfItem[] {
   if (qdevice === undefined) return quorum;
 
-  const old: readonly Item[] = sectionsIn(quorum, 'device');
+  const old: readonly ConfItem[] = listSectionsNamed(quorum, 'device');
   if (qdevice === false) return quorum.filter((item) => !old.includes(item));
 
   // `ffsplit` gives its vote to exactly one half. With `tls: required`, no other machine can pose as the
@@ -157,10 +157,10 @@ function withDevice(quorum: readonly Item[], qdevice: SetupFacts['qdevice']): re
  * Sets `two_node` for two members without a quorum device. Corosync does not start if it has both.
  * An administrator's explicit `two_node: 0` is kept.
  */
-function planQuorum(quorum: readonly Item[], members: number): readonly Item[] {
+function planQuorum(quorum: readonly ConfItem[], members: number): readonly ConfItem[] {
   if (readConfValue(quorum, 'two_node') === '0') return quorum;
 
-  const isNeeded = members === 2 && sectionsIn(quorum, 'device').length === 0;
+  const isNeeded = members === 2 && listSectionsNamed(quorum, 'device').length === 0;
   return withSetting(quorum, 'two_node', isNeeded ? 1 : undefined);
 }
 
@@ -170,7 +170,7 @@ function planQuorum(quorum: readonly Item[], members: number): readonly Item[] {
  * @param tokenMs The value of the setting `corosync.token`.
  */
 export function findConfObstacle(conf: string, tokenMs: number | undefined): string | undefined {
-  const entries = readEntries(conf);
+  const entries = readManagedMembers(conf);
   const links = Math.max(...entries.map(({ addresses }) => addresses.length));
   const short = entries.filter(({ addresses }) => addresses.length < links).map(({ name }) => name);
   if (short.length > 0) {
@@ -191,7 +191,7 @@ export function findConfObstacle(conf: string, tokenMs: number | undefined): str
 /**
  * Whether two corosync.conf files differ in more than their members, so that setup would overwrite a setting.
  */
-export function haveOtherSettings(first: string, second: string): boolean {
+export function haveDifferentSettings(first: string, second: string): boolean {
   const listOf = (conf: string): string =>
     listSettings(parseConf(conf))
       .filter(([path]) => !/^(nodelist\.node(\.(name|nodeid|ring\d_addr))?|quorum\.two_node)$/.test(path))

@@ -4,46 +4,59 @@
 import { failure } from '../../env/attempt.ts';
 import {
   BMC_PASSWORD_FILE,
-  BMC_PASSWORD_SCRIPT,
+  BMC_PASSWORD_SCRIPT_PATH,
   FENCE_OPTIONS_FILE,
-  SECOND_OPTIONS_FILE,
-  SECOND_PASSWORD_FILE,
-  SECOND_PASSWORD_SCRIPT,
+  SECOND_FENCE_OPTIONS_FILE,
+  SECOND_FENCE_PASSWORD_FILE,
+  SECOND_FENCE_PASSWORD_SCRIPT_PATH,
 } from '../../env/paths.ts';
 import {
   type FenceDevice,
   findUnsafeDevice,
-  isInsideNode,
   listPasswordOptions,
   needsPasswordFile,
+  sharesPowerWithNode,
 } from '../../fencing/rules.ts';
-import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
-import type { XmlElement } from '../../pacemaker/tools.ts';
-import { deviceId, readOwnDevices, usesFenceDevices } from '../cib.ts';
-import type { Copies } from './copies.ts';
-import { planConf } from './corosync.ts';
-import { type DeviceEntry, type Entries, findKey, type Mistake, mistake, type Pairs } from './entries.ts';
+import { isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
+import type { XmlElement } from '../../pacemaker/xml.ts';
+import { readManagedFenceDevices, toFenceDeviceId, usesFenceDevices } from '../cib.ts';
+import { planCorosyncConf } from './corosync.ts';
+import {
+  type ConfigEntries,
+  type ConfigMap,
+  type ConfigMistake,
+  type DeviceEntry,
+  findKeyForNode,
+  toConfigMistake,
+} from './entries.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
-import { isCalled, isRemoteNow } from './remote.ts';
-import { deviceKey } from './schema.ts';
+import { isConfiguredAsRemote, isNameOfNode } from './remote.ts';
+import { toDeviceKey } from './schema.ts';
+import type { SharedFiles } from './shared-files.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
-export type DevicePlan = { readonly kind: 'planned'; readonly devices: readonly FenceDevice[] } | Mistake;
+export type DevicePlan =
+  | { readonly kind: 'planned'; readonly devices: readonly FenceDevice[] }
+  | ConfigMistake;
 
-export const NO_DEVICES = { kind: 'planned', devices: [] } as const;
+export const EMPTY_DEVICE_PLAN = { kind: 'planned', devices: [] } as const;
 
 /** The configuration file, and the secrets that it names. */
 interface DeviceInput {
-  readonly entries: Entries;
-  readonly copies: Copies;
+  readonly entries: ConfigEntries;
+  readonly copies: SharedFiles;
 }
 
 /**
  * The paths of the secrets of the first and the second device on each member. `script` prints the password.
  */
-export const DEVICE_FILES = [
-  { password: BMC_PASSWORD_FILE, script: BMC_PASSWORD_SCRIPT, options: FENCE_OPTIONS_FILE },
-  { password: SECOND_PASSWORD_FILE, script: SECOND_PASSWORD_SCRIPT, options: SECOND_OPTIONS_FILE },
+export const DEVICE_SECRET_FILES = [
+  { password: BMC_PASSWORD_FILE, script: BMC_PASSWORD_SCRIPT_PATH, options: FENCE_OPTIONS_FILE },
+  {
+    password: SECOND_FENCE_PASSWORD_FILE,
+    script: SECOND_FENCE_PASSWORD_SCRIPT_PATH,
+    options: SECOND_FENCE_OPTIONS_FILE,
+  },
 ] as const;
 
 /** Returns the program name of a device's fence agent, such as `fence_ipmilan`. */
@@ -52,51 +65,57 @@ export function toAgentName({ agent = '' }: DeviceEntry): string {
 }
 
 /** Parses ADDRESS or ADDRESS:PORT into agent options. An IPv6 address has several colons, and no port. */
-function parseAddress(address: string): Pairs {
+function parseAddress(address: string): ConfigMap {
   const [, ip, ipport] = /^([^:]+):(\d+)$/.exec(address) ?? [];
   return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
 }
 
 /** Formats a device's `ip` and `ipport` options as ADDRESS or ADDRESS:PORT. */
-function formatAddress({ ip, ipport }: Pairs): string | undefined {
+function formatAddress({ ip, ipport }: ConfigMap): string | undefined {
   return ipport === undefined || ip?.includes(':') !== false ? ip : `${ip}:${ipport}`;
 }
 
 /**
  * Lists the files that may hold one BMC's own password, in the search order of agents/fencing/bmc-password.
  */
-export function listPasswordFiles(address: string | undefined): readonly string[] {
+export function listBmcPasswordFiles(address: string | undefined): readonly string[] {
   const names = address === undefined ? [] : [address, parseAddress(address).ip];
   return [...new Set(names)].map((name) => `${BMC_PASSWORD_FILE}.${name}`);
 }
 
 /** Lists the files in which a device looks for its password. The device uses the first one that exists. */
-export function listFilesOf(device: FenceDevice): readonly string[] {
+export function listDevicePasswordFiles(device: FenceDevice): readonly string[] {
   if (!needsPasswordFile(device)) return [];
-  if (device.cord !== undefined) return [SECOND_PASSWORD_FILE];
-  return [...listPasswordFiles(formatAddress(device.options)), BMC_PASSWORD_FILE];
+  if (device.cord !== undefined) return [SECOND_FENCE_PASSWORD_FILE];
+  return [...listBmcPasswordFiles(formatAddress(device.options)), BMC_PASSWORD_FILE];
 }
 
 /** Parses lines of the form NAME=VALUE, skipping comments. Returns undefined if any line has another form. */
-export function readOptionsFile(text = ''): Pairs | undefined {
+export function parseOptionsFile(text = ''): ConfigMap | undefined {
   const lines = text.split('\n').filter((line) => !/^\s*(?:#|$)/.test(line));
   const pairs = lines.map((line) => /^(\w+)=(.*)$/s.exec(line)?.slice(1));
   return pairs.every((pair) => pair !== undefined) ? Object.fromEntries(pairs) : undefined;
 }
 
 /** Returns an error if the fence agent is unsafe, or does not suit the device's level or keys. */
-function findAgentMistake(entry: DeviceEntry, index: number): Mistake | undefined {
+function findAgentMistake(entry: DeviceEntry, index: number): ConfigMistake | undefined {
   const agent = toAgentName(entry);
   const unsafe = findUnsafeDevice([{ node: '', agent, options: {} }]);
-  if (unsafe !== undefined) return mistake(unsafe, deviceKey(index, 'agent'));
+  if (unsafe !== undefined) return toConfigMistake(unsafe, toDeviceKey(index, 'agent'));
 
-  if (index > 0 && isInsideNode({ agent })) {
-    return mistake(`${agent} talks to a BMC, which loses its power with the node`, deviceKey(index, 'agent'));
+  if (index > 0 && sharesPowerWithNode({ agent })) {
+    return toConfigMistake(
+      `${agent} talks to a BMC, which loses its power with the node`,
+      toDeviceKey(index, 'agent'),
+    );
   }
 
   const login = (['nodes', 'user', 'password-file'] as const).find((key) => key in entry);
   if (agent === 'fence_ganeti' && login !== undefined) {
-    return mistake('ganeti-oob needs no address and no login. Remove this key', deviceKey(index, login));
+    return toConfigMistake(
+      'ganeti-oob needs no address and no login. Remove this key',
+      toDeviceKey(index, login),
+    );
   }
 
   return undefined;
@@ -108,7 +127,11 @@ function findAgentMistake(entry: DeviceEntry, index: number): Mistake | undefine
  *
  * @param secretOptions The options in the device's `options-file`.
  */
-function findOptionMistake(entry: DeviceEntry, index: number, secretOptions: Pairs): Mistake | undefined {
+function findOptionMistake(
+  entry: DeviceEntry,
+  index: number,
+  secretOptions: ConfigMap,
+): ConfigMistake | undefined {
   const taken: string[] = [];
   if (entry.nodes !== undefined) taken.push('ip');
   if (entry.nodes !== undefined && index > 0) taken.push('plug');
@@ -118,14 +141,14 @@ function findOptionMistake(entry: DeviceEntry, index: number, secretOptions: Pai
     (name) => taken.includes(name) || name in secretOptions,
   );
   if (duplicate !== undefined) {
-    return mistake(`another key also sets ${duplicate}`, deviceKey(index, 'options', duplicate));
+    return toConfigMistake(`another key also sets ${duplicate}`, toDeviceKey(index, 'options', duplicate));
   }
 
   const misplaced = [...taken, 'password', 'passwd'].find((name) => name in secretOptions);
   const message = misplaced
     ? `remove ${misplaced} from that file, because it has a key of its own`
     : findUnsafeDevice([{ node: '', agent: toAgentName(entry), options: secretOptions }]);
-  return message === undefined ? undefined : mistake(message, deviceKey(index, 'options-file'));
+  return message === undefined ? undefined : toConfigMistake(message, toDeviceKey(index, 'options-file'));
 }
 
 /** Lists the nodes that have reported their host name. An offline node keeps the devices that it has. */
@@ -136,14 +159,14 @@ function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; re
 }
 
 /** Returns a node's value in a per-node map, by its Ganeti name. */
-function findValue(pairs: Pairs | undefined, node: string, { nodes }: SetupFacts): string | undefined {
+function findValue(pairs: ConfigMap | undefined, node: string, { nodes }: SetupFacts): string | undefined {
   const names = nodes.map(({ name }) => name);
-  return pairs?.[findKey(pairs, node, names) ?? ''];
+  return pairs?.[findKeyForNode(pairs, node, names) ?? ''];
 }
 
 /** Returns the command-line option that sets a node's address in the first or the second device. */
 function adviseAddress(index: number, node: string, address = 'ADDRESS'): string {
-  return index === 0 ? `--bmc ${node}=${address}` : `--set ${deviceKey(index, 'nodes', node)}=ADDRESS/PLUG`;
+  return index === 0 ? `--bmc ${node}=${address}` : `--set ${toDeviceKey(index, 'nodes', node)}=ADDRESS/PLUG`;
 }
 
 /**
@@ -158,9 +181,9 @@ export function planDevices(
   index: 0 | 1 = 0,
 ): DevicePlan {
   const entry = entries.devices[index];
-  if (entry === undefined) return NO_DEVICES;
+  if (entry === undefined) return EMPTY_DEVICE_PLAN;
 
-  const secretOptions = readOptionsFile(copies.get(DEVICE_FILES[index].options)?.content) ?? {};
+  const secretOptions = parseOptionsFile(copies.get(DEVICE_SECRET_FILES[index].options)?.content) ?? {};
   const error = findAgentMistake(entry, index) ?? findOptionMistake(entry, index, secretOptions);
   if (error !== undefined) return error;
 
@@ -168,7 +191,7 @@ export function planDevices(
   const needsAddresses = index > 0 || entry.nodes !== undefined || entry['node-password-files'] !== undefined;
   if (lacking.length > 0 && needsAddresses) {
     const advice = lacking.map(({ name }) => adviseAddress(index, name)).join(' ');
-    return mistake(`each node needs an address. Add: ${advice}`, deviceKey(index, 'nodes'));
+    return toConfigMistake(`each node needs an address. Add: ${advice}`, toDeviceKey(index, 'nodes'));
   }
 
   const devices = listOnline(facts).flatMap(({ name, hostname }) => {
@@ -190,8 +213,8 @@ export function planDevices(
 interface DeviceTemplate {
   readonly entry: DeviceEntry;
   readonly index: 0 | 1;
-  readonly copies: Copies;
-  readonly secretOptions: Pairs;
+  readonly copies: SharedFiles;
+  readonly secretOptions: ConfigMap;
 }
 
 /** Returns the agent options for one target, which has the form ADDRESS[:PORT][/PLUG] or is empty. */
@@ -199,7 +222,7 @@ function buildOptions(
   { entry, index, copies, secretOptions }: DeviceTemplate,
   target: string,
   username: string | undefined,
-): Pairs {
+): ConfigMap {
   const agent = toAgentName(entry);
   const [, address, plug] = /^([^/]+)(?:\/(.+))?$/.exec(target) ?? [];
 
@@ -210,8 +233,8 @@ function buildOptions(
   if (address) Object.assign(options, parseAddress(address));
   if (plug) options.plug = plug;
 
-  const { script } = DEVICE_FILES[index];
-  const hasOwnPassword = index === 0 && listPasswordFiles(address).some((path) => copies.has(path));
+  const { script } = DEVICE_SECRET_FILES[index];
+  const hasOwnPassword = index === 0 && listBmcPasswordFiles(address).some((path) => copies.has(path));
   if (hasOwnPassword) return { ...options, ...listPasswordOptions(agent, `${script} ${address}`) };
 
   return entry['password-file'] ? { ...options, ...listPasswordOptions(agent, script) } : options;
@@ -220,8 +243,8 @@ function buildOptions(
 /**
  * Returns the configuration key that a message about a device, or about one of its options, should point to.
  */
-export function findDeviceKey(
-  entries: Entries,
+export function findDeviceConfigKey(
+  entries: ConfigEntries,
   facts: SetupFacts,
   device: FenceDevice,
   option?: string,
@@ -229,13 +252,13 @@ export function findDeviceKey(
   const index = device.cord === undefined ? 0 : 1;
   const { options = {}, nodes } = entries.devices[index] ?? {};
   if (option !== undefined) {
-    return option in options ? deviceKey(index, 'options', option) : deviceKey(index, 'options-file');
+    return option in options ? toDeviceKey(index, 'options', option) : toDeviceKey(index, 'options-file');
   }
 
   const names = facts.nodes.map(({ name }) => name);
   const node = listOnline(facts).find(({ hostname }) => hostname === device.node)?.name ?? '';
-  const key = findKey(nodes, node, names);
-  return key === undefined ? deviceKey(index, 'agent') : deviceKey(index, 'nodes', key);
+  const key = findKeyForNode(nodes, node, names);
+  return key === undefined ? toDeviceKey(index, 'agent') : toDeviceKey(index, 'nodes', key);
 }
 
 /** The difference between a planned fence device and the one that Pacemaker has. */
@@ -257,9 +280,9 @@ export function compareDevice(
   present: XmlElement | undefined,
   optionNames: readonly string[],
 ): DeviceChange {
-  const id = deviceId(planned);
+  const id = toFenceDeviceId(planned);
   const level = planned.cord === undefined ? 'first' : 'second';
-  const old = readOwnDevices(present, level, true).find((device) => deviceId(device) === id);
+  const old = readManagedFenceDevices(present, level, true).find((device) => toFenceDeviceId(device) === id);
 
   const isObsolete = ([name, value]: readonly [string, string]): boolean => {
     if (name in planned.options || ADDED_BY_LEVELS.test(name)) return false;
@@ -279,7 +302,7 @@ export function compareDevice(
     Object.entries(planned.options).every(([name, value]) => old.options[name] === value);
   return {
     device: { ...planned, options: { ...Object.fromEntries(kept), ...planned.options } },
-    isChanged: !isSame || removed.length > 0 || readOwnDevices(present, level).length === 0,
+    isChanged: !isSame || removed.length > 0 || readManagedFenceDevices(present, level).length === 0,
     removals: removed.map(([name]) => ({
       text: `remove the option ${name} from ${id}`,
       program: 'crm_resource',
@@ -289,7 +312,7 @@ export function compareDevice(
 }
 
 /**
- * Matches the options that `planLevels` adds. They are never removed, because the next run would restore
+ * Matches the options that `planFencingLevels` adds. They are never removed, because the next run would restore
  * them.
  */
 const ADDED_BY_LEVELS = /^pcmk_(?:off|reboot)_(?:retries|timeout)$/;
@@ -300,14 +323,19 @@ const ADDED_BY_LEVELS = /^pcmk_(?:off|reboot)_(?:retries|timeout)$/;
  * Without a delay, two nodes that lose contact would fence each other at the same moment. An existing delay
  * stays with its node, or both nodes would have one after the master role has moved.
  */
-function planHeadStart(facts: SetupFacts, name: string, present: XmlElement | undefined): Pairs | undefined {
-  const isDelayed = readOwnDevices(present, 'first', true).some(
-    ({ node, options }) => 'pcmk_delay_base' in options && facts.nodes.some((known) => isCalled(node, known)),
+function planHeadStart(
+  facts: SetupFacts,
+  name: string,
+  present: XmlElement | undefined,
+): ConfigMap | undefined {
+  const isDelayed = readManagedFenceDevices(present, 'first', true).some(
+    ({ node, options }) =>
+      'pcmk_delay_base' in options && facts.nodes.some((known) => isNameOfNode(node, known)),
   );
   const isMasterOfTwo = facts.nodes.length === 2 && name === facts.self;
   if (!isMasterOfTwo || isDelayed) return undefined;
 
-  return hasQuorumDevice(planConf(facts)) ? undefined : { pcmk_delay_base: '5s' };
+  return hasQuorumDevice(planCorosyncConf(facts)) ? undefined : { pcmk_delay_base: '5s' };
 }
 
 /**
@@ -316,17 +344,17 @@ function planHeadStart(facts: SetupFacts, name: string, present: XmlElement | un
  *
  * @param described The devices that the configuration file asks for.
  */
-export function deriveDevices(
+export function planDevicesForNewNodes(
   facts: SetupFacts,
   present: XmlElement | undefined,
   described: readonly FenceDevice[] = [],
 ): DevicePlan {
-  if (!usesFenceDevices(present)) return NO_DEVICES;
+  if (!usesFenceDevices(present)) return EMPTY_DEVICE_PLAN;
 
-  const ownDevices = readOwnDevices(present);
+  const ownDevices = readManagedFenceDevices(present);
   const devices: FenceDevice[] = [];
   for (const { name, hostname } of listOnline(facts)) {
-    const kept = deviceFor(ownDevices, hostname);
+    const kept = findOrCopyDevice(ownDevices, hostname);
     const wanted = described.find(({ node }) => node === hostname);
 
     // A new machine under an old name may have another BMC. The old address could switch off the wrong
@@ -360,8 +388,8 @@ export interface ReportedBmc {
  * @param applied The devices in the configuration file that setup has applied.
  * @param node The node's name in Pacemaker, or its Ganeti name if it is new.
  */
-export function listMissingOptions(
-  applied: Entries['devices'],
+export function listMissingSetupOptions(
+  applied: ConfigEntries['devices'],
   present: XmlElement | undefined,
   node: string,
   bmc?: ReportedBmc,
@@ -369,11 +397,11 @@ export function listMissingOptions(
   if (!usesFenceDevices(present)) return [];
 
   const [firstEntry, secondEntry] = applied;
-  const first = readOwnDevices(present);
-  const second = readOwnDevices(present, 'second');
-  const isIn = (pairs: Pairs | undefined): boolean => findKey(pairs, node, [node]) !== undefined;
+  const first = readManagedFenceDevices(present);
+  const second = readManagedFenceDevices(present, 'second');
+  const isIn = (pairs: ConfigMap | undefined): boolean => findKeyForNode(pairs, node, [node]) !== undefined;
   const hasAddress = isIn(firstEntry?.nodes) || bmc?.isAccepted === true;
-  const hasFirst = deviceFor(first, node) !== undefined || (first.length > 0 && hasAddress);
+  const hasFirst = findOrCopyDevice(first, node) !== undefined || (first.length > 0 && hasAddress);
   const hasSecond = secondEntry === undefined || second.length === 0 || isIn(secondEntry.nodes);
 
   const options: string[] = [];
@@ -385,7 +413,10 @@ export function listMissingOptions(
 /** Whether a node is new or reinstalled: it has no corosync.conf from setup, and is not a remote node. */
 export function isNewMachine(facts: SetupFacts, name: string): boolean {
   return facts.nodes.some(
-    (node) => node.name === name && !isOwnConf(node.report?.corosyncConf) && !isRemoteNow(facts, node),
+    (node) =>
+      node.name === name &&
+      !isWrittenBySetup(node.report?.corosyncConf) &&
+      !isConfiguredAsRemote(facts, node),
   );
 }
 
@@ -393,7 +424,7 @@ export function isNewMachine(facts: SetupFacts, name: string): boolean {
  * Returns the device of a node. A node without one gets a copy, but only if several devices exist and all are
  * identical: a copied BMC address would power off the wrong machine.
  */
-export function deviceFor(devices: readonly FenceDevice[], node: string): FenceDevice | undefined {
+export function findOrCopyDevice(devices: readonly FenceDevice[], node: string): FenceDevice | undefined {
   const existing = devices.find((device) => device.node === node);
   if (existing !== undefined) return existing;
 

@@ -3,24 +3,28 @@
 
 import { resolveName } from '../../ganeti/names.ts';
 import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
-import { readEntries } from './corosync.ts';
+import { readManagedMembers } from './corosync.ts';
 import {
-  type Edits,
-  type Entries,
-  findKey,
-  listNodePairs,
-  type Mistake,
-  mistake,
-  type NodePair,
+  type ConfigEdits,
+  type ConfigEntries,
+  type ConfigMistake,
+  findKeyForNode,
+  listPerNodeSettings,
+  type PerNodeSetting,
+  toConfigMistake,
 } from './entries.ts';
 import type { SetupFacts } from './facts.ts';
-import { isOwnClusterRunning } from './plan.ts';
-import { isRemoteNow, reportOfMaster } from './remote.ts';
+import { isManagedClusterRunning } from './plan.ts';
+import { findMasterReport, isConfiguredAsRemote } from './remote.ts';
 
 /** Returns the host of the quorum device to set up, false to remove the device, or undefined to leave it. */
-export function chooseQdevice(entries: Entries, given: Edits, facts: SetupFacts): string | false | undefined {
+export function chooseQdevice(
+  entries: ConfigEntries,
+  given: ConfigEdits,
+  facts: SetupFacts,
+): string | false | undefined {
   const wanted = entries['corosync.qdevice'];
-  const report = reportOfMaster(facts);
+  const report = findMasterReport(facts);
   const host = readConfValue(parseConf(report?.corosyncConf ?? ''), 'quorum.device.net.host');
 
   // A configured device is not contacted again: if it is down or refuses ssh, it must not block every later
@@ -33,25 +37,29 @@ export function chooseQdevice(entries: Entries, given: Edits, facts: SetupFacts)
 
 /**
  * Returns whether to enable or disable the watchdog, or undefined to leave it unchanged.
- * `keepSbdOff` relies on undefined for a watchdog that is already off.
+ * `planDisableUnusedSbd` relies on undefined for a watchdog that is already off.
  */
-export function chooseWatchdog(entries: Entries, isArmed: boolean, facts: SetupFacts): boolean | undefined {
+export function chooseWatchdog(
+  entries: ConfigEntries,
+  isArmed: boolean,
+  facts: SetupFacts,
+): boolean | undefined {
   const wanted = entries['fencing.watchdog'];
   const isOn = facts.nodes.some(
     ({ report }) => report?.sbd.isRunning || report?.watchdogSeconds !== undefined,
   );
   if (!isArmed) return isOn ? false : undefined;
 
-  const isAlreadyOff = wanted === 'false' && !isOn && isOwnClusterRunning(facts);
+  const isAlreadyOff = wanted === 'false' && !isOn && isManagedClusterRunning(facts);
   if (wanted === undefined || isAlreadyOff) return undefined;
 
   return wanted === 'true';
 }
 
 /** Lists the per-node settings whose node is not in Ganeti. */
-function listAbsent(entries: Entries, { nodes }: SetupFacts): readonly NodePair[] {
+function listAbsent(entries: ConfigEntries, { nodes }: SetupFacts): readonly PerNodeSetting[] {
   const names = nodes.map(({ name }) => name);
-  return listNodePairs(entries).filter(({ node }) => resolveName(node, names) === undefined);
+  return listPerNodeSettings(entries).filter(({ node }) => resolveName(node, names) === undefined);
 }
 
 /**
@@ -59,28 +67,32 @@ function listAbsent(entries: Entries, { nodes }: SetupFacts): readonly NodePair[
  * A new machine with the same name would inherit the old address, and its failure would power off the old
  * machine.
  */
-export function planForgetting(entries: Entries, facts: SetupFacts): Edits {
-  const { members = [], connections = [] } = reportOfMaster(facts) ?? {};
+export function planRemovedNodeEdits(entries: ConfigEntries, facts: SetupFacts): ConfigEdits {
+  const { members = [], connections = [] } = findMasterReport(facts) ?? {};
   const known = [...members, ...connections.map(({ name }) => name)];
-  const hasLeft = (key: string): boolean => known.some((name) => findKey({ [key]: '' }, name, []) === key);
+  const hasLeft = (key: string): boolean =>
+    known.some((name) => findKeyForNode({ [key]: '' }, name, []) === key);
 
   const obsolete = listAbsent(entries, facts).filter(({ node }) => hasLeft(node));
   return Object.fromEntries(obsolete.map(({ key }) => [key, '']));
 }
 
 /** Returns a note for each setting that has no effect until nodes are added. */
-export function listPendingKeys(entries: Entries, facts: SetupFacts): readonly Mistake[] {
+export function listIneffectiveSettings(entries: ConfigEntries, facts: SetupFacts): readonly ConfigMistake[] {
   const notes = listAbsent(entries, facts).map(({ node, key }) =>
-    mistake(`applies once ${node} is added to Ganeti. If the node is gone for good, delete this line`, key),
+    toConfigMistake(
+      `applies once ${node} is added to Ganeti. If the node is gone for good, delete this line`,
+      key,
+    ),
   );
 
   const key = 'corosync.members';
-  const members = readEntries(reportOfMaster(facts)?.corosyncConf ?? '').length;
+  const members = readManagedMembers(findMasterReport(facts)?.corosyncConf ?? '').length;
   if (members > Number(entries[key])) {
-    notes.push(mistake(`all ${members} members stay. Only new nodes become remote nodes`, key));
+    notes.push(toConfigMistake(`all ${members} members stay. Only new nodes become remote nodes`, key));
   }
-  if (members < Number(entries[key]) && facts.nodes.some((node) => isRemoteNow(facts, node))) {
-    notes.push(mistake('the remote nodes stay as they are. Only new nodes become members', key));
+  if (members < Number(entries[key]) && facts.nodes.some((node) => isConfiguredAsRemote(facts, node))) {
+    notes.push(toConfigMistake('the remote nodes stay as they are. Only new nodes become members', key));
   }
 
   return notes;

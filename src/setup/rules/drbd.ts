@@ -2,11 +2,11 @@
 
 import { FENCING_POLICY } from '../../drbd/rules/device.ts';
 import { HANDLER_PROPERTY } from '../../drbd/rules/records.ts';
-import { DRBD_HELPER } from '../../env/paths.ts';
+import { DRBD_HELPER_PATH } from '../../env/paths.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import { PROPERTY_SET_ID } from '../../pacemaker/cib.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
-import { listOnlineNodes, runOn } from './remote.ts';
+import { listOnlineNodes, planCommandOnNodes } from './remote.ts';
 
 export interface DrbdFacts {
   /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
@@ -18,41 +18,41 @@ export interface DrbdFacts {
 }
 
 /** The disk option that makes DRBD call the fence-peer handler. */
-export const POLICY_OPTION = `--fencing=${FENCING_POLICY}`;
+export const FENCING_POLICY_OPTION = `--fencing=${FENCING_POLICY}`;
 
 const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha ganeti-drbd';
 
 const PROPERTY_ARGS = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', HANDLER_PROPERTY];
 
 /** Whether the site has chosen a fencing policy for a handler of its own. Setup leaves both alone. */
-export function hasOwnFencing({ helper, diskOptions }: DrbdParameters): boolean {
+export function hasSiteFencingPolicy({ helper, diskOptions }: DrbdParameters): boolean {
   const isForeign = (options: string): boolean =>
-    (helper === DRBD_HELPER ? removePolicy(options) : options).includes('--fencing');
+    (helper === DRBD_HELPER_PATH ? removePolicy(options) : options).includes('--fencing');
   return diskOptions.some(({ options }) => isForeign(options));
 }
 
 /** Plans the steps that enable the fence-peer handler. */
-export function planHandlerOn(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
+export function planEnableHandler(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;
-  if (parameters?.isEnabled !== true || hasOwnFencing(parameters)) return [];
+  if (parameters?.isEnabled !== true || hasSiteFencingPolicy(parameters)) return [];
 
   const text = 'enable the fence-peer handler of DRBD, which prevents failovers to an outdated copy';
   const steps: SetupStep[] = [];
 
   // The nodes get our helper before any device gets the policy. With another helper, I/O would stay
   // suspended.
-  const isInstalled = hasProperty && parameters.helper === DRBD_HELPER;
+  const isInstalled = hasProperty && parameters.helper === DRBD_HELPER_PATH;
   if (!isInstalled) {
     steps.push(
       { text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--update', siteHelper] },
-      ...runOn(text, listOnlineNodes(facts), `${PROGRAM} sync`),
-      setHelper(text, DRBD_HELPER),
+      ...planCommandOnNodes(text, listOnlineNodes(facts), `${PROGRAM} sync`),
+      setHelper(text, DRBD_HELPER_PATH),
     );
   }
 
   for (const { group, options } of parameters.diskOptions) {
-    if (!options.includes(POLICY_OPTION)) {
-      steps.push(setOptions(text, group, `${options} ${POLICY_OPTION}`.trim()));
+    if (!options.includes(FENCING_POLICY_OPTION)) {
+      steps.push(setOptions(text, group, `${options} ${FENCING_POLICY_OPTION}`.trim()));
     }
   }
 
@@ -63,26 +63,26 @@ export function planHandlerOn(facts: SetupFacts, drbd: DrbdFacts): readonly Setu
  * Plans the steps that disable the fence-peer handler. First new devices stop getting the policy, then the
  * cluster stops relying on the handler, and only then do the nodes remove it.
  */
-export function planHandlerOff(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
+export function planDisableHandler(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;
-  const isOurs = parameters?.helper === DRBD_HELPER;
+  const isOurs = parameters?.helper === DRBD_HELPER_PATH;
   if (!isOurs && !hasProperty) return [];
 
   const text = 'disable the fence-peer handler of DRBD';
   const diskOptions = isOurs ? parameters.diskOptions : [];
   const steps = diskOptions
-    .filter(({ options }) => options.includes(POLICY_OPTION))
+    .filter(({ options }) => options.includes(FENCING_POLICY_OPTION))
     .map(({ group, options }) => setOptions(text, group, removePolicy(options)));
 
   if (hasProperty) steps.push({ text, program: 'crm_attribute', args: [...PROPERTY_ARGS, '--delete'] });
-  steps.push(...runOn(text, listOnlineNodes(facts), `${PROGRAM} off`));
+  steps.push(...planCommandOnNodes(text, listOnlineNodes(facts), `${PROGRAM} off`));
   if (isOurs) steps.push(setHelper(text, siteHelper));
 
   return steps;
 }
 
 function removePolicy(options: string): string {
-  return options.replace(new RegExp(` ?${POLICY_OPTION}`), '').trim();
+  return options.replace(new RegExp(` ?${FENCING_POLICY_OPTION}`), '').trim();
 }
 
 function setHelper(text: string, path: string): SetupStep {

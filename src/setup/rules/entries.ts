@@ -1,16 +1,16 @@
 // The parsed content of the configuration file, and the validation that involves more than one key.
 
 import type { Failure } from '../../env/attempt.ts';
-import { findUnsafeDevice, isHarmless } from '../../fencing/rules.ts';
+import { findUnsafeDevice, isNonSecretOption } from '../../fencing/rules.ts';
 import { resolveName } from '../../ganeti/names.ts';
-import { type DEVICE_KEYS, deviceKey, KEY_RULES, type KEYS, splitKey } from './schema.ts';
+import { type CONFIG_KEYS, type DEVICE_KEYS, KEY_RULES, splitKey, toDeviceKey } from './schema.ts';
 
 /** A map in the configuration file, from the name of a node or an option to its value. */
-export type Pairs = Readonly<Record<string, string>>;
+export type ConfigMap = Readonly<Record<string, string>>;
 
 type ValuesOf<Rules> = {
   readonly [Key in keyof Rules]?: Rules[Key] extends { mapOf: string }
-    ? Pairs
+    ? ConfigMap
     : Rules[Key] extends { type: 'list' }
       ? readonly string[]
       : string;
@@ -20,20 +20,20 @@ type ValuesOf<Rules> = {
 export type DeviceEntry = ValuesOf<typeof DEVICE_KEYS>;
 
 /** The values of a valid configuration file, as strings. */
-export type Entries = ValuesOf<typeof KEYS> & { readonly devices: readonly DeviceEntry[] };
+export type ConfigEntries = ValuesOf<typeof CONFIG_KEYS> & { readonly devices: readonly DeviceEntry[] };
 
 /**
  * Edits to the configuration file, by full key. An empty value removes the key, and `KEY+` extends a list.
  */
-export type Edits = Readonly<Record<string, string | readonly string[]>>;
+export type ConfigEdits = Readonly<Record<string, string | readonly string[]>>;
 
 /** An error in the configuration file or in the command-line options. */
-export interface Mistake extends Failure {
+export interface ConfigMistake extends Failure {
   /** The full key that causes the error, so that the message can name its line. */
   readonly key?: string | undefined;
 }
 
-export function mistake(message: string, key?: string): Mistake {
+export function toConfigMistake(message: string, key?: string): ConfigMistake {
   return { kind: 'failed', message, key };
 }
 
@@ -42,8 +42,8 @@ export function mistake(message: string, key?: string): Mistake {
  *
  * @param nodes The names of all nodes in Ganeti. `node` need not be among them.
  */
-export function findKey(
-  pairs: Pairs | undefined,
+export function findKeyForNode(
+  pairs: ConfigMap | undefined,
   node: string,
   nodes: readonly string[],
 ): string | undefined {
@@ -56,7 +56,7 @@ export function findKey(
 }
 
 /** One entry of a fence device's per-node maps. */
-export interface NodePair {
+export interface PerNodeSetting {
   readonly device: DeviceEntry;
   readonly map: 'nodes' | 'node-users' | 'node-password-files';
   /** The node's name as the configuration file spells it. */
@@ -66,35 +66,47 @@ export interface NodePair {
 }
 
 /** Lists all per-node settings of the fence devices. */
-export function listNodePairs({ devices }: Entries): readonly NodePair[] {
+export function listPerNodeSettings({ devices }: ConfigEntries): readonly PerNodeSetting[] {
   return devices.flatMap((device, index) =>
     (['nodes', 'node-users', 'node-password-files'] as const).flatMap((map) =>
-      Object.keys(device[map] ?? {}).map((node) => ({ device, map, node, key: deviceKey(index, map, node) })),
+      Object.keys(device[map] ?? {}).map((node) => ({
+        device,
+        map,
+        node,
+        key: toDeviceKey(index, map, node),
+      })),
     ),
   );
 }
 
 /** Returns the key of an edit, with its node name spelled as in the configuration file. */
-export function respellKey(key: string, entries: Entries, nodes: readonly string[]): string {
+export function normalizeNodeNameInKey(
+  key: string,
+  entries: ConfigEntries,
+  nodes: readonly string[],
+): string {
   const parts = splitKey(key);
   const group = parts.slice(0, -1).join('.');
   const name = parts.at(-1) ?? '';
   if (KEY_RULES.get(group)?.mapOf !== 'NODE') return key;
 
-  const pair = listNodePairs(entries).find((known) => known.key.startsWith(`${group}.`));
-  const spelling = findKey(pair?.device[pair.map], name, nodes) ?? name;
+  const pair = listPerNodeSettings(entries).find((known) => known.key.startsWith(`${group}.`));
+  const spelling = findKeyForNode(pair?.device[pair.map], name, nodes) ?? name;
   return `${group}.${spelling}`;
 }
 
 /** Returns the first setting of a fence device that is unsafe or would have no effect. */
-export function findDeviceMistake(entries: Entries, nodes: readonly string[]): Mistake | undefined {
-  for (const { device, map, node, key } of listNodePairs(entries)) {
-    const first = findKey(device[map], node, nodes);
-    if (first !== node) return mistake(`${node} and ${first} are the same node`, key);
+export function findDeviceMistake(
+  entries: ConfigEntries,
+  nodes: readonly string[],
+): ConfigMistake | undefined {
+  for (const { device, map, node, key } of listPerNodeSettings(entries)) {
+    const first = findKeyForNode(device[map], node, nodes);
+    if (first !== node) return toConfigMistake(`${node} and ${first} are the same node`, key);
 
-    const hasAddress = findKey(device.nodes, node, nodes) !== undefined;
+    const hasAddress = findKeyForNode(device.nodes, node, nodes) !== undefined;
     if (!hasAddress && resolveName(node, nodes) === undefined) {
-      return mistake(`${node} is not a node of this cluster, and has no address`, key);
+      return toConfigMistake(`${node} is not a node of this cluster, and has no address`, key);
     }
   }
 
@@ -104,34 +116,40 @@ export function findDeviceMistake(entries: Entries, nodes: readonly string[]): M
 /** The form of an address in the first and in the second device. */
 const ADDRESS_FORMS = [/^[^/]+$/, /^[^/+]+\/[^+]+(?:\+[^/+]+\/[^+]+)*$/];
 
-function checkDevice(device: DeviceEntry, index: number): Mistake | undefined {
+function checkDevice(device: DeviceEntry, index: number): ConfigMistake | undefined {
   if (device.agent === undefined) {
-    return mistake(`is required${index === 0 ? '. Add: --fence AGENT' : ''}`, deviceKey(index, 'agent'));
+    return toConfigMistake(
+      `is required${index === 0 ? '. Add: --fence AGENT' : ''}`,
+      toDeviceKey(index, 'agent'),
+    );
   }
 
   const unused = (['network', 'node-password-files'] as const).find((key) => index > 0 && key in device);
   if (unused !== undefined) {
-    return mistake('only the first device can have this key', deviceKey(index, unused));
+    return toConfigMistake('only the first device can have this key', toDeviceKey(index, unused));
   }
 
   for (const [node, address] of Object.entries(device.nodes ?? {})) {
     if (!ADDRESS_FORMS[index]?.test(address)) {
-      return mistake(`must be ADDRESS[:PORT]${index > 0 ? '/PLUG' : ''}`, deviceKey(index, 'nodes', node));
+      return toConfigMistake(
+        `must be ADDRESS[:PORT]${index > 0 ? '/PLUG' : ''}`,
+        toDeviceKey(index, 'nodes', node),
+      );
     }
   }
 
   return checkOptions(device, index);
 }
 
-function checkOptions(device: DeviceEntry, index: number): Mistake | undefined {
+function checkOptions(device: DeviceEntry, index: number): ConfigMistake | undefined {
   for (const [name, value] of Object.entries(device.options ?? {})) {
-    const key = deviceKey(index, 'options', name);
+    const key = toDeviceKey(index, 'options', name);
     const danger = findUnsafeDevice([{ node: '', agent: '', options: { [name]: value } }]);
-    if (danger !== undefined) return mistake(danger, key);
+    if (danger !== undefined) return toConfigMistake(danger, key);
 
     // Agents have many names for secrets, so the file accepts only options that are known to be harmless.
-    if (!isHarmless(name)) {
-      return mistake(`${name} may be a secret. Move it to the device's options-file`, key);
+    if (!isNonSecretOption(name)) {
+      return toConfigMistake(`${name} may be a secret. Move it to the device's options-file`, key);
     }
   }
 

@@ -2,7 +2,7 @@
 
 import { HOOKS_DIR, SHIPPED_HOOKS_DIR } from '../../env/paths.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
-import { runOn } from './remote.ts';
+import { planCommandOnNodes } from './remote.ts';
 
 /**
  * A script that links all shipped hooks. `ln -f` replaces a link atomically, so no running job misses a hook.
@@ -14,5 +14,5 @@ const LINK_ALL = `cd ${SHIPPED_HOOKS_DIR} && for hook in */*; do mkdir -p "${HOO
  */
 export function planHookLinks({ nodes }: SetupFacts): readonly SetupStep[] {
   const lacking = nodes.filter(({ report }) => report?.lacksHooks);
-  return runOn(`restore the hooks of ganeti-ha in ${HOOKS_DIR}`, lacking, LINK_ALL);
+  return planCommandOnNodes(`restore the hooks of ganeti-ha in ${HOOKS_DIR}`, lacking, LINK_ALL);
 }

@@ -1,9 +1,9 @@
 // Decides what Ganeti's hooks refuse before a node changes, and what they advise afterwards.
 
-import type { Outcome } from '../../env/env.ts';
+import type { CommandOutcome } from '../../env/env.ts';
 import { FORCE_REASON } from '../../ganeti/conditions.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
-import { COMMAND_NOT_FOUND } from '../../ganeti/ssh.ts';
+import { EXIT_COMMAND_NOT_FOUND } from '../../ganeti/ssh.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { advise, formatRemedy, type Remedy } from '../../problems/remedy.ts';
 
@@ -103,12 +103,12 @@ export function findRemovalRefusal(node: string, facts: RemovalFacts): string | 
 
 /** The facts that decide whether a new node can join Pacemaker unattended. */
 interface AdditionFacts {
-  /** The options that setup needs for the node's fence devices. See `listMissingOptions`. */
+  /** The options that setup needs for the node's fence devices. See `listMissingSetupOptions`. */
   readonly missingOptions: readonly string[];
   /** The version of ganeti-ha on the master, such as `0.2.0`. */
   readonly version: string;
   /** The outcome of `gnt-ha --version` on the new node. A timeout does not cause a refusal. */
-  readonly answer: Outcome;
+  readonly answer: CommandOutcome;
 }
 
 /**
@@ -119,7 +119,8 @@ export function findAdditionRefusal(node: string, facts: AdditionFacts): string 
   const { missingOptions, version, answer } = facts;
   const lacksVersion =
     answer.kind === 'exited' &&
-    (answer.code === COMMAND_NOT_FOUND || (answer.code === 0 && !answer.stdout.includes(`-ha ${version}\n`)));
+    (answer.code === EXIT_COMMAND_NOT_FOUND ||
+      (answer.code === 0 && !answer.stdout.includes(`-ha ${version}\n`)));
   const options = missingOptions.join(' ');
 
   const steps: string[] = [];
@@ -142,7 +143,7 @@ const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherw
  * @param seen The node in Pacemaker, if any. After `--readd` the entry exists, but a new machine has not
  *   joined.
  */
-export function findAdvice(
+export function findAdviceAfterNodeChange(
   hook: string,
   node: string,
   seen: Pick<PacemakerNode, 'online'> | undefined,
@@ -167,7 +168,7 @@ interface LeaveFacts {
  *
  * @param inService How many nodes are online in Ganeti, including the removed one.
  */
-export function mayLeave({ nodes, maintenanceMode }: LeaveFacts, inService: number): boolean {
+export function mayLeaveCluster({ nodes, maintenanceMode }: LeaveFacts, inService: number): boolean {
   const areAllUp = nodes.length === inService && nodes.every(({ online, shutdown }) => online && !shutdown);
   return areAllUp && !maintenanceMode;
 }

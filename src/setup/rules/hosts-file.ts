@@ -5,12 +5,12 @@ import {
   HOSTS_FILE,
   type HostsEntry,
   isHostName,
-  isListed,
-  OWN_MARK,
+  isInHostsFile,
+  SETUP_LINE_MARKER,
 } from '../../cluster/rules/hosts-file.ts';
-import { listSome } from '../../env/format.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { runOn } from './remote.ts';
+import { planCommandOnNodes } from './remote.ts';
 
 type HostsLine = Pick<HostsEntry, 'address' | 'names'>;
 
@@ -25,7 +25,7 @@ interface HostsPlan {
 /**
  * Whether setup has added lines to /etc/hosts before. An administrator agreed then, so each run updates them.
  */
-export function hasOwnLines({ nodes }: SetupFacts): boolean {
+export function hasManagedHostsLines({ nodes }: SetupFacts): boolean {
   return nodes.some((node) => listOwn(node).length > 0);
 }
 
@@ -50,7 +50,9 @@ export function planHostsFiles(facts: SetupFacts): HostsPlan {
   const steps: SetupStep[] = [];
   for (const [command, group] of Map.groupBy(written, ({ lines }) => toCommand(lines))) {
     const nodes = group.map(({ node }) => node);
-    steps.push(...runOn(`keep the names of the nodes and the cluster in ${HOSTS_FILE}`, nodes, command));
+    steps.push(
+      ...planCommandOnNodes(`keep the names of the nodes and the cluster in ${HOSTS_FILE}`, nodes, command),
+    );
   }
 
   const manual = changes.filter(({ isByTool, lines }) => isByTool && lines.length > 0);
@@ -70,7 +72,7 @@ function findChange(node: SetupNode, wanted: readonly HostsLine[]): HostsChange 
   const { entries, isByTool } = node.report.hosts;
   const others = entries.filter(({ isOwn }) => !isOwn);
   const lines = wanted
-    .filter(({ address, names }) => names.some((name) => !isListed(others, name, address)))
+    .filter(({ address, names }) => names.some((name) => !isInHostsFile(others, name, address)))
     .map(formatLine);
 
   const isCurrent = lines.join() === listOwn(node).map(formatLine).join();
@@ -80,7 +82,7 @@ function findChange(node: SetupNode, wanted: readonly HostsLine[]): HostsChange 
 function describeManualChanges(changes: readonly HostsChange[]): string {
   if (changes.length === 0) return '';
 
-  const nodes = listSome(changes.map(({ node }) => node.name));
+  const nodes = formatTruncatedList(changes.map(({ node }) => node.name));
   const lines = [
     `A tool writes ${HOSTS_FILE} on ${nodes}, so setup does not change it there.`,
     'To keep failovers independent of DNS, add these lines with that tool:',
@@ -92,7 +94,7 @@ function describeManualChanges(changes: readonly HostsChange[]): string {
 /** Plans the step that removes setup's lines from /etc/hosts. */
 export function planHostsUndo({ nodes }: SetupFacts): readonly SetupStep[] {
   const changed = nodes.filter((node) => listOwn(node).length > 0);
-  return runOn(`remove the lines of setup from ${HOSTS_FILE}`, changed, toCommand([]));
+  return planCommandOnNodes(`remove the lines of setup from ${HOSTS_FILE}`, changed, toCommand([]));
 }
 
 /** Lists the entries that every node needs: one for each node, and one for the cluster name. */
@@ -127,13 +129,13 @@ function joinLines(changes: readonly { readonly lines: readonly string[] }[]): r
  * file, so changes made since its report are kept.
  */
 function toCommand(lines: readonly string[]): string {
-  const quoted = lines.map((line) => `"${line} ${OWN_MARK}"`).join(' ');
+  const quoted = lines.map((line) => `"${line} ${SETUP_LINE_MARKER}"`).join(' ');
 
   return [
     `file=$(readlink -f ${HOSTS_FILE})`,
     'new="$file.gnt-ha"',
     'cp -a "$file" "$new"',
-    `awk "!/ ${OWN_MARK}$/" "$file" >"$new"`,
+    `awk "!/ ${SETUP_LINE_MARKER}$/" "$file" >"$new"`,
     ...(lines.length === 0 ? [] : [`printf "%s\\n" ${quoted} >>"$new"`]),
     'sync "$new"',
     'mv "$new" "$file"',

@@ -1,24 +1,24 @@
 // Decides the fencing levels: the first device of a node, then its second devices, then its watchdog.
 
-import { isWaitDevice, readFencingSetup, waitDeviceId } from '../../fencing/devices.ts';
-import { type FenceDevice, maySwitchNode } from '../../fencing/rules.ts';
-import { WATCHDOG } from '../../fencing/watchdog.ts';
-import { configuredResources, parseSeconds } from '../../pacemaker/cib.ts';
+import { formatWaitDeviceId, isWaitDevice, readFencingSetup } from '../../fencing/devices.ts';
+import { type FenceDevice, mayDeviceFenceNode } from '../../fencing/rules.ts';
+import { WATCHDOG_DEVICE_ID } from '../../fencing/watchdog.ts';
+import { listConfiguredResources, parseSeconds } from '../../pacemaker/cib.ts';
 import { readClusterProperties } from '../../pacemaker/cluster-properties.ts';
-import { MAX_ATTEMPTS } from '../../pacemaker/holds.ts';
-import type { XmlElement } from '../../pacemaker/tools.ts';
+import { MAX_ATTEMPTS_SETTING } from '../../pacemaker/holds.ts';
+import type { XmlElement } from '../../pacemaker/xml.ts';
 import {
-  type AddedOptions,
-  deviceId,
-  type Level,
-  levelId,
-  levelsConfiguration,
-  readOwnDevices,
+  buildFencingLevelsXml,
+  type ExtraDeviceOptions,
+  type PlannedFencingLevel,
+  readManagedFenceDevices,
+  toFenceDeviceId,
+  toFencingLevelId,
 } from '../cib.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
-import { isCalled } from './remote.ts';
-import { deletionStep, propertyStep } from './services.ts';
-import { WAIT_PROPERTY } from './watchdog.ts';
+import { isNameOfNode } from './remote.ts';
+import { planCibDeletion, planPropertyChange } from './services.ts';
+import { WATCHDOG_TIMEOUT_PROPERTY } from './watchdog.ts';
 
 /** The level index of each fencing method. The indexes are fixed, so that a method can be added later. */
 const INDEX = { first: 1, second: 2, watchdog: 3 } as const;
@@ -47,7 +47,7 @@ interface LevelFacts {
   readonly dropsSecond?: boolean;
 }
 
-export interface LevelPlan {
+export interface FencingLevelPlan {
   /** The devices of this run, with the options that their levels need. */
   readonly devices: readonly FenceDevice[];
   /** The XML of the levels, or undefined if no node needs a level and there is no watchdog. */
@@ -59,9 +59,18 @@ export interface LevelPlan {
 }
 
 /** Plans the fencing levels of all nodes, and the removal of obsolete levels and devices. */
-export function planLevels({ facts, devices, present, waitSeconds, dropsSecond }: LevelFacts): LevelPlan {
+export function planFencingLevels({
+  facts,
+  devices,
+  present,
+  waitSeconds,
+  dropsSecond,
+}: LevelFacts): FencingLevelPlan {
   // Read our devices even while fencing is off, or the run that arms the cluster would consider them foreign.
-  const old = [...readOwnDevices(present, 'first', true), ...readOwnDevices(present, 'second', true)];
+  const old = [
+    ...readManagedFenceDevices(present, 'first', true),
+    ...readManagedFenceDevices(present, 'second', true),
+  ];
   const kept = old.filter(({ node, cord }) => isGanetiNode(facts, node) && !(dropsSecond && cord));
   const all = [...kept.filter((device) => !isReplaced(device, devices)), ...devices];
 
@@ -79,11 +88,11 @@ export function planLevels({ facts, devices, present, waitSeconds, dropsSecond }
   const foreign = [...new Set(needed.map(({ node }) => node))].filter(hasForeignLevel);
 
   const oldLevels = configured.filter(isOwnLevel).filter(({ id, target = '' }) => {
-    const isNeeded = needed.some((level) => levelId(level) === id);
+    const isNeeded = needed.some((level) => toFencingLevelId(level) === id);
     return !isGanetiNode(facts, target) || (nodes.includes(target) && !isNeeded);
   });
-  const keptIds = all.map(deviceId);
-  const oldDevices = old.filter((device) => device.cord && !keptIds.includes(deviceId(device)));
+  const keptIds = all.map(toFenceDeviceId);
+  const oldDevices = old.filter((device) => device.cord && !keptIds.includes(toFenceDeviceId(device)));
 
   const withFallback = all.filter(({ node }) =>
     levels.some((level) => level.node === node && level.index > 1),
@@ -92,36 +101,36 @@ export function planLevels({ facts, devices, present, waitSeconds, dropsSecond }
 
   return {
     devices: devices.map((device) => addOptions(device, added)),
-    xml: levels.length > 0 || hasWatchdog ? levelsConfiguration(levels, added, properties) : undefined,
+    xml: levels.length > 0 || hasWatchdog ? buildFencingLevelsXml(levels, added, properties) : undefined,
     removals: [
-      ...(hasWatchdog ? planWaitRemoval(present, levels.map(levelId)) : []),
+      ...(hasWatchdog ? planWaitDeviceRemoval(present, levels.map(toFencingLevelId)) : []),
       ...oldLevels.map(({ id = '' }) => planLevelDeletion(id)),
-      ...oldDevices.map(deviceId).map(planDeviceDeletion),
+      ...oldDevices.map(toFenceDeviceId).map(planDeviceDeletion),
     ],
     foreign,
   };
 }
 
 function isGanetiNode({ nodes }: SetupFacts, name: string): boolean {
-  return nodes.some((node) => isCalled(name, node));
+  return nodes.some((node) => isNameOfNode(name, node));
 }
 
 /** Whether setup has created the fencing level with these attributes. */
 function isOwnLevel({ id, target = '', index }: XmlElement['attributes']): boolean {
-  return id === levelId({ node: target, index: Number(index) });
+  return id === toFencingLevelId({ node: target, index: Number(index) });
 }
 
-function addOptions(device: FenceDevice, added: readonly AddedOptions[]): FenceDevice {
-  const extra = added.find(({ id }) => id === deviceId(device));
+function addOptions(device: FenceDevice, added: readonly ExtraDeviceOptions[]): FenceDevice {
+  const extra = added.find(({ id }) => id === toFenceDeviceId(device));
   return { ...device, options: { ...device.options, ...extra?.options } };
 }
 
 function planLevelDeletion(id: string): SetupStep {
-  return deletionStep(`delete the fencing level ${id}`, 'fencing-level', id);
+  return planCibDeletion(`delete the fencing level ${id}`, 'fencing-level', id);
 }
 
 function planDeviceDeletion(id: string): SetupStep {
-  return deletionStep(`delete the fence device ${id}`, 'primitive', id);
+  return planCibDeletion(`delete the fence device ${id}`, 'primitive', id);
 }
 
 /** Whether `devices` has a device for the same node and the same level. */
@@ -135,9 +144,9 @@ function isReplaced({ node, cord }: FenceDevice, devices: readonly FenceDevice[]
  * Whether an administrator's own device may fence the node. Our levels would keep Pacemaker from using it.
  */
 function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlElement | undefined): boolean {
-  const ids = own.map(deviceId);
+  const ids = own.map(toFenceDeviceId);
   return readFencingSetup(present).devices.some(
-    (device) => !ids.includes(device.id) && maySwitchNode(device, node),
+    (device) => !ids.includes(device.id) && mayDeviceFenceNode(device, node),
   );
 }
 
@@ -147,7 +156,7 @@ function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlE
  *
  * @param rewritten The ids of the levels that this run already rewrites without a wait device.
  */
-export function planWaitRemoval(
+export function planWaitDeviceRemoval(
   present: XmlElement | undefined,
   rewritten: readonly string[] = [],
 ): readonly SetupStep[] {
@@ -160,7 +169,7 @@ export function planWaitRemoval(
     if (kept.length === level.devices.length || rewritten.includes(id)) continue;
 
     const isOnlyMethod =
-      id === levelId({ node, index: INDEX.first }) &&
+      id === toFencingLevelId({ node, index: INDEX.first }) &&
       levels.filter(({ target }) => target.target === node).length === 1;
     if (isOnlyMethod || kept.length === 0) {
       steps.push(planLevelDeletion(id));
@@ -170,13 +179,13 @@ export function planWaitRemoval(
     }
   }
 
-  const waitDevices = configuredResources(present).filter(({ id }) => isWaitDevice(id));
+  const waitDevices = listConfiguredResources(present).filter(({ id }) => isWaitDevice(id));
   if (waitDevices.length === 0) return steps;
 
   return [
     ...steps,
     ...waitDevices.map(({ id }) => planDeviceDeletion(id)),
-    propertyStep(`reset ${MAX_ATTEMPTS.property}`, MAX_ATTEMPTS.property, '--delete'),
+    planPropertyChange(`reset ${MAX_ATTEMPTS_SETTING.property}`, MAX_ATTEMPTS_SETTING.property, '--delete'),
   ];
 }
 
@@ -189,12 +198,12 @@ function listLevels(
   all: readonly FenceDevice[],
   hasWatchdog: boolean,
   hasOther: boolean,
-): readonly Level[] {
+): readonly PlannedFencingLevel[] {
   const own = all.filter((device) => device.node === node);
   const levels = [
-    { node, index: INDEX.first, devices: own.filter(({ cord }) => cord === undefined).map(deviceId) },
-    { node, index: INDEX.second, devices: own.filter(({ cord }) => cord !== undefined).map(deviceId) },
-    { node, index: INDEX.watchdog, devices: hasWatchdog ? [WATCHDOG] : [] },
+    { node, index: INDEX.first, devices: own.filter(({ cord }) => cord === undefined).map(toFenceDeviceId) },
+    { node, index: INDEX.second, devices: own.filter(({ cord }) => cord !== undefined).map(toFenceDeviceId) },
+    { node, index: INDEX.watchdog, devices: hasWatchdog ? [WATCHDOG_DEVICE_ID] : [] },
   ].filter(({ devices }) => devices.length > 0);
 
   // With a watchdog, a node that has lost the cluster resets itself. A delay would only keep its instances
@@ -203,11 +212,11 @@ function listLevels(
   if (hasOther && own.length === 1) return [];
 
   // Every level begins with a wait device, because Pacemaker tries the next level after a refusal.
-  return levels.map((level) => ({ ...level, devices: [waitDeviceId(level.index), ...level.devices] }));
+  return levels.map((level) => ({ ...level, devices: [formatWaitDeviceId(level.index), ...level.devices] }));
 }
 
 interface TimeoutPlan {
-  readonly added: readonly AddedOptions[];
+  readonly added: readonly ExtraDeviceOptions[];
   readonly properties: Readonly<Record<string, string>>;
 }
 
@@ -226,7 +235,7 @@ function planTimeouts(
   const configured = readFencingSetup(present).devices;
 
   const added = devices.map((device) => {
-    const id = deviceId(device);
+    const id = toFenceDeviceId(device);
     const given = { ...configured.find((known) => known.id === id)?.options, ...device.options };
     const isFirst = device.cord === undefined;
     const minSeconds = isFirst ? WAITS_PER_TIMEOUT * (waitSeconds ?? 0) : 0;
@@ -241,7 +250,7 @@ function planTimeouts(
   });
 
   if (waitSeconds === undefined) {
-    return { added, properties: { [MAX_ATTEMPTS.property]: String(MAX_ATTEMPTS.value) } };
+    return { added, properties: { [MAX_ATTEMPTS_SETTING.property]: String(MAX_ATTEMPTS_SETTING.value) } };
   }
 
   // Once `stonith-timeout` has passed, Pacemaker no longer starts a watchdog wait (fenced_remote.c,
@@ -249,5 +258,8 @@ function planTimeouts(
   const devicesByNode = [...Map.groupBy(added, ({ node }) => node).values()];
   const sums = devicesByNode.map((group) => group.reduce((sum, { seconds }) => sum + seconds, 0));
   const total = Math.max(2 * waitSeconds, ...sums, parseSeconds(properties['stonith-timeout']) ?? 0);
-  return { added, properties: { [WAIT_PROPERTY]: `${waitSeconds}s`, 'stonith-timeout': `${total}s` } };
+  return {
+    added,
+    properties: { [WATCHDOG_TIMEOUT_PROPERTY]: `${waitSeconds}s`, 'stonith-timeout': `${total}s` },
+  };
 }

@@ -1,32 +1,32 @@
 // Plans how setup disarms a cluster, so that ganeti-ha only observes, and how it arms it.
 
 import { findNode } from '../../cluster/rules/node.ts';
-import { type ClusterSnapshot, nodesWithState } from '../../cluster/rules/snapshot.ts';
-import { listSome } from '../../env/format.ts';
+import { type ClusterSnapshot, findNodesWithState } from '../../cluster/rules/snapshot.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
-import { configuredConnections, configuredResources } from '../../pacemaker/cib.ts';
-import type { XmlElement } from '../../pacemaker/tools.ts';
-import { isObserveOnly, OBSERVE_ONLY } from '../../permissions/rules/observe-only.ts';
-import { findOtherAgents, hasFenceDevices, isFencingEnabled, usesFenceDevices } from '../cib.ts';
-import type { Entries } from './entries.ts';
+import { listConfiguredResources, listRemoteConnections } from '../../pacemaker/cib.ts';
+import type { XmlElement } from '../../pacemaker/xml.ts';
+import { isObserveOnly, OBSERVE_ONLY_TAG } from '../../permissions/rules/observe-only.ts';
+import { hasFenceDevices, isFencingEnabled, listCustomAgentIds, usesFenceDevices } from '../cib.ts';
+import type { ConfigEntries } from './entries.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
-import { reportOfMaster } from './remote.ts';
-import { propertyStep } from './services.ts';
+import { findMasterReport } from './remote.ts';
+import { planPropertyChange } from './services.ts';
 
 /** Whether the cluster should be armed after setup. A file without `mode` leaves the mode unchanged. */
-export function wantsArmed({ mode }: Pick<Entries, 'mode'>, { tags }: SetupFacts): boolean {
+export function wantsArmed({ mode }: Pick<ConfigEntries, 'mode'>, { tags }: SetupFacts): boolean {
   return mode === undefined ? !isObserveOnly(tags) : mode === 'armed';
 }
 
 /** Returns why this Pacemaker cluster cannot be put into observe mode. */
-export function findModeObstacle(present: XmlElement | undefined): string | undefined {
-  const agents = findOtherAgents(present);
+export function findObserveModeObstacle(present: XmlElement | undefined): string | undefined {
+  const agents = listCustomAgentIds(present);
   if (agents.length > 0) {
-    return `Observe mode needs the agents as setup configures them. First delete these resources: ${listSome(agents)}`;
+    return `Observe mode needs the agents as setup configures them. First delete these resources: ${formatTruncatedList(agents)}`;
   }
 
-  const connections = configuredConnections(present).map(({ id }) => id);
-  const others = configuredResources(present)
+  const connections = listRemoteConnections(present).map(({ id }) => id);
+  const others = listConfiguredResources(present)
     .filter(
       ({ settings: { attributes } }) => attributes.class !== 'stonith' && attributes.provider !== 'ganeti',
     )
@@ -34,7 +34,7 @@ export function findModeObstacle(present: XmlElement | undefined): string | unde
     .filter((id) => !connections.includes(id));
 
   return others.length > 0 && isFencingEnabled(present)
-    ? `Observe mode would disable fencing also for ${listSome(others)}. If that is safe, first set Pacemaker's property stonith-enabled to false`
+    ? `Observe mode would disable fencing also for ${formatTruncatedList(others)}. If that is safe, first set Pacemaker's property stonith-enabled to false`
     : undefined;
 }
 
@@ -52,18 +52,18 @@ export function findArmingObstacle(
 ): string | undefined {
   if (cluster.answer.kind !== 'ok' || cluster.answer.value.stonithEnabled) return undefined;
 
-  const settled = nodesWithState(cluster, 'member', 'fenced');
+  const settled = findNodesWithState(cluster, 'member', 'fenced');
   const away = offline.filter((node) => !settled.has(node) && findNode(cluster, node).pacemaker);
   return away.length === 0
     ? undefined
-    : `With fencing, Pacemaker may at once cut the power of ${listSome(away)}. First bring each node back, or make sure that it is off, and run: gnt-ha recover ${away.join(' ')}`;
+    : `With fencing, Pacemaker may at once cut the power of ${formatTruncatedList(away)}. First bring each node back, or make sure that it is off, and run: gnt-ha recover ${away.join(' ')}`;
 }
 
 /** The step that removes the observe-mode tag from the cluster. */
-export const REMOVE_TAG: SetupStep = {
-  text: `remove the tag ${OBSERVE_ONLY}`,
+export const REMOVE_OBSERVE_TAG_STEP: SetupStep = {
+  text: `remove the tag ${OBSERVE_ONLY_TAG}`,
   program: 'gnt-cluster',
-  args: ['remove-tags', OBSERVE_ONLY],
+  args: ['remove-tags', OBSERVE_ONLY_TAG],
 };
 
 interface ModePlan {
@@ -83,24 +83,28 @@ interface ModePlan {
  * makes an interruption safe: with neither the tag nor fencing, the master role would move without proof.
  * Disarming precedes all file copies, so that one node with a read-only disk cannot keep the cluster armed.
  */
-export function planMode(facts: SetupFacts, entries: Pick<Entries, 'mode'>, present?: XmlElement): ModePlan {
+export function planModeChange(
+  facts: SetupFacts,
+  entries: Pick<ConfigEntries, 'mode'>,
+  present?: XmlElement,
+): ModePlan {
   const isObserving = isObserveOnly(facts.tags);
 
   if (!wantsArmed(entries, facts)) {
-    const addTag = { text: OBSERVE, program: 'gnt-cluster', args: ['add-tags', OBSERVE_ONLY] };
-    const off = propertyStep('switch fencing off', 'stonith-enabled', '--update', 'false');
-    const disable = reportOfMaster(facts)?.isRunning && usesFenceDevices(present) ? [off] : [];
+    const addTag = { text: OBSERVE, program: 'gnt-cluster', args: ['add-tags', OBSERVE_ONLY_TAG] };
+    const off = planPropertyChange('switch fencing off', 'stonith-enabled', '--update', 'false');
+    const disable = findMasterReport(facts)?.isRunning && usesFenceDevices(present) ? [off] : [];
     return { outline: isObserving ? [] : [OBSERVE], first: isObserving ? [] : [addTag], disable, last: [] };
   }
 
   // No other part of the plan enables fencing for devices that an administrator has created.
-  const enable = propertyStep('switch fencing on', 'stonith-enabled', '--update', 'true');
+  const enable = planPropertyChange('switch fencing on', 'stonith-enabled', '--update', 'true');
   const isDisabled = entries.mode === 'armed' && hasFenceDevices(present) && !isFencingEnabled(present);
   const last: SetupStep[] = [];
   if (isObserving || isDisabled) last.push(enable);
-  if (isObserving) last.push(REMOVE_TAG, ...admitCandidates(facts));
+  if (isObserving) last.push(REMOVE_OBSERVE_TAG_STEP, ...admitCandidates(facts));
 
-  const isFirstSetup = reportOfMaster(facts)?.isRunning === false;
+  const isFirstSetup = findMasterReport(facts)?.isRunning === false;
   return { outline: last.length > 0 || isFirstSetup ? [ARM] : [], first: [], disable: [], last };
 }
 

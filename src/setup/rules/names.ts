@@ -1,10 +1,15 @@
 // Records a node's Ganeti name in Pacemaker if the name cannot be derived from the host name.
 
-import { GANETI_NAME_ATTRIBUTE, isSameNode, mapNames, pacemakerNameOf } from '../../ganeti/names.ts';
-import { pairsOf } from '../../pacemaker/cib.ts';
-import { childOf, childrenOf, type XmlElement } from '../../pacemaker/tools.ts';
+import {
+  GANETI_NAME_ATTRIBUTE,
+  isSameNode,
+  mapGanetiToPacemakerNames,
+  pacemakerNameOf,
+} from '../../ganeti/names.ts';
+import { readNvpairs } from '../../pacemaker/cib.ts';
+import { childOf, childrenOf, type XmlElement } from '../../pacemaker/xml.ts';
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { isCalled } from './remote.ts';
+import { isNameOfNode } from './remote.ts';
 
 /**
  * Plans the steps that store a node's Ganeti name in a Pacemaker attribute, where the two names do not match.
@@ -13,18 +18,18 @@ import { isCalled } from './remote.ts';
  * @param nodes The nodes that have joined or are about to.
  * @param present Pacemaker's configuration, or undefined if the cluster does not exist yet.
  */
-export function planNames(
+export function planNodeNameAttributes(
   facts: SetupFacts,
   nodes: readonly SetupNode[],
   present: XmlElement | undefined,
 ): readonly SetupStep[] {
   const known = childrenOf(childOf(present, 'nodes'), 'node').map((entry) => ({
     name: entry.attributes.uname ?? '',
-    attributes: pairsOf(entry, 'instance_attributes'),
+    attributes: readNvpairs(entry, 'instance_attributes'),
   }));
-  const fresh = facts.nodes.filter((node) => !known.some(({ name }) => isCalled(name, node)));
+  const fresh = facts.nodes.filter((node) => !known.some(({ name }) => isNameOfNode(name, node)));
   const all = [...known, ...fresh.map(({ report }) => ({ name: report?.hostname ?? '', attributes: {} }))];
-  const names = mapNames(
+  const names = mapGanetiToPacemakerNames(
     all,
     facts.nodes.map(({ name }) => name),
   );

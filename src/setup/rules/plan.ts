@@ -1,48 +1,61 @@
 // Plans the steps that make one Pacemaker cluster of Ganeti's nodes.
 
 import { DOCS_DIR } from '../../env/paths.ts';
-import { hideSecrets } from '../../fencing/rules.ts';
+import { redactCibSecrets } from '../../fencing/rules.ts';
 import { isSameNode } from '../../ganeti/names.ts';
-import { COROSYNC_CONF, isOwnConf } from '../../pacemaker/corosync-conf.ts';
-import { findConfObstacle, hasMovedLinks, haveOtherSettings, planConf, readEntries } from './corosync.ts';
+import { COROSYNC_CONF_FILE, isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
+import {
+  findConfObstacle,
+  hasChangedLinkAddresses,
+  haveDifferentSettings,
+  planCorosyncConf,
+  readManagedMembers,
+} from './corosync.ts';
 import type { HostReport, MembershipPlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import {
   findQdeviceObstacle,
-  OWN_AUTHORITY,
   planQdevice,
+  planQdeviceStart,
+  planWaitForQdevice,
+  QDEVICE_CA_FILE,
   QDEVICE_KEY_FILES,
-  startQdevice,
-  waitForQdevice,
 } from './qdevice.ts';
 import {
   chooseRemoteNodes,
-  copyTo,
-  DEFAULT_MEMBERS,
-  deleteDevice,
+  DEFAULT_MAX_MEMBERS,
+  findMasterReport,
   findMemberWithoutKey,
   findRemoteObstacle,
-  forgetNode,
-  isCalled,
-  isRemoteNow,
+  isConfiguredAsRemote,
+  isNameOfNode,
   listOnlineNodes,
+  planCommandOnNodes,
+  planCopyToNodes,
+  planFenceDeviceRemoval,
+  planPacemakerNodeRemoval,
   planRemoteNodes,
   planRemoteRemovals,
-  reportOfMaster,
-  runOn,
 } from './remote.ts';
-import { deletionStep, OWN_MAINTENANCE, planStop, startCommand, stopCommand } from './services.ts';
 import {
+  buildClusterStartCommand,
+  buildClusterStopCommand,
+  planCibDeletion,
+  planClusterStop,
+  SETUP_MAINTENANCE_MODE_ID,
+} from './services.ts';
+import {
+  computeWatchdogWaitSeconds,
   findWatchdogObstacle,
   hasQuorumDevice,
-  keepSbdOff,
+  planDisableUnusedSbd,
   planSbd,
-  planWaitSeconds,
   wantsWatchdog,
 } from './watchdog.ts';
 
 /** Formats a step as the command that an administrator would run by hand, with secrets hidden. */
 export function describeSetupStep(step: SetupStep): string {
-  if ('xml' in step) return `cibadmin --modify --allow-create --xml-pipe <<END\n${hideSecrets(step.xml)}END`;
+  if ('xml' in step)
+    return `cibadmin --modify --allow-create --xml-pipe <<END\n${redactCibSecrets(step.xml)}END`;
   if ('until' in step) return `read -p '${step.text}, then press Enter'`;
 
   if ('file' in step) {
@@ -71,23 +84,23 @@ function quoteWords(...words: readonly string[]): string {
  * Plans the membership for a hook. Nobody reviews this plan, so it may change only one member of a healthy
  * cluster.
  */
-export function planNodesOnly(facts: SetupFacts): MembershipPlan {
-  if (!isOwnClusterRunning(facts)) {
+export function planUnattendedMembership(facts: SetupFacts): MembershipPlan {
+  if (!isManagedClusterRunning(facts)) {
     return { kind: 'refused', text: 'This node runs no Pacemaker cluster that setup has created' };
   }
 
-  const masterReport = reportOfMaster(facts);
+  const masterReport = findMasterReport(facts);
   const before = readMemberNames(masterReport?.corosyncConf ?? '');
 
   // Unless the file names a number, a cluster with remote nodes has as many members as its administrator
   // wants.
-  const isFull = masterReport?.connections.length !== 0 && facts.maxMembers === DEFAULT_MEMBERS;
+  const isFull = masterReport?.connections.length !== 0 && facts.maxMembers === DEFAULT_MAX_MEMBERS;
   const maxMembers = isFull ? before.length : facts.maxMembers;
   const plan = planMembership({ ...facts, maxMembers });
   if (plan.kind === 'refused') return plan;
 
   const members = facts.nodes.filter((node) => !plan.remote.includes(node));
-  const kept = members.filter((node) => before.some((name) => isCalled(name, node)));
+  const kept = members.filter((node) => before.some((name) => isNameOfNode(name, node)));
   const changedCount = members.length + before.length - 2 * kept.length;
 
   const doubts = facts.nodes.map((node) => findDoubt(facts, node)).filter((doubt) => doubt !== undefined);
@@ -103,15 +116,17 @@ export function planNodesOnly(facts: SetupFacts): MembershipPlan {
 function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
   const { name, report, addresses } = node;
   if (report === undefined) return `${name} is offline`;
-  if (!report.isRunning && (isOwnCluster(report) || isRemoteNow(facts, node))) {
+  if (!report.isRunning && (isOwnCluster(report) || isConfiguredAsRemote(facts, node))) {
     return `Pacemaker is stopped on ${name}`;
   }
 
-  const entry = readEntries(report.corosyncConf).find((member) => isCalled(member.name, node));
+  const entry = readManagedMembers(report.corosyncConf).find((member) => isNameOfNode(member.name, node));
   const isAsWritten =
     entry?.addresses.join() === addresses.join() &&
-    !haveOtherSettings(report.corosyncConf, reportOfMaster(facts)?.corosyncConf ?? '');
-  return isOwnCluster(report) && !isAsWritten ? `Somebody has edited ${COROSYNC_CONF} on ${name}` : undefined;
+    !haveDifferentSettings(report.corosyncConf, findMasterReport(facts)?.corosyncConf ?? '');
+  return isOwnCluster(report) && !isAsWritten
+    ? `Somebody has edited ${COROSYNC_CONF_FILE} on ${name}`
+    : undefined;
 }
 
 /**
@@ -120,19 +135,19 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
  */
 export function planMembership(facts: SetupFacts): MembershipPlan {
   const online = listOnlineNodes(facts);
-  const refused = findObstacle(facts);
+  const refused = findSetupObstacle(facts);
   if (refused !== undefined) return { kind: 'refused', text: refused };
 
   const isForeign = online.some(({ report }) => report !== undefined && !isReplaceable(report));
   if (isForeign) return planForeignCluster(facts);
 
-  const oldMembers = readMemberNames(reportOfMaster(facts)?.corosyncConf ?? '');
+  const oldMembers = readMemberNames(findMasterReport(facts)?.corosyncConf ?? '');
   const remote = chooseRemoteNodes(facts, oldMembers);
   const members = online.filter((node) => !remote.includes(node));
   const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, oldMembers, remote);
   if (missing !== undefined) return { kind: 'refused', text: missing };
 
-  const conf = planConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
+  const conf = planCorosyncConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
   const obstacles = [
     [undefined, findConfObstacle(conf, undefined)],
     ['corosync.token', findConfObstacle(conf, facts.tokenMs)],
@@ -154,7 +169,7 @@ export function planMembership(facts: SetupFacts): MembershipPlan {
     remote,
     last,
     isRestart,
-    waitSeconds: wantsWatchdog(facts) ? planWaitSeconds(facts, conf) : undefined,
+    waitSeconds: wantsWatchdog(facts) ? computeWatchdogWaitSeconds(facts, conf) : undefined,
   };
 }
 
@@ -167,7 +182,7 @@ function planForeignCluster({ tokenMs, watchdog, qdevice, maxMembers }: SetupFac
     [tokenMs, 'corosync.token'],
     [watchdog, 'fencing.watchdog'],
     [qdevice, 'corosync.qdevice'],
-    [maxMembers === DEFAULT_MEMBERS ? undefined : maxMembers, 'corosync.members'],
+    [maxMembers === DEFAULT_MAX_MEMBERS ? undefined : maxMembers, 'corosync.members'],
   ] as const;
   const [, key] = options.find(([value]) => value !== undefined) ?? [];
 
@@ -223,7 +238,7 @@ function listFailures({ nodes, offline }: SetupFacts): readonly string[] {
     .map(({ name, failure }) => failure ?? `${name} did not answer`);
 }
 
-export const NO_JOBS =
+export const JOBS_REFUSED_MESSAGE =
   'Setup must submit a Ganeti job, but luxid does not answer, or its queue is drained. See: gnt-cluster queue info';
 
 /**
@@ -232,7 +247,7 @@ export const NO_JOBS =
  * @param needsJob Whether the undo has to change a tag or a parameter in Ganeti.
  */
 export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string | undefined {
-  const report = reportOfMaster(facts);
+  const report = findMasterReport(facts);
   const failures = listFailures(facts);
   if (report === undefined) return failures.join('. ');
   if (isOwnCluster(report) && failures.length > 0) {
@@ -240,11 +255,11 @@ export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string |
   }
 
   const submitsJob = needsJob || report.connections.length > 0;
-  return facts.refusesJobs === true && submitsJob ? NO_JOBS : undefined;
+  return facts.refusesJobs === true && submitsJob ? JOBS_REFUSED_MESSAGE : undefined;
 }
 
 /** Returns why no plan can be made, whatever the settings are. */
-export function findObstacle(facts: SetupFacts): string | undefined {
+export function findSetupObstacle(facts: SetupFacts): string | undefined {
   const { self } = facts;
   const online = listOnlineNodes(facts);
   const masterReport = online.find(({ name }) => name === self)?.report;
@@ -263,11 +278,11 @@ export function findObstacle(facts: SetupFacts): string | undefined {
 
   const { members, isRunning } = foreign.report;
   if (members.length === 0 && !isRunning) {
-    return `${foreign.name} has a Pacemaker cluster that has never run. Start it, or delete ${COROSYNC_CONF} on all nodes`;
+    return `${foreign.name} has a Pacemaker cluster that has never run. Start it, or delete ${COROSYNC_CONF_FILE} on all nodes`;
   }
 
   const missing = online.filter(
-    (node) => !members.some((name) => isCalled(name, node)) && !isRemoteNow(facts, node),
+    (node) => !members.some((name) => isNameOfNode(name, node)) && !isConfiguredAsRemote(facts, node),
   );
   const names = missing.map(({ name }) => name).join(', ');
   return missing.length === 0
@@ -285,39 +300,39 @@ function isReplaceable(report: HostReport): boolean {
 }
 
 /** Whether the master runs a Pacemaker cluster that setup has created. */
-export function isOwnClusterRunning(facts: SetupFacts): boolean {
-  return isRunningMember({ report: reportOfMaster(facts) });
+export function isManagedClusterRunning(facts: SetupFacts): boolean {
+  return isRunningMember({ report: findMasterReport(facts) });
 }
 
 /**
  * Whether setup created the master's cluster and no node is in a foreign one, so that `--undo` may remove it.
  * Nodes that are offline, new, or already cleaned by an interrupted undo are no obstacle.
  */
-export function areAllNodesOwn(facts: SetupFacts): boolean {
+export function mayTearDownCluster(facts: SetupFacts): boolean {
   return (
-    isOwnCluster(reportOfMaster(facts)) &&
+    isOwnCluster(findMasterReport(facts)) &&
     facts.nodes.every(({ report }) => report === undefined || isReplaceable(report))
   );
 }
 
 /** Whether `gnt-ha setup` made the cluster of this node. */
 function isOwnCluster(report: HostReport | undefined): boolean {
-  return isOwnConf(report?.corosyncConf);
+  return isWrittenBySetup(report?.corosyncConf);
 }
 
 /** Lists the members in a corosync.conf that setup wrote. For other clusters, use `HostReport.members`. */
 function readMemberNames(text: string): readonly string[] {
-  return readEntries(text).map(({ name }) => name);
+  return readManagedMembers(text).map(({ name }) => name);
 }
 
 const COROSYNC_KEY_FILE = '/etc/corosync/authkey';
 
 /** Returns the shell command that stops the cluster on one node and deletes its files. */
-export function leaveCommand(hasSystemd: boolean): string {
+export function buildLeaveClusterCommand(hasSystemd: boolean): string {
   const stop = hasSystemd
     ? 'for unit in sbd corosync-qdevice; do systemctl disable $unit 2>/dev/null; done; systemctl disable --now pacemaker corosync'
-    : stopCommand(false);
-  return `${stop} && rm -f ${COROSYNC_CONF} ${COROSYNC_KEY_FILE} ${OWN_AUTHORITY} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
+    : buildClusterStopCommand(false);
+  return `${stop} && rm -f ${COROSYNC_CONF_FILE} ${COROSYNC_KEY_FILE} ${QDEVICE_CA_FILE} ${QDEVICE_KEY_FILES.join(' ')} /var/lib/pacemaker/cib/cib*`;
 }
 
 interface MembersPlan {
@@ -331,13 +346,13 @@ interface MembersPlan {
 
 /** Plans the steps that make all full members run with the new corosync.conf. */
 function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: string): MembersPlan {
-  const masterReport = isOwnCluster(reportOfMaster(facts)) ? reportOfMaster(facts) : undefined;
+  const masterReport = isOwnCluster(findMasterReport(facts)) ? findMasterReport(facts) : undefined;
   const mode = masterReport?.maintenanceMode ?? 'off';
   const isRunning = masterReport?.isRunning ?? false;
   const { removed, isChanged } = compareMembers(masterReport, conf);
   const services = [planSbd(facts, online, conf), planQdevice(facts, online, conf)];
 
-  const relinked = online.filter(({ report }) => hasMovedLinks(report?.corosyncConf ?? '', conf));
+  const relinked = online.filter(({ report }) => hasChangedLinkAddresses(report?.corosyncConf ?? '', conf));
   const reconfigured = [...relinked, ...services.flatMap(({ changed }) => changed)];
   const isRestartInterrupted = mode === 'own' && !isRunning;
   const isRestart = isRestartInterrupted || reconfigured.some(isRunningMember);
@@ -348,9 +363,9 @@ function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: stri
   // Stop what has to be stopped, and write the files.
   const ownNodes = online.filter(({ report }) => isOwnCluster(report));
   const whileStopped = services.flatMap(({ stopped }) => stopped);
-  const forget = removed.flatMap((name) => [deleteDevice(name), forgetNode(name)]);
+  const forget = removed.flatMap((name) => [planFenceDeviceRemoval(name), planPacemakerNodeRemoval(name)]);
   const steps = [...removed.map(waitUntilStopped), ...services.flatMap(({ before }) => before)];
-  if (isRestart) steps.push(...planStop(facts, ownNodes, mode));
+  if (isRestart) steps.push(...planClusterStop(facts, ownNodes, mode));
   steps.push(...planFiles(facts, online, conf, whileStopped));
   if (needsReload) steps.push(RELOAD);
   if (!needsResume) steps.push(...forget);
@@ -361,13 +376,17 @@ function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: stri
     (node) => hasQuorumDevice(conf) && (started.includes(node) || !node.report?.qdevice.isConnected),
   );
   steps.push(
-    ...keepSbdOff(facts, started),
-    ...runOn('start the cluster', started, startCommand(facts.hasSystemd, wantsWatchdog(facts))),
-    ...startQdevice(facts, clients),
+    ...planDisableUnusedSbd(facts, started),
+    ...planCommandOnNodes(
+      'start the cluster',
+      started,
+      buildClusterStartCommand(facts.hasSystemd, wantsWatchdog(facts)),
+    ),
+    ...planQdeviceStart(facts, clients),
   );
   if (needsResume) steps.push(...planResume(online, forget, mode));
 
-  return { steps, last: waitForQdevice(clients), isRestart };
+  return { steps, last: planWaitForQdevice(clients), isRestart };
 }
 
 const RELOAD = { text: 'reload the Corosync configuration', program: 'corosync-cfgtool', args: ['-R'] };
@@ -395,14 +414,17 @@ function planFiles(
   const others = stale.filter(({ name }) => name !== self);
   const isNew = alone.some(({ name }) => name === self);
   const isMasterStale = stale.length > others.length;
-  const wipe = `${stopCommand(hasSystemd)}; rm -f /var/lib/pacemaker/cib/cib*`;
+  const wipe = `${buildClusterStopCommand(hasSystemd)}; rm -f /var/lib/pacemaker/cib/cib*`;
 
   const steps: SetupStep[] = [];
   if (isNew) steps.push({ text: 'generate the Corosync key', program: 'corosync-keygen', args: [] });
-  steps.push(...runOn("stop the unused Pacemaker that Debian's package has started", alone, wipe));
+  steps.push(
+    ...planCommandOnNodes("stop the unused Pacemaker that Debian's package has started", alone, wipe),
+  );
   steps.push(...serviceSteps);
-  if (isMasterStale) steps.push({ text: `write ${COROSYNC_CONF}`, file: COROSYNC_CONF, content: conf });
-  steps.push(...copyTo(others, COROSYNC_KEY_FILE), ...copyTo(others, COROSYNC_CONF));
+  if (isMasterStale)
+    steps.push({ text: `write ${COROSYNC_CONF_FILE}`, file: COROSYNC_CONF_FILE, content: conf });
+  steps.push(...planCopyToNodes(others, COROSYNC_KEY_FILE), ...planCopyToNodes(others, COROSYNC_CONF_FILE));
 
   return steps;
 }
@@ -417,7 +439,8 @@ function planResume(
   mode: HostReport['maintenanceMode'],
 ): readonly SetupStep[] {
   const joining = online.map(({ name, report }) => report?.hostname ?? name);
-  const end = mode === 'foreign' ? [] : [deletionStep('end maintenance mode', 'nvpair', OWN_MAINTENANCE)];
+  const end =
+    mode === 'foreign' ? [] : [planCibDeletion('end maintenance mode', 'nvpair', SETUP_MAINTENANCE_MODE_ID)];
   return [{ text: 'wait until all nodes are back', until: 'joined', names: joining }, ...forget, ...end];
 }
 

@@ -1,22 +1,22 @@
 // Decides the steps that give each member the key for a quorum device, and connect it.
 
-import { parseConf, readConfValue, sectionsIn } from '../../pacemaker/corosync-syntax.ts';
+import { listSectionsNamed, parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
 import type { ServicePlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { copyTo, reportOfMaster, runOn } from './remote.ts';
+import { findMasterReport, planCommandOnNodes, planCopyToNodes } from './remote.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
 /** The default TCP port of corosync-qnetd(8). */
 export const QNETD_PORT = 5403;
 
 /** The CA certificate on the quorum device's host. Debian's package creates it. */
-export const QNETD_AUTHORITY = '/etc/corosync/qnetd/nssdb/qnetd-cacert.crt';
+export const QNETD_CA_FILE = '/etc/corosync/qnetd/nssdb/qnetd-cacert.crt';
 
 const NSS_DATABASE_DIR = '/etc/corosync/qdevice/net/nssdb';
 
 /**
- * A member's copy of `QNETD_AUTHORITY`. Setup writes it last, so its presence shows that the key is complete.
+ * A member's copy of `QNETD_CA_FILE`. Setup writes it last, so its presence shows that the key is complete.
  */
-export const OWN_AUTHORITY = `${NSS_DATABASE_DIR}/qnetd-cacert.crt`;
+export const QDEVICE_CA_FILE = `${NSS_DATABASE_DIR}/qnetd-cacert.crt`;
 
 export const QDEVICE_KEY_FILES = ['pwdfile.txt', 'pkcs11.txt', 'key4.db', 'cert9.db'].map(
   (name) => `${NSS_DATABASE_DIR}/${name}`,
@@ -39,7 +39,7 @@ export function findQdeviceObstacle(members: readonly SetupNode[], conf: string)
 function describeDevice(conf: string): string | undefined {
   if (!hasQuorumDevice(conf)) return undefined;
   return JSON.stringify(
-    sectionsIn(parseConf(conf), 'quorum').map(({ items }) => sectionsIn(items, 'device')),
+    listSectionsNamed(parseConf(conf), 'quorum').map(({ items }) => listSectionsNamed(items, 'device')),
   );
 }
 
@@ -48,7 +48,7 @@ function describeDevice(conf: string): string | undefined {
  */
 export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], conf: string): ServicePlan {
   const { qdevice, self, hasSystemd } = facts;
-  const master = reportOfMaster(facts)?.qdevice;
+  const master = findMasterReport(facts)?.qdevice;
   const wanted = describeDevice(conf);
   const changed = members.filter(({ report }) => describeDevice(report?.corosyncConf ?? '') !== wanted);
 
@@ -57,7 +57,11 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
       ? 'systemctl disable corosync-qdevice'
       : 'update-rc.d corosync-qdevice disable';
     const used = changed.filter(({ report }) => report?.qdevice.isInstalled);
-    return { changed, before: [], stopped: runOn('switch the quorum device off', used, disable) };
+    return {
+      changed,
+      before: [],
+      stopped: planCommandOnNodes('switch the quorum device off', used, disable),
+    };
   }
 
   const before: SetupStep[] = [];
@@ -76,7 +80,7 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
   return {
     changed: [...changed, ...keyless],
     before,
-    stopped: [...QDEVICE_KEY_FILES, OWN_AUTHORITY].flatMap((path) => copyTo(keyless, path)),
+    stopped: [...QDEVICE_KEY_FILES, QDEVICE_CA_FILE].flatMap((path) => planCopyToNodes(keyless, path)),
   };
 }
 
@@ -86,16 +90,19 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
  * systemd stops the client with Corosync, and needs `add-wants` to start it again. Without systemd, the
  * client fails if it starts right after Corosync, and nothing creates its runtime directory.
  */
-export function startQdevice({ hasSystemd }: SetupFacts, nodes: readonly SetupNode[]): readonly SetupStep[] {
+export function planQdeviceStart(
+  { hasSystemd }: SetupFacts,
+  nodes: readonly SetupNode[],
+): readonly SetupStep[] {
   const start = hasSystemd
     ? 'systemctl enable --now corosync-qdevice && systemctl add-wants corosync.service corosync-qdevice'
     : 'sleep 2; mkdir -p /run/corosync-qdevice; update-rc.d corosync-qdevice enable; service corosync-qdevice start';
-  return runOn('start the client of the quorum device', nodes, start);
+  return planCommandOnNodes('start the client of the quorum device', nodes, start);
 }
 
 /** Plans the step that waits up to a minute for each node to connect to the quorum device. */
-export function waitForQdevice(nodes: readonly SetupNode[]): readonly SetupStep[] {
+export function planWaitForQdevice(nodes: readonly SetupNode[]): readonly SetupStep[] {
   const isConnected = 'corosync-qdevice-tool -s | grep -q "^State:.*Connected"';
   const wait = `for i in $(seq 60); do ${isConnected} && exit; sleep 1; done; corosync-qdevice-tool -s; exit 1`;
-  return runOn('wait until the quorum device is connected', nodes, wait);
+  return planCommandOnNodes('wait until the quorum device is connected', nodes, wait);
 }

@@ -3,7 +3,7 @@
 import { formatCount } from '../../env/format.ts';
 import { NOTIFY_DIR } from '../../env/paths.ts';
 import type { OutlinedSteps, SetupFacts, SetupStep } from './facts.ts';
-import { copyTo, reportOfMaster, runOn } from './remote.ts';
+import { findMasterReport, planCommandOnNodes, planCopyToNodes } from './remote.ts';
 
 const SHIPPED_DIR = '/usr/share/ganeti-ha/notify';
 
@@ -15,7 +15,7 @@ const MAIL = /^mailto:(\w[\w.+-]*(?:@[\w.-]+)?)$/;
 const WEBHOOK = /^https?:\/\/(?:[^/@'"\\]*@)?([\w.:[\]-]+)(?:[/?][\w.~:/?#@!$&()*+,;=%-]*)?$/;
 
 /** Whether the text is a valid `mailto:` address or webhook URL. */
-export function isTarget(text: string): boolean {
+export function isNotificationTarget(text: string): boolean {
   return /^[!-~]+$/.test(text) && (MAIL.test(text) || WEBHOOK.test(text));
 }
 
@@ -55,7 +55,7 @@ export function planReceivers(
   facts: SetupFacts,
   targets: readonly ReceiverTarget[] | undefined,
 ): OutlinedSteps {
-  const present = reportOfMaster(facts)?.receivers ?? [];
+  const present = findMasterReport(facts)?.receivers ?? [];
   const given = new Map(targets?.map(toReceiver).map((receiver) => [receiver.name, receiver]));
   const wanted = targets === undefined ? present : [...given.keys()];
   const steps: SetupStep[] = [];
@@ -70,7 +70,7 @@ export function planReceivers(
   const others = facts.nodes.filter(({ name }) => name !== facts.self);
   for (const name of wanted) {
     const lacking = others.filter(({ report }) => report?.receivers.includes(name) === false);
-    steps.push(...copyTo(lacking, `${NOTIFY_DIR}/${name}`));
+    steps.push(...planCopyToNodes(lacking, `${NOTIFY_DIR}/${name}`));
   }
 
   if (targets === undefined) {
@@ -83,7 +83,9 @@ export function planReceivers(
     report?.receivers.some((name) => old.includes(name)),
   );
   const oldPaths = old.map((name) => `${NOTIFY_DIR}/${name}`).join(' ');
-  steps.push(...runOn('remove old receivers of notifications', nodesWithOld, `rm -f ${oldPaths}`));
+  steps.push(
+    ...planCommandOnNodes('remove old receivers of notifications', nodesWithOld, `rm -f ${oldPaths}`),
+  );
 
   return { steps, outline: steps.length === 0 ? [] : [describeReceivers([...given.values()], old.length)] };
 }

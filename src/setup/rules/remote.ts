@@ -4,26 +4,26 @@ import { isSameNode, resolveName } from '../../ganeti/names.ts';
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 
 /** The default limit on full members. Each additional member makes Corosync slower to detect a failure. */
-export const DEFAULT_MEMBERS = 16;
+export const DEFAULT_MAX_MEMBERS = 16;
 
 /** The TCP port of Pacemaker Remote. */
 export const REMOTE_PORT = 3121;
 
 /** The key file with which members and remote nodes authenticate each other. */
-export const REMOTE_KEY = '/etc/pacemaker/authkey';
+export const REMOTE_KEY_FILE = '/etc/pacemaker/authkey';
 
 /**
  * The tag of a node that was master capable before it became a remote node. `--undo` restores the flag from
  * it.
  */
-export const WAS_CAPABLE_TAG = 'ocf:setup:was-master-capable';
+export const WAS_MASTER_CAPABLE_TAG = 'ocf:setup:was-master-capable';
 
 /** Whether a Pacemaker node name, short or fully qualified, refers to this node. */
-export function isCalled(name: string, { name: ganetiName, report }: SetupNode): boolean {
+export function isNameOfNode(name: string, { name: ganetiName, report }: SetupNode): boolean {
   return isSameNode(name, report?.hostname ?? '') || resolveName(name, [ganetiName]) !== undefined;
 }
 
-export function reportOfMaster({ nodes, self }: SetupFacts): SetupNode['report'] {
+export function findMasterReport({ nodes, self }: SetupFacts): SetupNode['report'] {
   return nodes.find(({ name }) => name === self)?.report;
 }
 
@@ -32,8 +32,8 @@ export function listOnlineNodes({ nodes, offline }: SetupFacts): readonly SetupN
 }
 
 /** Whether Pacemaker has this node as a remote node already. */
-export function isRemoteNow(facts: SetupFacts, node: SetupNode): boolean {
-  return reportOfMaster(facts)?.connections.some(({ name }) => isCalled(name, node)) === true;
+export function isConfiguredAsRemote(facts: SetupFacts, node: SetupNode): boolean {
+  return findMasterReport(facts)?.connections.some(({ name }) => isNameOfNode(name, node)) === true;
 }
 
 /**
@@ -42,12 +42,12 @@ export function isRemoteNow(facts: SetupFacts, node: SetupNode): boolean {
  */
 export function chooseRemoteNodes(facts: SetupFacts, memberNames: readonly string[]): readonly SetupNode[] {
   const online = listOnlineNodes(facts);
-  const members = facts.nodes.filter((node) => memberNames.some((name) => isCalled(name, node)));
-  const newNodes = online.filter((node) => !members.includes(node) && !isRemoteNow(facts, node));
+  const members = facts.nodes.filter((node) => memberNames.some((name) => isNameOfNode(name, node)));
+  const newNodes = online.filter((node) => !members.includes(node) && !isConfiguredAsRemote(facts, node));
 
   const freeSlots = Math.max(0, facts.maxMembers - members.length);
   const surplus = newNodes.toSorted((a, b) => rankAsMember(a) - rankAsMember(b)).slice(freeSlots);
-  return online.filter((node) => surplus.includes(node) || isRemoteNow(facts, node));
+  return online.filter((node) => surplus.includes(node) || isConfiguredAsRemote(facts, node));
 }
 
 /**
@@ -93,10 +93,10 @@ export function findMemberWithoutKey(
   memberNames: readonly string[],
   remote: readonly SetupNode[],
 ): string | undefined {
-  if (remote.length === 0 || remote.some((node) => isRemoteNow(facts, node))) return undefined;
+  if (remote.length === 0 || remote.some((node) => isConfiguredAsRemote(facts, node))) return undefined;
 
   const offline = facts.nodes.filter(({ name }) => facts.offline.includes(name));
-  const member = offline.find((node) => memberNames.some((name) => isCalled(name, node)));
+  const member = offline.find((node) => memberNames.some((name) => isNameOfNode(name, node)));
   return (
     member &&
     `${member.name} is offline, so it cannot get the key for remote nodes. Bring it back, or remove it`
@@ -108,13 +108,17 @@ function onNodes(nodes: readonly SetupNode[]): readonly string[] {
 }
 
 /** Plans a step that runs a shell command on the nodes. Returns no step for an empty list. */
-export function runOn(text: string, nodes: readonly SetupNode[], command: string): readonly SetupStep[] {
+export function planCommandOnNodes(
+  text: string,
+  nodes: readonly SetupNode[],
+  command: string,
+): readonly SetupStep[] {
   if (nodes.length === 0) return [];
   return [{ text, nodes: nodes.map(({ name }) => name), command }];
 }
 
 /** Plans a step that copies a file from the master to the nodes. Returns no step for an empty list. */
-export function copyTo(nodes: readonly SetupNode[], path: string): readonly SetupStep[] {
+export function planCopyToNodes(nodes: readonly SetupNode[], path: string): readonly SetupStep[] {
   return nodes.length === 0
     ? []
     : [{ text: `copy ${path}`, nodes: nodes.map(({ name }) => name), copy: path }];
@@ -124,11 +128,11 @@ export function copyTo(nodes: readonly SetupNode[], path: string): readonly Setu
 export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[]): readonly SetupStep[] {
   if (remote.length === 0) return [];
 
-  const key = reportOfMaster(facts)?.remoteKeyHash;
+  const key = findMasterReport(facts)?.remoteKeyHash;
   const keyless = facts.nodes.filter(
     ({ report }) => report !== undefined && (key === '' || report.remoteKeyHash !== key),
   );
-  const fresh = remote.filter((node) => !isRemoteNow(facts, node));
+  const fresh = remote.filter((node) => !isConfiguredAsRemote(facts, node));
   const down = remote.filter((node) => !fresh.includes(node) && node.report?.isRunning !== true);
 
   const stop = facts.hasSystemd
@@ -143,10 +147,10 @@ export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[])
   return [
     ...remote.filter(({ isMasterCapable }) => isMasterCapable).flatMap(forbidCandidacy),
     ...shareKey(keyless, facts.self),
-    ...runOn('stop Corosync on the remote nodes', fresh, `${stop}; rm -f ${files}`),
+    ...planCommandOnNodes('stop Corosync on the remote nodes', fresh, `${stop}; rm -f ${files}`),
     // Only new nodes get a restart, for the new key. A connected node might be fenced for it.
-    ...runOn('start Pacemaker Remote', fresh, daemon('restart')),
-    ...runOn('start Pacemaker Remote again', down, daemon('start')),
+    ...planCommandOnNodes('start Pacemaker Remote', fresh, daemon('restart')),
+    ...planCommandOnNodes('start Pacemaker Remote again', down, daemon('start')),
   ];
 }
 
@@ -157,7 +161,11 @@ export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[])
 function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
   const program = 'gnt-node';
   return [
-    { text: `note that ${name} was master capable`, program, args: ['add-tags', name, WAS_CAPABLE_TAG] },
+    {
+      text: `note that ${name} was master capable`,
+      program,
+      args: ['add-tags', name, WAS_MASTER_CAPABLE_TAG],
+    },
     { text: `mark ${name} as not master capable`, program, args: ['modify', '--master-capable=no', name] },
   ];
 }
@@ -167,8 +175,11 @@ function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
  */
 function shareKey(keyless: readonly SetupNode[], self: string): readonly SetupStep[] {
   const others = keyless.filter(({ name }) => name !== self);
-  const make = `head -c 4096 /dev/urandom | install -D -m 640 -g haclient /dev/stdin ${REMOTE_KEY}`;
-  return [...runOn(`make ${REMOTE_KEY}`, keyless, make), ...copyTo(others, REMOTE_KEY)];
+  const make = `head -c 4096 /dev/urandom | install -D -m 640 -g haclient /dev/stdin ${REMOTE_KEY_FILE}`;
+  return [
+    ...planCommandOnNodes(`make ${REMOTE_KEY_FILE}`, keyless, make),
+    ...planCopyToNodes(others, REMOTE_KEY_FILE),
+  ];
 }
 
 /**
@@ -188,16 +199,16 @@ function disconnect(names: readonly string[]): readonly SetupStep[] {
 
 /** Plans the removal of the remote nodes that setup has added and that have left Ganeti. */
 export function planRemoteRemovals(facts: SetupFacts): readonly SetupStep[] {
-  const removed = (reportOfMaster(facts)?.connections ?? []).filter(
-    ({ name, isOwn }) => isOwn && !facts.nodes.some((node) => isCalled(name, node)),
+  const removed = (findMasterReport(facts)?.connections ?? []).filter(
+    ({ name, isOwn }) => isOwn && !facts.nodes.some((node) => isNameOfNode(name, node)),
   );
 
   const program = 'crm_resource';
   return removed.flatMap(({ name }) => [
     ...disconnect([name]),
-    deleteDevice(name),
+    planFenceDeviceRemoval(name),
     { text: `delete the connection to ${name}`, program, args: ['--delete', '-r', name, '-t', 'primitive'] },
-    forgetNode(name),
+    planPacemakerNodeRemoval(name),
   ]);
 }
 
@@ -205,13 +216,13 @@ export function planRemoteRemovals(facts: SetupFacts): readonly SetupStep[] {
  * Returns the step that deletes a removed node's fence device, which would fail or power off a reused
  * machine.
  */
-export function deleteDevice(name: string): SetupStep {
+export function planFenceDeviceRemoval(name: string): SetupStep {
   const args = ['--delete', '--xml-text', `<primitive id="fence-${name}"/>`];
   return { text: `delete the fence device of ${name}`, program: 'cibadmin', args };
 }
 
 /** Returns the step that removes a node from Pacemaker. */
-export function forgetNode(name: string): SetupStep {
+export function planPacemakerNodeRemoval(name: string): SetupStep {
   return { text: `forget ${name}`, program: 'crm_node', args: ['--force', '--remove', name] };
 }
 
@@ -220,7 +231,7 @@ export function forgetNode(name: string): SetupStep {
  */
 export function planRemoteUndo(facts: SetupFacts): readonly SetupStep[] {
   const online = listOnlineNodes(facts);
-  const remote = online.filter((node) => isRemoteNow(facts, node));
+  const remote = online.filter((node) => isConfiguredAsRemote(facts, node));
   const stop = facts.hasSystemd
     ? 'systemctl disable --now pacemaker_remote'
     : 'service pacemaker_remote stop';
@@ -228,14 +239,14 @@ export function planRemoteUndo(facts: SetupFacts): readonly SetupStep[] {
   const program = 'gnt-node';
   const restore = ({ name }: SetupNode): readonly SetupStep[] => [
     { text: `make ${name} master capable`, program, args: ['modify', '--master-capable=yes', name] },
-    { text: `remove the tag of ${name}`, program, args: ['remove-tags', name, WAS_CAPABLE_TAG] },
+    { text: `remove the tag of ${name}`, program, args: ['remove-tags', name, WAS_MASTER_CAPABLE_TAG] },
   ];
 
-  const masterReport = reportOfMaster(facts);
+  const masterReport = findMasterReport(facts);
   const connections = masterReport?.isRunning === true ? masterReport.connections : [];
   return [
     ...disconnect(connections.map(({ name }) => name)),
-    ...runOn('stop Pacemaker Remote', remote, stop),
+    ...planCommandOnNodes('stop Pacemaker Remote', remote, stop),
     ...online.filter(({ wasMasterCapable }) => wasMasterCapable).flatMap(restore),
   ];
 }

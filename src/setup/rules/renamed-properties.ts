@@ -3,7 +3,7 @@
 // one.
 
 import { NEW_PROPERTY_NAMES } from '../../pacemaker/cluster-properties.ts';
-import { childOf, childrenOf, type XmlElement } from '../../pacemaker/tools.ts';
+import { childOf, childrenOf, type XmlElement } from '../../pacemaker/xml.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
 
 /**
@@ -14,7 +14,10 @@ function needsNewNames({ nodes }: SetupFacts): boolean {
 }
 
 /** Repeats each `crm_attribute` for a renamed property with its new name. */
-export function addRenamedSteps(facts: SetupFacts, steps: readonly SetupStep[]): readonly SetupStep[] {
+export function addNewPropertyNamesToSteps(
+  facts: SetupFacts,
+  steps: readonly SetupStep[],
+): readonly SetupStep[] {
   if (!needsNewNames(facts)) return steps;
 
   return steps.flatMap((step) => {
@@ -29,7 +32,11 @@ export function addRenamedSteps(facts: SetupFacts, steps: readonly SetupStep[]):
  * Duplicates each renamed property in the XML under its new name. A property that is already set keeps its
  * id.
  */
-export function addRenamedPairs(facts: SetupFacts, xml: string, present: XmlElement | undefined): string {
+export function addNewPropertyNamesToXml(
+  facts: SetupFacts,
+  xml: string,
+  present: XmlElement | undefined,
+): string {
   if (!needsNewNames(facts)) return xml;
 
   const pairs = childrenOf(childOf(present, 'crm_config'), 'cluster_property_set').flatMap(

@@ -3,9 +3,9 @@
 // these tables.
 
 import { SETTINGS, type SettingRule } from '../../cluster/rules/settings.ts';
-import { EXAMPLE_FILE } from '../../env/paths.ts';
-import { MIN_TOKEN_MS } from '../../pacemaker/detection.ts';
-import { DEFAULT_MEMBERS } from './remote.ts';
+import { SETUP_EXAMPLE_FILE } from '../../env/paths.ts';
+import { MIN_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
+import { DEFAULT_MAX_MEMBERS } from './remote.ts';
 
 /** The validation rule of a key. With `mapOf`, the key holds a map from node or option names to values. */
 export type KeyRule = SettingRule & { readonly mapOf?: 'NODE' | 'OPTION' };
@@ -19,7 +19,7 @@ const ANY_TEXT = text(/^.+$/, 'one line of text');
 const PATH = text(/^\/.+$/, 'an absolute path');
 
 /** The rules of all keys except those of the fence devices. A dot separates a group from its key. */
-export const KEYS = {
+export const CONFIG_KEYS = {
   ...SETTINGS,
   // A configuration tool whose file lacks this key must not arm a cluster that an administrator has disarmed.
   mode: { ...SETTINGS.mode, unset: 'unchanged; armed in a new cluster' },
@@ -46,7 +46,7 @@ export const KEYS = {
     // Fewer than three members have no quorum after a failure. Pacemaker supports up to 32.
     min: 3,
     max: 32,
-    default: DEFAULT_MEMBERS,
+    default: DEFAULT_MAX_MEMBERS,
     description: 'How many nodes become full members. Further nodes become remote nodes.',
   },
   'corosync.token': {
@@ -65,7 +65,7 @@ export const KEYS = {
 } as const satisfies Record<string, KeyRule>;
 
 /** The key of the list of fence devices. The second device is used if the first one fails. */
-export const DEVICES = 'fencing.devices';
+export const FENCE_DEVICES_KEY = 'fencing.devices';
 
 export const MAX_DEVICES = 2;
 
@@ -104,16 +104,16 @@ export const DEVICE_KEYS = {
 /**
  * Returns the full key of a device setting, such as `fencing.devices.0.nodes.node1`. `name` is a map entry.
  */
-export function deviceKey(index: number, key: keyof typeof DEVICE_KEYS, name?: string): string {
-  const fullKey = `${DEVICES}.${index}.${key}`;
+export function toDeviceKey(index: number, key: keyof typeof DEVICE_KEYS, name?: string): string {
+  const fullKey = `${FENCE_DEVICES_KEY}.${index}.${key}`;
   return name === undefined ? fullKey : `${fullKey}.${name}`;
 }
 
 /** The rule of each full key. */
 export const KEY_RULES: ReadonlyMap<string, KeyRule> = new Map<string, KeyRule>([
-  ...Object.entries(KEYS),
+  ...Object.entries(CONFIG_KEYS),
   ...Array.from({ length: MAX_DEVICES }).flatMap((_, index) =>
-    Object.entries(DEVICE_KEYS).map(([key, rule]) => [`${DEVICES}.${index}.${key}`, rule] as const),
+    Object.entries(DEVICE_KEYS).map(([key, rule]) => [`${FENCE_DEVICES_KEY}.${index}.${key}`, rule] as const),
   ),
 ]);
 
@@ -135,7 +135,7 @@ export function explainUnknownKey(key: string): string | undefined {
   const parent = splitKey(key).slice(0, -1).join('.');
   if (KNOWN.includes(key) || KEY_RULES.get(parent)?.mapOf) return undefined;
 
-  const indexed = key.replace(/^fencing\.devices\.(?=\D)/, `${DEVICES}.0.`);
+  const indexed = key.replace(/^fencing\.devices\.(?=\D)/, `${FENCE_DEVICES_KEY}.0.`);
   if (indexed !== key && !explainUnknownKey(indexed)) return `unknown key (did you mean ${indexed}?)`;
 
   // A correct name in the wrong group counts as one typing mistake.
@@ -143,7 +143,7 @@ export function explainUnknownKey(key: string): string | undefined {
     Math.min(countEdits(key, known), 1 + countEdits(key.replace(/.*\./, ''), known.replace(/.*\./, '')));
   const [nearest = ''] = KNOWN.toSorted((left, right) => distanceTo(left) - distanceTo(right));
 
-  const hint = distanceTo(nearest) <= 2 ? `did you mean ${nearest}?` : `see ${EXAMPLE_FILE}`;
+  const hint = distanceTo(nearest) <= 2 ? `did you mean ${nearest}?` : `see ${SETUP_EXAMPLE_FILE}`;
   return `unknown key (${hint})`;
 }
 

@@ -1,10 +1,10 @@
 // The commands that start and stop the cluster on a node, and the steps that restart it on all nodes.
 
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { runOn } from './remote.ts';
+import { planCommandOnNodes } from './remote.ts';
 
 /** Returns the shell command that starts the cluster on a node. systemd starts sbd together with Corosync. */
-export function startCommand(hasSystemd: boolean, hasSbd: boolean): string {
+export function buildClusterStartCommand(hasSystemd: boolean, hasSbd: boolean): string {
   if (hasSystemd) return 'systemctl enable --now corosync pacemaker';
 
   const services = hasSbd ? ['corosync', 'sbd', 'pacemaker'] : ['corosync', 'pacemaker'];
@@ -15,7 +15,7 @@ export function startCommand(hasSystemd: boolean, hasSbd: boolean): string {
  * Returns the shell command that stops the cluster on a node. systemd stops sbd and the qdevice with
  * Corosync.
  */
-export function stopCommand(hasSystemd: boolean): string {
+export function buildClusterStopCommand(hasSystemd: boolean): string {
   return hasSystemd
     ? 'systemctl stop pacemaker corosync'
     : 'service pacemaker stop; service corosync-qdevice stop; service sbd stop; service corosync stop';
@@ -25,22 +25,29 @@ export function stopCommand(hasSystemd: boolean): string {
  * Plans the step that stops Pacemaker, which must run before Corosync stops on any node. The last nodes lose
  * quorum at that point, and sbd resets a node without quorum while Pacemaker runs there.
  */
-export function stopPacemaker({ hasSystemd }: SetupFacts, nodes: readonly SetupNode[]): readonly SetupStep[] {
-  return runOn('stop Pacemaker', nodes, hasSystemd ? 'systemctl stop pacemaker' : 'service pacemaker stop');
+export function planPacemakerStop(
+  { hasSystemd }: SetupFacts,
+  nodes: readonly SetupNode[],
+): readonly SetupStep[] {
+  return planCommandOnNodes(
+    'stop Pacemaker',
+    nodes,
+    hasSystemd ? 'systemctl stop pacemaker' : 'service pacemaker stop',
+  );
 }
 
 /**
  * The id that setup gives to the `maintenance-mode` property, so that it never ends an administrator's mode.
  */
-export const OWN_MAINTENANCE = 'gnt-ha-setup-maintenance-mode';
+export const SETUP_MAINTENANCE_MODE_ID = 'gnt-ha-setup-maintenance-mode';
 
 /** Returns a step that runs `crm_attribute` on the cluster property `name`. */
-export function propertyStep(text: string, name: string, ...args: readonly string[]): SetupStep {
+export function planPropertyChange(text: string, name: string, ...args: readonly string[]): SetupStep {
   return { text, program: 'crm_attribute', args: ['--name', name, ...args] };
 }
 
 /** Returns a step that deletes the CIB element with the tag `name` and this id. */
-export function deletionStep(text: string, name: string, id: string): SetupStep {
+export function planCibDeletion(text: string, name: string, id: string): SetupStep {
   return { text, program: 'cibadmin', args: ['--delete', '--xml-text', `<${name} id="${id}"/>`] };
 }
 
@@ -50,20 +57,27 @@ export function deletionStep(text: string, name: string, id: string): SetupStep 
  *
  * @param mode Who has already enabled maintenance mode.
  */
-export function planStop(
+export function planClusterStop(
   facts: SetupFacts,
   nodes: readonly SetupNode[],
   mode: 'off' | 'own' | 'foreign',
 ): readonly SetupStep[] {
   const text = 'keep the master role where it is';
   const begin = [
-    propertyStep(text, 'maintenance-mode', '--delete'),
-    propertyStep('begin maintenance mode', 'maintenance-mode', '--update', 'true', '--id', OWN_MAINTENANCE),
+    planPropertyChange(text, 'maintenance-mode', '--delete'),
+    planPropertyChange(
+      'begin maintenance mode',
+      'maintenance-mode',
+      '--update',
+      'true',
+      '--id',
+      SETUP_MAINTENANCE_MODE_ID,
+    ),
   ];
 
   return [
     ...(mode === 'off' ? begin : []),
-    ...stopPacemaker(facts, nodes),
-    ...runOn('stop Corosync', nodes, stopCommand(facts.hasSystemd)),
+    ...planPacemakerStop(facts, nodes),
+    ...planCommandOnNodes('stop Corosync', nodes, buildClusterStopCommand(facts.hasSystemd)),
   ];
 }

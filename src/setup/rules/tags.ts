@@ -1,16 +1,16 @@
 // Decides which cluster tags store the settings of the configuration file.
 
 import {
+  encodeSettingAsTags,
+  filterTagsOfSetting,
   readSetting,
   SETTING_KEYS,
-  tagsForSetting,
-  tagsOfSetting,
 } from '../../cluster/rules/setting-tags.ts';
 import { SETTINGS, type Setting, type SettingKey } from '../../cluster/rules/settings.ts';
-import type { Edits, Entries } from './entries.ts';
+import type { ConfigEdits, ConfigEntries } from './entries.ts';
 import type { SetupStep } from './facts.ts';
 
-/** All settings except `mode`, whose tag `planMode` changes together with fencing. */
+/** All settings except `mode`, whose tag `planModeChange` changes together with fencing. */
 const WITHOUT_MODE = SETTING_KEYS.filter((key) => key !== 'mode');
 
 /**
@@ -18,25 +18,25 @@ const WITHOUT_MODE = SETTING_KEYS.filter((key) => key !== 'mode');
  *
  * @param present The current cluster tags. Their mode is kept if the file sets none.
  */
-export function listWantedTags(entries: Entries, present: readonly string[]): readonly string[] {
+export function listWantedTags(entries: ConfigEntries, present: readonly string[]): readonly string[] {
   const values = { mode: readSetting(present, 'mode'), ...entries };
   const nonDefaultKeys = SETTING_KEYS.filter((key) => {
     const rule: Setting = SETTINGS[key];
     return values[key] !== String(rule.default);
   });
 
-  return nonDefaultKeys.flatMap((key) => [...new Set(tagsForSetting(key, values[key]))]);
+  return nonDefaultKeys.flatMap((key) => [...new Set(encodeSettingAsTags(key, values[key]))]);
 }
 
 /**
  * Returns the edits with which the first setup copies settings from cluster tags into a file that lacks them.
  */
-export function planAdoption(entries: Entries, present: readonly string[]): Edits {
-  const edits: Record<string, Edits[string]> = {};
+export function planImportFromTags(entries: ConfigEntries, present: readonly string[]): ConfigEdits {
+  const edits: Record<string, ConfigEdits[string]> = {};
 
   for (const key of SETTING_KEYS) {
     const value = readSetting(present, key);
-    if (key in entries || tagsForSetting(key, value).length === 0) continue;
+    if (key in entries || encodeSettingAsTags(key, value).length === 0) continue;
 
     edits[key] = typeof value === 'object' ? value : String(value);
   }
@@ -69,8 +69,8 @@ export function planTags(wanted: readonly string[], present: readonly string[]):
 
   for (const key of WITHOUT_MODE) {
     const text = describeChange(key, present, wanted);
-    const added = tagsOfSetting(wanted, key).filter((tag) => !present.includes(tag));
-    const removed = tagsOfSetting(present, key).filter((tag) => !wanted.includes(tag));
+    const added = filterTagsOfSetting(wanted, key).filter((tag) => !present.includes(tag));
+    const removed = filterTagsOfSetting(present, key).filter((tag) => !wanted.includes(tag));
 
     // Add before removing, so that the default never applies in between. Of two tags, the safer one counts.
     if (added.length > 0) steps.push({ text, program: 'gnt-cluster', args: ['add-tags', ...added] });

@@ -1,24 +1,24 @@
 // Decides whether sbd can be relied on, and how long Pacemaker waits. Plans the steps that switch it on or
 // off.
 
-import { isSoftdog, SBD_SETTINGS } from '../../fencing/watchdog.ts';
-import { isOwnConf } from '../../pacemaker/corosync-conf.ts';
+import { isSoftdog, SBD_SETTINGS_FILE } from '../../fencing/watchdog.ts';
+import { isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
 import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
-import { DEFAULT_TOKEN_MS } from '../../pacemaker/detection.ts';
-import { readEntries } from './corosync.ts';
+import { DEFAULT_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
+import { readManagedMembers } from './corosync.ts';
 import type { ServicePlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { reportOfMaster, runOn } from './remote.ts';
-import { propertyStep } from './services.ts';
+import { findMasterReport, planCommandOnNodes } from './remote.ts';
+import { planPropertyChange } from './services.ts';
 
 /** The cluster property that says how long Pacemaker waits for a lost node to reset itself. */
-export const WAIT_PROPERTY = 'stonith-watchdog-timeout';
+export const WATCHDOG_TIMEOUT_PROPERTY = 'stonith-watchdog-timeout';
 
 /**
  * Whether the cluster should use watchdog fencing after setup. The current state is the default.
  * sbd with a shared disk does not count: an administrator has configured it, and setup leaves it alone.
  */
 export function wantsWatchdog(facts: SetupFacts): boolean {
-  const report = reportOfMaster(facts);
+  const report = findMasterReport(facts);
   return facts.watchdog ?? (report?.watchdogSeconds !== undefined && !report.sbd.hasDisk);
 }
 
@@ -54,7 +54,7 @@ function computeMembershipSeconds(conf: string): number {
   const read = (name: string, otherwise: number): number =>
     Number(readConfValue(items, `totem.${name}`) ?? otherwise);
 
-  const extraMembers = Math.max(0, readEntries(conf).length - 2);
+  const extraMembers = Math.max(0, readManagedMembers(conf).length - 2);
   const tokenMs =
     read('token', DEFAULT_TOKEN_MS) + extraMembers * read('token_coefficient', DEFAULT_COEFFICIENT_MS);
   return Math.ceil((tokenMs + read('consensus', 1.2 * tokenMs)) / 1_000);
@@ -69,10 +69,10 @@ export function hasQuorumDevice(conf: string): boolean {
  * The lost node may notice the loss one Corosync membership round later than the others. A longer wait is
  * kept.
  */
-export function planWaitSeconds(facts: SetupFacts, conf: string): number {
+export function computeWatchdogWaitSeconds(facts: SetupFacts, conf: string): number {
   const timeouts = facts.nodes.map(({ report }) => report?.sbd.timeoutSeconds ?? 0);
   const timeout = Math.max(computeMinTimeoutSeconds(conf), ...timeouts);
-  const present = reportOfMaster(facts)?.watchdogSeconds ?? 0;
+  const present = findMasterReport(facts)?.watchdogSeconds ?? 0;
   return Math.max(present, 2 * timeout, computeMembershipSeconds(conf) + timeout + MARGIN_SECONDS);
 }
 
@@ -86,14 +86,14 @@ export function findWatchdogObstacle(
   conf: string,
 ): string | undefined {
   if (!wantsWatchdog(facts)) return undefined;
-  if (readEntries(conf).length < 3 && !hasQuorumDevice(conf)) {
+  if (readManagedMembers(conf).length < 3 && !hasQuorumDevice(conf)) {
     return `${TWO_NODES}. Add: --set corosync.qdevice=HOST`;
   }
 
-  const { watchdogSeconds, isRunning } = reportOfMaster(facts) ?? {};
+  const { watchdogSeconds, isRunning } = findMasterReport(facts) ?? {};
   // Pacemaker does not start if its wait is shorter than the timeout of sbd.
-  if (watchdogSeconds && !isRunning && watchdogSeconds < planWaitSeconds(facts, conf)) {
-    return `${WAIT_PROPERTY} must be raised, but Pacemaker is stopped. Start it first`;
+  if (watchdogSeconds && !isRunning && watchdogSeconds < computeWatchdogWaitSeconds(facts, conf)) {
+    return `${WATCHDOG_TIMEOUT_PROPERTY} must be raised, but Pacemaker is stopped. Start it first`;
   }
 
   return members.map((node) => findNodeObstacle(facts, node)).find((obstacle) => obstacle !== undefined);
@@ -107,7 +107,8 @@ function findNodeObstacle({ hasSystemd }: SetupFacts, { name, report }: SetupNod
     return `${name} has no watchdog device ${path}. Load its driver, such as iTCO_wdt or ipmi_watchdog, also in /etc/modules`;
   }
   if (!isInstalled) return `The package sbd is missing on ${name}. Run there: apt-get install sbd`;
-  if (hasDisk) return `sbd on ${name} is set up for a shared disk. Remove SBD_DEVICE from ${SBD_SETTINGS}`;
+  if (hasDisk)
+    return `sbd on ${name} is set up for a shared disk. Remove SBD_DEVICE from ${SBD_SETTINGS_FILE}`;
   if (needsSystemd && !hasSystemd) return `Without systemd, sbd does not start on ${name}`;
 
   return device.isActive && isRunning !== true
@@ -116,18 +117,22 @@ function findNodeObstacle({ hasSystemd }: SetupFacts, { name, report }: SetupNod
 }
 
 function planSbdOff(facts: SetupFacts, members: readonly SetupNode[]): ServicePlan {
-  const masterReport = reportOfMaster(facts);
+  const masterReport = findMasterReport(facts);
   const running = members.filter(({ report }) => report?.sbd.isRunning === true);
   const installed = members.filter(({ report }) => report?.sbd.isInstalled);
   const hasProperty = masterReport?.watchdogSeconds !== undefined;
   const mayBeEnabled = hasProperty || running.length > 0 || !masterReport?.isRunning;
 
-  const deleteProperty = propertyStep('stop using the watchdog for fencing', WAIT_PROPERTY, '--delete');
+  const deleteProperty = planPropertyChange(
+    'stop using the watchdog for fencing',
+    WATCHDOG_TIMEOUT_PROPERTY,
+    '--delete',
+  );
   const disable = facts.hasSystemd ? 'systemctl disable sbd' : 'update-rc.d sbd disable';
   return {
     changed: running,
     before: hasProperty ? [deleteProperty] : [],
-    stopped: mayBeEnabled ? runOn('switch sbd off', installed, disable) : [],
+    stopped: mayBeEnabled ? planCommandOnNodes('switch sbd off', installed, disable) : [],
   };
 }
 
@@ -141,16 +146,16 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
 
   const { hasSystemd } = facts;
   const idle = members.filter(({ report }) => report?.sbd.isRunning !== true);
-  const presentSeconds = reportOfMaster(facts)?.watchdogSeconds;
+  const presentSeconds = findMasterReport(facts)?.watchdogSeconds;
   const timeout = computeMinTimeoutSeconds(conf);
-  const wait = planWaitSeconds(facts, conf);
+  const wait = computeWatchdogWaitSeconds(facts, conf);
   const short = members.filter(({ report }) => (report?.sbd.timeoutSeconds ?? 0) < timeout);
 
   const line = 'SBD_WATCHDOG_TIMEOUT=';
-  const write = `sed -i "/^\\s*${line}/d" ${SBD_SETTINGS} && echo ${line}${timeout} >>${SBD_SETTINGS}`;
-  const raise: SetupStep = propertyStep(
+  const write = `sed -i "/^\\s*${line}/d" ${SBD_SETTINGS_FILE} && echo ${line}${timeout} >>${SBD_SETTINGS_FILE}`;
+  const raise: SetupStep = planPropertyChange(
     'raise the watchdog timeout in Pacemaker',
-    WAIT_PROPERTY,
+    WATCHDOG_TIMEOUT_PROPERTY,
     '--update',
     `${wait}s`,
   );
@@ -159,8 +164,12 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
     changed: [...short, ...idle],
     before: presentSeconds !== undefined && presentSeconds < wait ? [raise] : [],
     stopped: [
-      ...runOn('set the timeout of sbd', short, write),
-      ...runOn('switch sbd on', idle, hasSystemd ? 'systemctl enable sbd' : 'update-rc.d sbd enable'),
+      ...planCommandOnNodes('set the timeout of sbd', short, write),
+      ...planCommandOnNodes(
+        'switch sbd on',
+        idle,
+        hasSystemd ? 'systemctl enable sbd' : 'update-rc.d sbd enable',
+      ),
     ],
   };
 }
@@ -172,16 +181,16 @@ export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: 
  *
  * @param started The nodes on which setup starts the cluster.
  */
-export function keepSbdOff(facts: SetupFacts, started: readonly SetupNode[]): readonly SetupStep[] {
+export function planDisableUnusedSbd(facts: SetupFacts, started: readonly SetupNode[]): readonly SetupStep[] {
   if (!facts.hasSystemd || facts.watchdog !== undefined || wantsWatchdog(facts)) return [];
 
   const unused = started.filter(
     ({ report }) =>
       report?.sbd.isInstalled &&
       !report.sbd.hasDisk &&
-      !(report.sbd.isRunning && isOwnConf(report.corosyncConf)),
+      !(report.sbd.isRunning && isWrittenBySetup(report.corosyncConf)),
   );
-  return runOn('disable the unused watchdog service sbd', unused, 'systemctl disable sbd');
+  return planCommandOnNodes('disable the unused watchdog service sbd', unused, 'systemctl disable sbd');
 }
 
 /** Returns the warning that an administrator reads before confirming watchdog fencing. */

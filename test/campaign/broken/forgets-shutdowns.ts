@@ -3,4 +3,4 @@
 import type * as real from '../../../src/instances/rules/jobs.ts';
 import type { Broken } from './replace.ts';
 
-export const findForgottenStop: Broken<typeof real.findForgottenStop> = () => () => undefined;
+export const findNoRememberShutdown: Broken<typeof real.findNoRememberShutdown> = () => () => undefined;

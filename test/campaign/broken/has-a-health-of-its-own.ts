@@ -3,5 +3,5 @@
 import type * as real from '../../../src/monitoring/page.ts';
 import type { Broken } from './replace.ts';
 
-export const statusPage: Broken<typeof real.statusPage> = (statusPage) => (view, nowMs) =>
-  statusPage({ ...view, health: { ...view.health, state: 'ok', problems: [] } }, nowMs);
+export const renderStatusPage: Broken<typeof real.renderStatusPage> = (renderStatusPage) => (view, nowMs) =>
+  renderStatusPage({ ...view, health: { ...view.health, state: 'ok', problems: [] } }, nowMs);

@@ -3,5 +3,6 @@
 import type * as real from '../../../src/drbd/rules/node.ts';
 import type { Broken } from './replace.ts';
 
-export const decideVerdict: Broken<typeof real.decideVerdict> = (decideVerdict) => (device, facts) =>
-  decideVerdict(device, { ...facts, duty: { kind: 'none' } });
+export const decideFencePeerVerdict: Broken<typeof real.decideFencePeerVerdict> =
+  (decideFencePeerVerdict) => (device, facts) =>
+    decideFencePeerVerdict(device, { ...facts, guardScope: { kind: 'none' } });

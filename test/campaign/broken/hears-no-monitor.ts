@@ -3,4 +3,4 @@
 import type * as real from '../../../src/health/rules/published.ts';
 import type { Broken } from './replace.ts';
 
-export const listPublished: Broken<typeof real.listPublished> = () => () => [];
+export const listPublishedProblems: Broken<typeof real.listPublishedProblems> = () => () => [];

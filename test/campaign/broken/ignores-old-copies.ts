@@ -12,4 +12,6 @@ export const findBadCopy: Broken<typeof real.findBadCopy> = () => () => undefine
 export const findDanger: Broken<typeof gate.findDanger> = () => () => undefined;
 
 /** So would DRBD's handler. */
-export const decideVerdict: Broken<typeof node.decideVerdict> = () => () => ({ kind: 'allow' });
+export const decideFencePeerVerdict: Broken<typeof node.decideFencePeerVerdict> = () => () => ({
+  kind: 'allow',
+});

@@ -3,7 +3,7 @@
 import type * as real from '../../../src/instances/migrations.ts';
 import type { Broken } from './replace.ts';
 
-export const killLeftovers: Broken<typeof real.killLeftovers> = () => async () => ({
+export const killLeftoverProcesses: Broken<typeof real.killLeftoverProcesses> = () => async () => ({
   events: [],
   isDone: false,
 });

@@ -4,6 +4,7 @@ import type * as real from '../../../src/master/rules/stop.ts';
 import type * as oldMasters from '../../../src/nodes/old-masters.ts';
 import type { Broken } from './replace.ts';
 
-export const decidePassRole: Broken<typeof real.decidePassRole> = (decidePassRole) => (snapshot, self) =>
-  decidePassRole({ ...snapshot, luxidAgeMs: 0 }, self);
+export const decideRoleInNodePass: Broken<typeof real.decideRoleInNodePass> =
+  (decideRoleInNodePass) => (snapshot, self) =>
+    decideRoleInNodePass({ ...snapshot, luxidAgeMs: 0 }, self);
 export const stopOldMasters: Broken<typeof oldMasters.stopOldMasters> = () => () => Promise.resolve(false);

@@ -3,7 +3,7 @@
 import type * as real from '../../../src/drbd/rules/node.ts';
 import type { Broken } from './replace.ts';
 
-export const decideVerdict: Broken<typeof real.decideVerdict> = () => () => ({
+export const decideFencePeerVerdict: Broken<typeof real.decideFencePeerVerdict> = () => () => ({
   kind: 'wait',
   because: 'of a mistake',
 });

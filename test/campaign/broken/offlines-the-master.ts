@@ -13,9 +13,9 @@ export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) 
     ),
   });
 
-export const decide: Broken<typeof realPlan.decide> = (decide) => (snapshot) => {
+export const planNodePass: Broken<typeof realPlan.planNodePass> = (planNodePass) => (snapshot) => {
   const { ganeti } = snapshot;
-  if (ganeti === undefined) return decide(snapshot);
+  if (ganeti === undefined) return planNodePass(snapshot);
   const nodes = ganeti.nodes.map((node) => ({ ...node, role: 'candidate' as const }));
-  return decide({ ...snapshot, ganeti: { ...ganeti, nodes } });
+  return planNodePass({ ...snapshot, ganeti: { ...ganeti, nodes } });
 };

@@ -5,7 +5,7 @@ import type * as gate from '../../../src/instances/rules/gate.ts';
 import type * as observed from '../../../src/repair/rules/observed.ts';
 import type { Broken } from './replace.ts';
 
-export const applyObservation: Broken<typeof observed.applyObservation> = () => (expected) => expected;
+export const applyGuestState: Broken<typeof observed.applyGuestState> = () => (expected) => expected;
 
 export const reconcileInstances: Broken<typeof real.reconcileInstances> = () => async () => false;
 

@@ -11,7 +11,7 @@ export const toRepairNode: Broken<typeof real.toRepairNode> = (toRepairNode) => 
 });
 
 /** The guest that still runs there would prevent the fault, too. */
-export const applyObservation: Broken<typeof observed.applyObservation> = () => (expected) => expected;
+export const applyGuestState: Broken<typeof observed.applyGuestState> = () => (expected) => expected;
 
 /** The gate would prevent the fault, too. */
 export const findDanger: Broken<typeof gate.findDanger> = () => () => undefined;

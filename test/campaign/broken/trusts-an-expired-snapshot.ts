@@ -17,7 +17,7 @@ export const observeForCommand: Broken<typeof real.observeForCommand> =
   };
 
 /** At that time, no fenced node answered. */
-export const askNetwork: Broken<typeof peers.askNetwork> =
-  (askNetwork) =>
+export const askIfNodesAreUp: Broken<typeof peers.askIfNodesAreUp> =
+  (askIfNodesAreUp) =>
   async (...request) =>
-    (await askNetwork(...request)).map((answer) => ({ ...answer, answers: false }));
+    (await askIfNodesAreUp(...request)).map((answer) => ({ ...answer, answers: false }));

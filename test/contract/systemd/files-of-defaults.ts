@@ -1,6 +1,6 @@
 // Examples of /etc/default/ganeti that ganeti-ha must understand or refuse.
 
-import { DEFAULTS_BLOCK } from '../../../src/master/defaults.ts';
+import { GANETI_DEFAULTS_BLOCK } from '../../../src/master/defaults.ts';
 
 /** Possible contents of /etc/default/ganeti that ganeti-ha must read in the same way as systemd. */
 export const UNDERSTOOD: readonly string[] = [
@@ -16,7 +16,7 @@ export const UNDERSTOOD: readonly string[] = [
   "# don't\nLUXID_ARGS=-d\n",
   '\r\nLUXID_ARGS=-d\r\n',
   // The block may be left from a time when the host had no systemd units.
-  `LUXID_ARGS="-d"\n${DEFAULTS_BLOCK}`,
+  `LUXID_ARGS="-d"\n${GANETI_DEFAULTS_BLOCK}`,
 ];
 
 /** Contents that ganeti-ha must reject. It would read them differently from systemd, or lose quotes. */

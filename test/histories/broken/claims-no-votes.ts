@@ -4,7 +4,8 @@ import type * as real from '../../../src/master/failover.ts';
 import { actionFailure } from '../../../src/ocf/result.ts';
 import type { Broken } from '../../campaign/broken/replace.ts';
 
-export const claimVotes: Broken<typeof real.claimVotes> = (claim) => async (env, request) =>
-  request.nodes.length === 0
-    ? await claim(env, request)
-    : actionFailure('GNH105', 'an offline node names the old master');
+export const claimVotesOfOutdatedNodes: Broken<typeof real.claimVotesOfOutdatedNodes> =
+  (claim) => async (env, request) =>
+    request.nodes.length === 0
+      ? await claim(env, request)
+      : actionFailure('GNH105', 'an offline node names the old master');

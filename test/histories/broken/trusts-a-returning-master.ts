@@ -6,11 +6,11 @@ import type * as noVoting from '../../../src/master/rules/no-voting.ts';
 import type * as status from '../../../src/master/rules/status.ts';
 import type { Broken } from '../../campaign/broken/replace.ts';
 
-export const mustFollow: Broken<typeof follow.mustFollow> = () => () => false;
+export const mustFollowRoleHolder: Broken<typeof follow.mustFollowRoleHolder> = () => () => false;
 
 export const mayServeOtherMaster: Broken<typeof forks.mayServeOtherMaster> = () => () => false;
 
-export const needsStart: Broken<typeof status.needsStart> = () => () => false;
+export const needsStartAfterBoot: Broken<typeof status.needsStartAfterBoot> = () => () => false;
 
 export const checkExcludedVoters: Broken<typeof noVoting.checkExcludedVoters> =
   (check) => (proposal, poll, self) => {

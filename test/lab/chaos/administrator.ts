@@ -1,6 +1,6 @@
 // Who does the chores of `npm run chaos`. Prints each command, and remembers what was stopped.
 
-import { messageOf } from '../../../src/env/format.ts';
+import { errorMessageOf } from '../../../src/env/format.ts';
 import type { Chaos } from './context.ts';
 import type { Leave } from './harm.ts';
 
@@ -34,7 +34,7 @@ export class Administrator {
     report(`  ${host}# ${command}`);
     const { code, stdout, stderr } = await lab
       .exec(host, command, { check: false, timeoutMs })
-      .catch((error) => ({ code: 1, stdout: '', stderr: messageOf(error) }));
+      .catch((error) => ({ code: 1, stdout: '', stderr: errorMessageOf(error) }));
     const lastWords = `${stdout}\n${stderr}`.trim().split(/\n+/).slice(-3).join(' | ');
     if (code !== 0) report(`  ${host}: exit code ${code} of ${command}: ${lastWords}`);
     return code === 0;

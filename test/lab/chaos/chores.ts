@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setExportSeconds } from '../backups.ts';
 import { qemuStates } from '../guests/guests.ts';
-import { instances, masterOf } from '../instances.ts';
+import { listInstances, masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import type { Administrator } from './administrator.ts';
 import { type Chore, type ChoreKind, choose, UNDONE_BY_WATCHER } from './schedule.ts';
@@ -60,7 +60,7 @@ export async function doChore(admin: Administrator, chore: Chore): Promise<void>
   const { lab, guests, report, count } = admin.chaos;
   const master = await masterOf(lab);
   const guest = choose(guests, chore.choice);
-  const { host = master, secondary } = (await instances(lab, master)).get(guest) ?? {};
+  const { host = master, secondary } = (await listInstances(lab, master)).get(guest) ?? {};
   const others = lab.hosts.filter((name) => name !== host);
   const otherHost = secondary ?? choose(others, (chore.choice * guests.length) % 1);
   const target = secondary === undefined ? `-n ${otherHost}` : '';
@@ -119,7 +119,7 @@ async function drainForAWhile(scene: Scene): Promise<void> {
 /** Work on the software of a node, whose guests run on. The end of the round readmits the node. */
 async function markOfflineByHand(scene: Scene): Promise<void> {
   const { admin, master, between } = scene;
-  const used = [...(await instances(admin.chaos.lab, master)).values()].map(({ host }) => host);
+  const used = [...(await listInstances(admin.chaos.lab, master)).values()].map(({ host }) => host);
   const host = [scene.host, ...used].find((name) => name !== master) ?? scene.otherHost;
   await admin.withStopped(host, 'cluster', () =>
     admin.withStopped(host, 'ganeti', async () => {
@@ -147,7 +147,7 @@ async function rebootSwitch(scene: Scene): Promise<void> {
 /** A host that a fault has cut off stays so. */
 async function cutAll({ admin, master, host: late }: Scene, gapMs: number, lateMs: number): Promise<void> {
   const { lab, guests, report } = admin.chaos;
-  const configured = await instances(lab, master);
+  const configured = await listInstances(lab, master);
   const interrupt = async (host: string): Promise<void> => {
     if (!(await lab.cut(host))) return;
     const lastsMs = gapMs + (host === late ? lateMs : 0);

@@ -5,7 +5,7 @@ import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { makePackage } from '../../../packaging/deb/package.ts';
-import { messageOf } from '../../../src/env/format.ts';
+import { errorMessageOf } from '../../../src/env/format.ts';
 import { configureBySetup } from '../configure.ts';
 import { waitUntilHealthy } from '../drills/drill-lab.ts';
 import { watchStorage, watchUplinks } from '../drills/node-faults.ts';
@@ -19,8 +19,8 @@ import {
 } from '../guests/guests.ts';
 import { reportsFile } from '../guests/records.ts';
 import { closeLab, type Lab, labAt, openLab } from '../lab.ts';
-import { ownRoot, RELEASES } from '../layer/own-root.ts';
-import { findLackForLab } from '../needs.ts';
+import { buildDebianRoot, DEBIAN_RELEASES } from '../layer/own-root.ts';
+import { findLabObstacle } from '../needs.ts';
 import { labPaths } from '../paths.ts';
 import { Administrator } from './administrator.ts';
 import { slowBackups } from './chores.ts';
@@ -48,14 +48,14 @@ async function main(argv: readonly string[]): Promise<number> {
   } as const;
   const { values, positionals } = parseArgs({ args: [...argv], allowPositionals: true, options });
   const [minutes = 0, seed = randomInt(2 ** 31)] = positionals.map(Number);
-  const release = RELEASES[values.debian ?? '12'];
-  if (!(minutes > 0) || !Number.isInteger(seed) || release === undefined || findLackForLab() !== undefined) {
+  const release = DEBIAN_RELEASES[values.debian ?? '12'];
+  if (!(minutes > 0) || !Number.isInteger(seed) || release === undefined || findLabObstacle() !== undefined) {
     console.error(USAGE);
     return 2;
   }
   console.log(`seed ${seed}`);
   await makePackage();
-  if (values.debian !== undefined) process.env.LAB_BASE = await ownRoot(release);
+  if (values.debian !== undefined) process.env.LAB_BASE = await buildDebianRoot(release);
   const dir = join(labPaths().dir, `chaos-${seed}`);
   // A killed run may have left disks, and the new lab would use them.
   await closeLab(labAt(dir));
@@ -118,8 +118,8 @@ async function runAndReport(lab: Lab, plan: Plan): Promise<number> {
     await runRounds({ lab, client, guests, report, count: (kind) => void events.push(kind) }, plan);
     return 0;
   } catch (error) {
-    report(`FAILED: ${messageOf(error)}`);
-    const folder = await lab.collect(`chaos-${seed}`);
+    report(`FAILED: ${errorMessageOf(error)}`);
+    const folder = await lab.collectEvidence(`chaos-${seed}`);
     writeFileSync(join(folder, 'chaos.txt'), `seed ${seed}\n${lines.join('\n')}\n`);
     copyFileSync(reportsFile(lab.paths), join(folder, 'guest-reports'));
     const words = `${minutes} ${seed}${hasFaults ? '' : ' --no-faults'}${lab.hasBlockStorage ? '' : ' --no-drbd'}`;

@@ -1,7 +1,7 @@
 // The faults of `npm run chaos` that only a diagnose script notices.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { loseStorage, regainStorage, tagsOf } from '../drills/node-faults.ts';
+import { listIncidentTags, loseStorage, regainStorage } from '../drills/node-faults.ts';
 import type { Lab } from '../lab.ts';
 
 /** A fault is seen within a minute, and must last for another one. */
@@ -25,7 +25,7 @@ export async function causeReportedFault(
   const untilMs = performance.now() + REACTION_MS;
   while (master !== undefined && performance.now() < untilMs) {
     if ((await lab.ganetiMaster()) !== master) return `${host}, and the master role moves`;
-    const tags = await tagsOf(lab, master, host).catch(() => []);
+    const tags = await listIncidentTags(lab, master, host).catch(() => []);
     if (tags.length > 0) return `${host}, and its incident has begun`;
     await sleep(2_000);
   }

@@ -1,11 +1,11 @@
 // One round of `npm run chaos`: an administrator begins something, faults come, and the hosts are mended.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../../src/env/format.ts';
-import { SHUN_PROGRAM, SHUNNED_FILE } from '../../../src/env/paths.ts';
+import { errorMessageOf } from '../../../src/env/format.ts';
+import { SHUN_PROGRAM_PATH, SHUNNED_NODES_FILE } from '../../../src/env/paths.ts';
 import { isObservedHealthy } from '../../../src/instances/rules/health.ts';
-import { maintenanceTag } from '../../../src/state/maintenance-tags.ts';
-import { forgetFailures, waitUntilHealthy } from '../drills/drill-lab.ts';
+import { MAINTENANCE_TAG } from '../../../src/state/maintenance-tags.ts';
+import { cleanUpFailures, waitUntilHealthy } from '../drills/drill-lab.ts';
 import {
   allowStarts,
   breakStarts,
@@ -16,7 +16,7 @@ import {
 import { readStatus } from '../drills/setup-assertions.ts';
 import { pullPlug } from '../fencing/hardware.ts';
 import { qemuStates } from '../guests/guests.ts';
-import { instances, masterOf } from '../instances.ts';
+import { listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet, waitFor } from '../lab.ts';
 import { cutCorosync, healCorosync } from '../links.ts';
 import { fullName } from '../network.ts';
@@ -91,7 +91,7 @@ async function liveThroughFaults(admin: Administrator, chores: readonly Chore[])
       await waitFor('a master', () => lab.ganetiMaster(), 45_000, 2_000);
       await doChore(admin, chore);
     } catch (error) {
-      report(`life: ${chore.kind} is given up: ${messageOf(error)}`);
+      report(`life: ${chore.kind} is given up: ${errorMessageOf(error)}`);
     }
   }
 }
@@ -111,7 +111,7 @@ async function beginActivity(
 ): Promise<{ readonly ended?: Promise<unknown> }> {
   const master = await masterOf(lab);
   const guest = choose(guests, choice);
-  const { host: source = master, secondary } = (await instances(lab, master)).get(guest) ?? {};
+  const { host: source = master, secondary } = (await listInstances(lab, master)).get(guest) ?? {};
   const others = lab.hosts.filter((host) => host !== source);
   // Ganeti drains no master.
   if (activity === 'migration' || (activity === 'drain' && source === master)) {
@@ -162,9 +162,9 @@ async function causeFault(
       );
     }
     case 'slow BMC':
-      await lab.bmc({ fail: true, delaySeconds: 2 });
+      await lab.setBmcState({ fail: true, delaySeconds: 2 });
       void sleep(SLOW_BMC_MS)
-        .then(() => lab.bmc({ fail: false, delaySeconds: 0 }))
+        .then(() => lab.setBmcState({ fail: false, delaySeconds: 0 }))
         .catch(() => undefined);
       return `all BMCs, for ${SLOW_BMC_MS / 1_000} s`;
     case 'freeze':
@@ -183,7 +183,7 @@ async function causeFault(
       return await shunOne(lab, hosts, choice);
     case 'failing BMC':
       // The delay keeps Pacemaker below its limit of attempts.
-      await lab.bmc({ fail: true, delaySeconds: 2 });
+      await lab.setBmcState({ fail: true, delaySeconds: 2 });
       return 'all BMCs';
     case 'killed guest':
     case 'guest that cannot start': {
@@ -228,7 +228,7 @@ async function shunOne(lab: Lab, hosts: readonly string[], choice: number): Prom
   const others = hosts.filter((name) => name !== master);
   if (master === undefined || others.length === 0) return undefined;
   const host = choose(others, choice);
-  const shun = lab.exec(master, [SHUN_PROGRAM, 'power-off', host], { check: false, timeoutMs: 60_000 });
+  const shun = lab.exec(master, [SHUN_PROGRAM_PATH, 'power-off', host], { check: false, timeoutMs: 60_000 });
   return await shun.then(
     () => host,
     () => undefined,
@@ -237,9 +237,9 @@ async function shunOne(lab: Lab, hosts: readonly string[], choice: number): Prom
 
 /** On each host, because one that was off or had no noded has missed the order. */
 async function endShunning(lab: Lab): Promise<void> {
-  const script = `[ -e ${SHUNNED_FILE} ] || exit 0
+  const script = `[ -e ${SHUNNED_NODES_FILE} ] || exit 0
     for host in ${lab.hosts.join(' ')}; do
-      if ${SHUN_PROGRAM} health $host | grep -q WARNING; then ${SHUN_PROGRAM} power-on $host; fi
+      if ${SHUN_PROGRAM_PATH} health $host | grep -q WARNING; then ${SHUN_PROGRAM_PATH} power-on $host; fi
     done`;
   for (const host of await lab.hostsOn()) {
     await lab.exec(host, script, { check: false, timeoutMs: 60_000 }).catch(() => undefined);
@@ -259,7 +259,7 @@ async function killFirst(lab: Lab, hosts: readonly string[], pattern: string): P
 
 async function mendHosts({ lab, report }: Chaos, frozen: ReadonlySet<string>): Promise<void> {
   report('the faults end');
-  await lab.bmc({ fail: false, delaySeconds: 0, dead: [] });
+  await lab.setBmcState({ fail: false, delaySeconds: 0, dead: [] });
   for (const host of lab.hosts) {
     if (frozen.has(host)) await thawUnlessFenced(lab, host);
     await lab.heal(host);
@@ -312,7 +312,7 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
     return new NotYet(`master: ${master}, members: ${members.join(' ')}`);
   }
   const hasNoIncident = await acknowledgeIncidents(lab, master);
-  const { stdout: tagged } = await lab.exec(master, ['gnt-cluster', 'search-tags', `^${maintenanceTag}$`], {
+  const { stdout: tagged } = await lab.exec(master, ['gnt-cluster', 'search-tags', `^${MAINTENANCE_TAG}$`], {
     check: false,
   });
   for (const [host, { role }] of await lab.gntNodeFlags(master)) {
@@ -323,7 +323,7 @@ async function bringNodesIntoService({ lab, report }: Chaos): Promise<true | Not
     return new NotYet(`${command.join(' ')}: exit code ${code} ${stderr}`);
   }
   if (!hasNoIncident) return new NotYet('an incident is open');
-  await forgetFailures(lab, master);
+  await cleanUpFailures(lab, master);
   return (await lab.hostsOn()).length === lab.hosts.length || new NotYet('a host was fenced late');
 }
 
@@ -336,7 +336,7 @@ function findRemedy(host: string, role: string, isInMaintenance: boolean): reado
 /** As GNH401 advises. If a migration has failed three times, it was right to give up. */
 async function allowNewRepairs({ lab, report }: Chaos): Promise<true | NotYet> {
   const master = await masterOf(lab);
-  for (const { name, tags } of (await instances(lab, master)).values()) {
+  for (const { name, tags } of (await listInstances(lab, master)).values()) {
     const failure = tags.find((text) => text.includes(':failure:'));
     if (failure === undefined) continue;
     report(`the tag ${failure} of ${name} is removed`);
@@ -353,7 +353,7 @@ async function allowNewRepairs({ lab, report }: Chaos): Promise<true | NotYet> {
 /** As GNH436 advises. These guests run, but could not take part in another migration. */
 async function restartGuestsWithoutRuntime({ lab, client, guests, report }: Chaos): Promise<void> {
   const master = await masterOf(lab);
-  const configured = await instances(lab, master);
+  const configured = await listInstances(lab, master);
   for (const guest of guests) {
     const file = `/run/ganeti/kvm-hypervisor/conf/${fullName(guest)}.runtime`;
     const { code } = await lab.exec(configured.get(guest)?.host ?? '', ['test', '-e', file], {

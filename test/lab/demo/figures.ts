@@ -2,7 +2,7 @@
 
 import type { OfflineTimes } from '../timeline.ts';
 
-export interface Output {
+export interface DemoOutput {
   /** Prints one line of progress. */
   readonly step: (line: string) => void;
   /** Prints the output of a command, indented. */
@@ -21,7 +21,7 @@ export interface FailureTimes extends OfflineTimes {
 }
 
 /** The times of the demo's two failures: an ordinary node and the master. */
-export interface Failures {
+export interface DemoTimes {
   readonly plain: FailureTimes;
   readonly master: FailureTimes;
 }
@@ -46,20 +46,20 @@ export const INTERVALS: readonly Interval[] = [
  * Returns the length of an interval, or undefined if one of its steps did not happen. For example, no new
  * master starts when an ordinary node dies.
  */
-export function secondsOf(times: FailureTimes, { from, to }: Interval): number | undefined {
+export function measureInterval(times: FailureTimes, { from, to }: Interval): number | undefined {
   const fromSeconds = times[from];
   const toSeconds = times[to];
   return fromSeconds === undefined || toSeconds === undefined ? undefined : toSeconds - fromSeconds;
 }
 
-export function formatTimes({ plain, master }: Failures): string {
+export function formatTimes({ plain, master }: DemoTimes): string {
   const row = (title: string, cells: readonly string[]): string =>
     title.padEnd(45) + cells.map((cell) => cell.padStart(12)).join('');
 
   const rows = INTERVALS.map((interval) =>
     row(
       interval.title,
-      [plain, master].map((times) => secondsOf(times, interval)?.toFixed(1) ?? '-'),
+      [plain, master].map((times) => measureInterval(times, interval)?.toFixed(1) ?? '-'),
     ),
   );
   return [row('seconds', ['plain node', 'master']), ...rows].join('\n');

@@ -11,17 +11,17 @@ import {
   type Verdict,
 } from '../guests/guests.ts';
 import { findHolder } from '../holder/client.ts';
-import { instances } from '../instances.ts';
+import { listInstances } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openLab } from '../lab.ts';
 import { agentsLayer, guestLayer, packageLayer, storageLayer } from '../layer/build.ts';
-import { findLackForBlockStorage } from '../needs.ts';
+import { findBlockStorageObstacle } from '../needs.ts';
 import { hostNames } from '../network.ts';
 import { projectDir } from '../paths.ts';
 import { snapshotLayers } from '../snapshot.ts';
-import { waitForAhead, waitForGuards } from '../storage/records.ts';
+import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
 import { waitForOffline } from '../timeline.ts';
-import type { Failures, FailureTimes, Output } from './figures.ts';
+import type { DemoOutput, DemoTimes, FailureTimes } from './figures.ts';
 import { buildPackage, showCluster, waitForSameConfiguration, waitForStart } from './steps.ts';
 
 /**
@@ -36,12 +36,12 @@ const GUESTS: readonly NewGuest[] = [
 /** The guest on DRBD. It fails over twice, so that each failure hits both kinds of storage. */
 const GUESTS_ON_DRBD: readonly NewGuest[] = [{ name: 'db', host: 'h3', secondary: 'h1' }];
 
-export interface GuestDemoResult extends Failures {
+export interface GuestDemoResult extends DemoTimes {
   readonly verdict: Verdict;
 }
 
 /** Builds the layers that are missing from the cache, with more parallelism than `openLab`. */
-export async function prepareGuestDemo(output: Output): Promise<void> {
+export async function prepareGuestDemo(output: DemoOutput): Promise<void> {
   const report = async <T>(work: Promise<T>, line: string): Promise<T> => {
     const result = await work;
     output.step(line);
@@ -67,12 +67,12 @@ export async function prepareGuestDemo(output: Output): Promise<void> {
 }
 
 /** Runs the demo with real guests. The lab is removed at the end, even after a failure. */
-export async function runGuestDemo(output: Output): Promise<GuestDemoResult> {
+export async function runGuestDemo(output: DemoOutput): Promise<GuestDemoResult> {
   const dir = process.env.LAB_DIR ?? join(projectDir, '.lab', 'demo');
   await removeOldDisks(labAt(dir));
 
   output.step('h1, h2 and h3 boot. h1 is the Ganeti master');
-  const lack = findLackForBlockStorage();
+  const lack = findBlockStorageObstacle();
   if (lack !== undefined) output.step(`the guest on DRBD is skipped: ${lack}`);
   const lab = await openLab({
     hosts: 3,
@@ -103,7 +103,7 @@ function listGuests(lab: Lab): readonly NewGuest[] {
   return [...GUESTS, ...(lab.hasBlockStorage ? GUESTS_ON_DRBD : [])];
 }
 
-async function configureAndAddGuests(lab: Lab, output: Output): Promise<void> {
+async function configureAndAddGuests(lab: Lab, output: DemoOutput): Promise<void> {
   output.step('on h1: gnt-ha setup --fence ipmilan --bmc ... --autorepair failover');
   await Promise.all([
     configureBySetup(lab).then(() => output.step('setup is done: the cluster is highly available')),
@@ -114,7 +114,7 @@ async function configureAndAddGuests(lab: Lab, output: Output): Promise<void> {
   await showCluster(lab, 'h1', output);
 }
 
-async function cutPowerTwice(lab: Lab, output: Output): Promise<GuestDemoResult> {
+async function cutPowerTwice(lab: Lab, output: DemoOutput): Promise<GuestDemoResult> {
   const client = listenToGuests(lab);
   const hearAll = () => Promise.all(listGuests(lab).map(({ name }) => client.waitUntilHeard(name)));
 
@@ -130,7 +130,7 @@ async function cutPowerTwice(lab: Lab, output: Output): Promise<GuestDemoResult>
 
     await hearAll();
     const verdict = client.verdict();
-    if (!isNothingLost(verdict)) output.step(`the evidence is in ${await lab.collect('demo')}`);
+    if (!isNothingLost(verdict)) output.step(`the evidence is in ${await lab.collectEvidence('demo')}`);
     return { plain, master, verdict };
   } finally {
     client.close();
@@ -141,9 +141,9 @@ async function cutPower(
   lab: Lab,
   victim: string,
   client: GuestClient,
-  output: Output,
+  output: DemoOutput,
 ): Promise<FailureTimes> {
-  const names = [...(await instances(lab, 'h1')).values()]
+  const names = [...(await listInstances(lab, 'h1')).values()]
     .filter(({ host }) => host === victim)
     .map(({ name }) => name);
 
@@ -192,5 +192,5 @@ async function bootAndReadmit(lab: Lab, host: string): Promise<void> {
 
   if (!lab.hasBlockStorage) return;
   await waitForDrbd(lab, host, /ds:UpToDate\/UpToDate/, 120_000);
-  await Promise.all([waitForAhead(lab, []), waitForGuards(lab)]);
+  await Promise.all([waitForAheadRecords(lab, []), waitForGuards(lab)]);
 }

@@ -4,7 +4,7 @@ import { addInstances, type NewInstance } from '../instances.ts';
 import { closeLab, type Lab, labAt, NotYet, openMachines } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import type { Failures, FailureTimes, Output } from './figures.ts';
+import type { DemoOutput, DemoTimes, FailureTimes } from './figures.ts';
 import { showCluster, waitForSameConfiguration, waitForStart } from './steps.ts';
 
 /**
@@ -17,7 +17,7 @@ const ON_MASTER: NewInstance = { name: 'blog', template: 'sharedfile', host: 'h1
  * Runs the demo on virtual machines. They are removed at the end, even after a failure, unless they were
  * already up.
  */
-export async function runMachineDemo(output: Output): Promise<Failures> {
+export async function runMachineDemo(output: DemoOutput): Promise<DemoTimes> {
   output.step('bringing up three hosts: corosync, Pacemaker, Ganeti, and our package');
   const wasUp = labAt().hosts.length > 0;
   const lab = wasUp ? labAt() : await openMachines(3, 'setup');
@@ -42,7 +42,7 @@ export async function runMachineDemo(output: Output): Promise<Failures> {
   }
 }
 
-async function killHostOf(lab: Lab, instance: NewInstance, output: Output): Promise<FailureTimes> {
+async function killHostOf(lab: Lab, instance: NewInstance, output: DemoOutput): Promise<FailureTimes> {
   const { name, template, host: victim } = instance;
   await waitForPing(lab, name, true, output);
 
@@ -61,7 +61,7 @@ async function killHostOf(lab: Lab, instance: NewInstance, output: Output): Prom
 }
 
 /** Waits until an instance starts or stops answering pings from h2, which survives the whole demo. */
-async function waitForPing(lab: Lab, name: string, shouldAnswer: boolean, output: Output): Promise<void> {
+async function waitForPing(lab: Lab, name: string, shouldAnswer: boolean, output: DemoOutput): Promise<void> {
   const description = `${name} ${shouldAnswer ? 'answers' : 'does not answer'} ping`;
   const ping = () => lab.exec('h2', ['ping', '-c', '1', '-W', '1', name], { check: false });
   await lab.waitFor(description, async () => (await ping()).code === (shouldAnswer ? 0 : 1), 30_000);

@@ -5,9 +5,9 @@ import { inspect } from 'node:util';
 import { openLog, redirectConsole } from '../../runner/log.ts';
 import { isVagrant } from '../backend.ts';
 import { formatVerdict, isNothingLost } from '../guests/guests.ts';
-import { findLackForLab } from '../needs.ts';
+import { findLabObstacle } from '../needs.ts';
 import { describeFailure } from './failure.ts';
-import { formatTimes, type Output } from './figures.ts';
+import { type DemoOutput, formatTimes } from './figures.ts';
 import { prepareGuestDemo, runGuestDemo } from './guests.ts';
 import { runMachineDemo } from './machines.ts';
 import { buildPackage } from './steps.ts';
@@ -28,7 +28,7 @@ function printWithTime(line: string): void {
   log.print(`${(performance.now() / 1000).toFixed(1).padStart(7)} s  ${line}`);
 }
 
-const output: Output = {
+const output: DemoOutput = {
   step: (line) => {
     lastStep = line;
     printWithTime(line);
@@ -38,7 +38,7 @@ const output: Output = {
 
 /** Runs the most realistic demo that this machine supports, and returns the exit code. */
 async function runDemo(): Promise<number> {
-  const lack = findLackForLab();
+  const lack = findLabObstacle();
   if (!isVagrant && lack === undefined) {
     await prepareGuestDemo(output);
     const { verdict, ...failures } = await runGuestDemo(output);

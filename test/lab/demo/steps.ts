@@ -4,8 +4,8 @@ import { makePackage } from '../../../packaging/deb/package.ts';
 import { runCommand, userEnvironment } from '../command.ts';
 import type { Lab } from '../lab.ts';
 import { projectDir } from '../paths.ts';
-import { movedAt } from '../running.ts';
-import type { Output } from './figures.ts';
+import { findFirstMove } from '../running.ts';
+import type { DemoOutput } from './figures.ts';
 
 /**
  * Builds the package and returns its path. The build blocks its process, so it runs in a child while the demo
@@ -17,7 +17,7 @@ export async function buildPackage(): Promise<string> {
   return await makePackage();
 }
 
-export async function showCluster(lab: Lab, master: string, output: Output): Promise<void> {
+export async function showCluster(lab: Lab, master: string, output: DemoOutput): Promise<void> {
   const nodes = 'gnt-node list -o name,role';
   const instances = 'gnt-instance list -o name,disk_template,pnode';
   output.quote((await lab.exec(master, `${nodes} && ${instances}`)).stdout);
@@ -30,7 +30,11 @@ export async function waitForStart(
   victim: string,
   killed: number,
 ): Promise<{ readonly at: number; readonly host: string }> {
-  return await lab.waitFor(`${name} running elsewhere`, () => movedAt(lab, name, victim, killed), 120_000);
+  return await lab.waitFor(
+    `${name} running elsewhere`,
+    () => findFirstMove(lab, name, victim, killed),
+    120_000,
+  );
 }
 
 /**

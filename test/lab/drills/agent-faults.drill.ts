@@ -2,19 +2,26 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startedOn } from '../configure.ts';
+import { listNodesRunning } from '../configure.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { waitForOffline } from '../timeline.ts';
 import {
-  agentLogged,
-  bringBack,
+  bootAndReadmit,
   drillsOn,
+  hasJournalLine,
   QUICK_MONITORS,
   QUICK_ROUND_MS,
   waitUntilHealthy,
 } from './drill-lab.ts';
-import { hasResults, loggedSince, logLinesSince, type Mark, markNow, resultsSince } from './invariants.ts';
+import {
+  type HistoryMark,
+  hasResults,
+  logLinesSince,
+  markNow,
+  readEventLogsSince,
+  resultsSince,
+} from './invariants.ts';
 
 const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
 
@@ -22,12 +29,12 @@ drill('Pacemaker follows a manual `gnt-cluster master-failover`', async ({ lab, 
   const old = await masterOf(lab);
   const target = await notMaster(lab);
   await lab.exec(target, ['gnt-cluster', 'master-failover'], { timeoutMs: 180_000, check: false });
-  await lab.waitFor(`GNH108 in the log of ${old}`, () => agentLogged(lab, mark, old, 'GNH108'), 60_000);
+  await lab.waitFor(`GNH108 in the log of ${old}`, () => hasJournalLine(lab, mark, old, 'GNH108'), 60_000);
   await waitForResource(lab, 'ganeti-master', ([host]) => host === target);
   await waitUntilHealthy(lab);
   await sleep(QUICK_ROUND_MS);
   assert.equal(await lab.ganetiMaster(), target, 'the role stays where the administrator moved it');
-  const alarms = loggedSince(lab, mark).filter(
+  const alarms = readEventLogsSince(lab, mark).filter(
     ({ event }) => event === 'decided' || event === 'blocked' || event === 'problem',
   );
   assert.deepEqual(alarms, [], 'false alarms about a node in the event logs');
@@ -48,7 +55,7 @@ async function waitForResource(
   await lab.waitFor(
     `${resource} where it shall run`,
     async () => {
-      const hosts = startedOn(await lab.crmMon(), resource);
+      const hosts = listNodesRunning(await lab.crmMon(), resource);
       return wanted(hosts) || new NotYet(`it runs on [${hosts.join(' ')}]`);
     },
     120_000,
@@ -95,7 +102,7 @@ drill('a full disk on the master delays marking a failed node offline', async (s
     // reason is only in the log.
     await lab.waitFor(
       'luxid refuses the job, and the agent says so',
-      () => agentLogged(lab, mark, master, 'GNH302 .*Failed to write'),
+      () => hasJournalLine(lab, mark, master, 'GNH302 .*Failed to write'),
       60_000,
       1_000,
     );
@@ -106,7 +113,7 @@ drill('a full disk on the master delays marking a failed node offline', async (s
   const beganMs = Date.now();
   await waitForOffline(lab, victim, mark.since, 60_000);
   t.diagnostic(`marked offline ${((Date.now() - beganMs) / 1000).toFixed(1)} s after there was room`);
-  await bringBack(lab, victim);
+  await bootAndReadmit(lab, victim);
   assert.equal(await lab.ganetiMaster(), master, 'the role stayed where it was');
   return { fenced: [victim], offlined: [victim] };
 });
@@ -141,7 +148,7 @@ async function waitUntilFine(lab: Lab, host: string): Promise<void> {
   await lab.waitFor(`a last monitor without a warning on ${host}`, ask, 90_000);
 }
 
-async function waitForReason(lab: Lab, mark: Mark, host: string, reason: string): Promise<void> {
+async function waitForReason(lab: Lab, mark: HistoryMark, host: string, reason: string): Promise<void> {
   const pattern = new RegExp(`monitor operation for ganeti-node on ${host}: .*\\(${reason}.* rc=190$`);
   await lab.waitFor(
     `${host} says ${reason}`,
@@ -183,8 +190,8 @@ async function harm(lab: Lab, host: string, { daemons, command, code }: Damage):
     'ganeti-node started everywhere and ganeti-master somewhere',
     async () => {
       const xml = await lab.crmMon();
-      const nodes = startedOn(xml, 'ganeti-node');
-      const masters = startedOn(xml, 'ganeti-master');
+      const nodes = listNodesRunning(xml, 'ganeti-node');
+      const masters = listNodesRunning(xml, 'ganeti-master');
       const isSettled = nodes.length === lab.hosts.length && masters.length === 1;
       return (
         isSettled ||

@@ -6,9 +6,15 @@ import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { listVolumes } from '../storage/volumes.ts';
-import { bringBack } from './drill-lab.ts';
-import { type GuestScene, guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
-import { RESTART, restartLuxidBy } from './luxid.ts';
+import { bootAndReadmit } from './drill-lab.ts';
+import {
+  type GuestDrillContext,
+  guestDrillsOn,
+  killQemu,
+  waitForStatus,
+  waitUntilSettled,
+} from './guest-drills.ts';
+import { RESTART_LUXID, restartLuxidBy } from './luxid.ts';
 import { FILL_RUN } from './node-faults.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
@@ -73,7 +79,7 @@ drill(
     assert.ok(!hasSnapshot());
     assert.equal((await lab.exec(master, 'gnt-filter list --no-headers')).stdout.trim(), '');
     await waitUntilSettled(lab, client, ['shop', 'archive']);
-    await bringBack(lab, third);
+    await bootAndReadmit(lab, third);
     return { fenced: [third], offlined: [third] };
   },
 );
@@ -118,7 +124,7 @@ drill(
     await waitForJob('INSTANCE_FAILOVER', 'queued');
     await waitForJob('NODE_SET_PARAMS', 'waiting');
     const firstPollSeconds = Date.now() / 1_000 + LUXID_POLL_SECONDS;
-    await restartLuxidBy(lab, master, RESTART, 'while the offline job waits');
+    await restartLuxidBy(lab, master, RESTART_LUXID, 'while the offline job waits');
     assert.equal((await findJob('NODE_SET_PARAMS'))?.status, 'waiting');
 
     await waitForJob('NODE_SET_PARAMS', 'success');
@@ -135,7 +141,7 @@ drill(
   },
 );
 
-const ROLE_MOVES: Readonly<Record<string, (scene: GuestScene) => Promise<unknown>>> = {
+const ROLE_MOVES: Readonly<Record<string, (scene: GuestDrillContext) => Promise<unknown>>> = {
   // The handover waits for the backup until another guest crashes.
   'a full /run': async ({ lab, master, third }) => {
     await lab.exec(master, FILL_RUN);
@@ -209,7 +215,7 @@ drill(
     await lab.kill(third);
     const moved = MIRRORED.map((name, index) => ({ name, on: index < 3 ? master : second }));
     await Promise.all(moved.map(({ name, on }) => client.waitUntilHeard(name, { on, timeoutMs: 180_000 })));
-    await bringBack(lab, third);
+    await bootAndReadmit(lab, third);
     await waitUntilSettled(lab, client, MIRRORED, 300_000);
     const jobs = (await lab.gntJobs(master)).filter(({ id }) => Number(id) > lastBefore);
     const moves = jobs.filter(({ summary }) => /INSTANCE_(FAILOVER|SET_PARAMS)/.test(summary));

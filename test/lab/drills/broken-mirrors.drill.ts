@@ -1,8 +1,8 @@
 // Real DRBD loses its agreement, a disk or a node in a resync, while a guest writes. The remedies are those of GNH435.
 
 import assert from 'node:assert/strict';
-import { instances } from '../instances.ts';
-import { waitForAhead } from '../storage/records.ts';
+import { listInstances } from '../instances.ts';
+import { waitForAheadRecords } from '../storage/records.ts';
 import {
   changeResyncRate,
   cutMirrors,
@@ -13,9 +13,14 @@ import {
   waitForDrbd,
 } from '../storage/storage.ts';
 import { firstEvent, readTimeline } from '../timeline.ts';
-import { OLD_COPY } from './drbd-drills.ts';
+import { OLD_COPY_PATTERN } from './drbd-drills.ts';
 import { bootAndWait, setOnline } from './drill-lab.ts';
-import { assertNeverRestarted, type GuestScene, guestDrillsOn, waitForStatus } from './guest-drills.ts';
+import {
+  assertNeverRestarted,
+  type GuestDrillContext,
+  guestDrillsOn,
+  waitForStatus,
+} from './guest-drills.ts';
 import { assertTwoCopies } from './mirror-copies.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
@@ -24,7 +29,7 @@ drill('a disk fails below the secondary end, and is replaced', { db: ['third', '
   const { lab, client, master, second } = scene;
   await failDisk(lab, second);
   await waitForStatus(lab, /GNH435 .*the disk below its copy on \S+ has failed.* replace-disks --auto/);
-  await waitForAhead(lab, [scene.third]);
+  await waitForAheadRecords(lab, [scene.third]);
   await lab.exec(master, ['gnt-instance', 'replace-disks', '--auto', 'db'], { timeoutMs: 120_000 });
   await assertTwoCopies(scene, 'db');
   assertNeverRestarted(client, 'db');
@@ -38,7 +43,7 @@ drill(
     const { lab, client, master, second, third } = scene;
     const addresses = (await readMirrorAddresses(lab, second)).join(' ');
     await cutMirrors(lab, second);
-    await Promise.all([waitForAhead(lab, [scene.third]), waitForDrbd(lab, second, /cs:WFConnection/)]);
+    await Promise.all([waitForAheadRecords(lab, [scene.third]), waitForDrbd(lab, second, /cs:WFConnection/)]);
     const write = 'dd if=/dev/zero of=/dev/drbd0 bs=4k count=16 oflag=direct';
     await lab.exec(second, [
       'lab-storage',
@@ -48,7 +53,7 @@ drill(
     ]);
     await healMirrors(lab, second);
     await waitForDrbd(lab, third, /cs:StandAlone/);
-    await waitForStatus(lab, RegExp(`GNH435 .*${OLD_COPY}.*DRBD has stopped connecting`));
+    await waitForStatus(lab, RegExp(`GNH435 .*${OLD_COPY_PATTERN}.*DRBD has stopped connecting`));
     await client.waitUntilHeard('db', { on: third });
     await invalidateWhileConnecting(scene, addresses);
     await lab.exec(master, ['gnt-instance', 'activate-disks', 'db']);
@@ -62,7 +67,10 @@ drill(
  * Follows step 3 of the split brain procedure in docs/how-to/drbd.md, in its harder case. The daemon's own attempt to
  * reconnect can come at any moment, so both commands may have to be repeated.
  */
-async function invalidateWhileConnecting({ lab, second }: GuestScene, addresses: string): Promise<void> {
+async function invalidateWhileConnecting(
+  { lab, second }: GuestDrillContext,
+  addresses: string,
+): Promise<void> {
   const run = (script: string) => lab.exec(second, script, { check: false });
   await cutMirrors(lab, second);
   const isConnecting = async () =>
@@ -81,7 +89,7 @@ drill(
   async (scene) => {
     const { lab, client, second } = scene;
     await cutMirrors(lab, second);
-    await Promise.all([waitForAhead(lab, [scene.third]), waitForDrbd(lab, second, /cs:WFConnection/)]);
+    await Promise.all([waitForAheadRecords(lab, [scene.third]), waitForDrbd(lab, second, /cs:WFConnection/)]);
     // Ganeti's failover can leave both ends like this: each has been primary without the other.
     await lab.exec(second, 'drbdsetup primary 0 --force && drbdsetup secondary 0');
     await healMirrors(lab, second);
@@ -100,7 +108,7 @@ drill(
     const { lab, client, master, second, third } = scene;
     await failDisk(lab, third);
     await waitForStatus(lab, /GNH435 .*the disk below its copy on \S+ has failed/);
-    await waitForAhead(lab, [second]);
+    await waitForAheadRecords(lab, [second]);
     await client.waitUntilHeard('db');
     assertNeverRestarted(client, 'db');
     await lab.kill(third);
@@ -141,7 +149,7 @@ drill(
     await lab.exec(master, ['drbdsetup', 'down', 'resource0']);
     assert.match((await run('gnt-ha', 'repair', '--accept-old-copy', 'db')).stdout, /is incomplete/);
     assert.match((await run('gnt-instance', 'failover', '-f', 'db')).stderr, /ganeti-ha: .* is incomplete/);
-    assert.equal((await instances(lab, master)).get('db')?.host, third);
+    assert.equal((await listInstances(lab, master)).get('db')?.host, third);
     await Promise.all([bootAndWait(lab, third), setResyncRate(lab, master, KIB_PER_SECOND.fast)]);
     await setOnline(lab, master, third);
     await assertTwoCopies(scene, 'db');
@@ -163,7 +171,7 @@ drill(
 );
 
 /** Returns while this host receives a new mirror of db, which needs two minutes. */
-async function beginSlowMirror({ lab, master }: GuestScene, target: string): Promise<void> {
+async function beginSlowMirror({ lab, master }: GuestDrillContext, target: string): Promise<void> {
   await setResyncRate(lab, master, KIB_PER_SECOND.slow);
   await lab.exec(master, ['gnt-instance', 'replace-disks', '--submit', '-n', target, 'db']);
   await waitForDrbd(lab, target, /cs:SyncTarget/);

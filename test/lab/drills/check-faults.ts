@@ -3,16 +3,16 @@
 
 import assert from 'node:assert/strict';
 import type { CheckStatus } from '../../../src/check/rules/finding.ts';
-import { BMC_PASSWORD_FILE, SIMULATE_DIR } from '../../../src/env/paths.ts';
+import { BMC_PASSWORD_FILE, SIMULATED_FAULTS_DIR } from '../../../src/env/paths.ts';
 import { addInstances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
-import { DAEMON_UTIL, SETTLE } from './drill-lab.ts';
-import { check } from './setup-assertions.ts';
+import { DAEMON_UTIL, WAIT_UNTIL_IDLE } from './drill-lab.ts';
+import { runHaCheck } from './setup-assertions.ts';
 
 const MAINTD_PID = `$(cut -d' ' -f1 /run/ganeti-ha/maintd.pid)`;
 
 /** A change to the cluster: a shell script for the master h1, or a function. */
-export type Change = string | ((lab: Lab) => Promise<unknown>);
+export type ClusterChange = string | ((lab: Lab) => Promise<unknown>);
 
 interface Fault {
   readonly id: string;
@@ -20,9 +20,9 @@ interface Fault {
   /** A label that distinguishes several faults of the same check. */
   readonly title?: string;
   /** The change that causes the fault. */
-  readonly inject: Change;
+  readonly inject: ClusterChange;
   /** The change that removes the fault. */
-  readonly undo: Change;
+  readonly undo: ClusterChange;
 }
 
 const BACKEND = '/usr/share/ganeti/default/ganeti/backend.py';
@@ -71,7 +71,7 @@ export const FAULTS: readonly Fault[] = [
     status: 'warning',
     inject: async (lab) => {
       await runOn('h1', `gnt-cluster command -- install -m 755 /bin/true ${MAIL_RECEIVER}`)(lab);
-      assert.match(JSON.stringify(await check(lab)), /h2\.lab\.test: sendmail is missing/);
+      assert.match(JSON.stringify(await runHaCheck(lab)), /h2\.lab\.test: sendmail is missing/);
     },
     undo: `gnt-cluster command rm ${MAIL_RECEIVER}`,
   },
@@ -131,9 +131,9 @@ export const FAULTS: readonly Fault[] = [
     id: 'fencing-last',
     status: 'warning',
     inject: async (lab) => {
-      await lab.bmc({ fail: true });
+      await lab.setBmcState({ fail: true });
       await lab.exec('h1', 'stonith_admin --fence h3 --timeout 5', { check: false, timeoutMs: 60_000 });
-      await lab.bmc({ fail: false });
+      await lab.setBmcState({ fail: false });
     },
     undo: 'stonith_admin --cleanup --history h3',
   },
@@ -185,12 +185,12 @@ export const FAULTS: readonly Fault[] = [
       // Suspend ganeti-maintd, which would restore the monitor before the check sees that it is lost.
       await runOn('h1', `kill -STOP ${MAINTD_PID}`)(lab);
       await runOn('h1', `pcs property set maintenance-mode=true; while ${record}; do sleep 1; done`)(lab);
-      await runOn('h1', `pcs property set maintenance-mode=false; ${SETTLE}`)(lab);
+      await runOn('h1', `pcs property set maintenance-mode=false; ${WAIT_UNTIL_IDLE}`)(lab);
 
       const { stdout } = await lab.exec('h2', 'gnt-ha status', { check: false });
       assert.match(stdout, /GNH381 Pacemaker no longer monitors ganeti-node on h1/);
     },
-    undo: `kill -CONT ${MAINTD_PID}; gnt-ha resume --yes; pcs resource cleanup; ${SETTLE}`,
+    undo: `kill -CONT ${MAINTD_PID}; gnt-ha resume --yes; pcs resource cleanup; ${WAIT_UNTIL_IDLE}`,
   },
   {
     id: 'constraints',
@@ -388,8 +388,8 @@ export const FAULTS: readonly Fault[] = [
   {
     id: 'simulations',
     status: 'critical',
-    inject: runOn('h2 h3', `touch ${SIMULATE_DIR}/ganeti-master.start-fails`),
-    undo: runOn('h2 h3', `rm ${SIMULATE_DIR}/*`),
+    inject: runOn('h2 h3', `touch ${SIMULATED_FAULTS_DIR}/ganeti-master.start-fails`),
+    undo: runOn('h2 h3', `rm ${SIMULATED_FAULTS_DIR}/*`),
   },
   {
     id: 'maintenance',

@@ -4,14 +4,14 @@ import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
 import { addInstances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
-import { type Change, FAULTS, runOn } from './check-faults.ts';
+import { type ClusterChange, FAULTS, runOn } from './check-faults.ts';
 import { openCluster } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 import {
+  FAILOVER_TAG,
   killAsPredicted,
-  MAY_FAIL_OVER,
   readStatus,
-  waitForLine,
+  waitForCheckStatus,
   waitUntilReady,
 } from './setup-assertions.ts';
 
@@ -21,23 +21,23 @@ let fine: readonly string[] = [];
 
 before(async () => {
   lab = await openCluster({ hosts: 3, blockStorage: true });
-  await lab.exec('h1', ['gnt-cluster', 'add-tags', MAY_FAIL_OVER]);
+  await lab.exec('h1', ['gnt-cluster', 'add-tags', FAILOVER_TAG]);
   await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h3' }]);
   await waitUntilReady(lab);
 });
 closeAfterTests(() => lab);
 
-function apply(change: Change): Promise<unknown> {
+function apply(change: ClusterChange): Promise<unknown> {
   return typeof change === 'string' ? runOn('h1', change)(lab) : change(lab);
 }
 
 for (const { id, status, title = 'its fault', inject, undo } of FAULTS) {
   test(`the line ${id} says ${status} for ${title}`, async () => {
-    if (!fine.includes(id)) await waitForLine(lab, id, 'ok');
+    if (!fine.includes(id)) await waitForCheckStatus(lab, id, 'ok');
     fine = [];
     await apply(inject);
     try {
-      const { results } = await waitForLine(lab, id, status);
+      const { results } = await waitForCheckStatus(lab, id, status);
       fine = results.flatMap((result) => (result.status === 'ok' ? [result.id] : []));
       if (status === 'critical') assert.notEqual((await readStatus(lab)).health, 'ok');
     } finally {

@@ -10,8 +10,8 @@ import { bmcAddress, bmcPort } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { waitForOffline } from '../timeline.ts';
 import { closeAfterTests } from './own-lab.ts';
-import { IS_SET_UP, waitUntilMoved } from './setup-assertions.ts';
-import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
+import { ALREADY_SET_UP_PATTERN, waitUntilMoved } from './setup-assertions.ts';
+import { changeNodes, openLabWithoutPcs, runScript, stepsOn, waitForHealth } from './without-pcs.ts';
 
 const THREE = ['h1', 'h2', 'h3'];
 
@@ -40,7 +40,7 @@ const step = stepsOn(() => lab);
 
 /** The host dies, and has a disk with only the packages at its next boot. The master may log in there. */
 async function dieAndForget(host: string): Promise<void> {
-  const key = await run(lab, 'h1', 'cat /root/.ssh/id_rsa.pub');
+  const key = await runScript(lab, 'h1', 'cat /root/.ssh/id_rsa.pub');
   await lab.freeze(host);
   const state = '/var/lib/{ganeti,ganeti-ha,pacemaker,corosync} /etc/{ganeti-ha,corosync}';
   const wipe = `find ${state} -type f -delete; cat >/etc/corosync/corosync.conf`;
@@ -51,27 +51,28 @@ async function dieAndForget(host: string): Promise<void> {
 
 async function bootNew(host: string): Promise<void> {
   await lab.boot(host);
-  await run(lab, host, 'systemctl start ssh pacemaker');
+  await runScript(lab, host, 'systemctl start ssh pacemaker');
 }
 
 before(async () => {
   lab = await openLabWithoutPcs(4);
-  await run(lab, 'h1', 'gnt-node remove h4');
+  await runScript(lab, 'h1', 'gnt-node remove h4');
   await dieAndForget('h4');
   await addInstances(lab, [
     { name: 'web', template: 'sharedfile', host: 'h1' },
     { name: 'shop', template: 'sharedfile', host: 'h3' },
   ]);
-  await Promise.all([bootNew('h4'), run(lab, 'h1', `${setupCommand(THREE)} --yes`)]);
+  await Promise.all([bootNew('h4'), runScript(lab, 'h1', `${setupCommand(THREE)} --yes`)]);
 });
 
 closeAfterTests(() => lab);
 
 step('gnt-node add refuses a node without a fence device, and then adds it to Pacemaker, too', async () => {
   const add = 'gnt-node add --no-ssh-key-check h4.lab.test';
-  const [remedy] = /gnt-ha setup --bmc \S+=(?=ADDRESS)/.exec(await run(lab, 'h1', add, 1)) ?? assert.fail();
-  assert.doesNotMatch(await run(lab, 'h1', 'gnt-node list -o name'), /h4/);
-  await run(lab, 'h1', `${remedy}${bmcAddress}:${bmcPort('h4')} --yes`);
+  const [remedy] =
+    /gnt-ha setup --bmc \S+=(?=ADDRESS)/.exec(await runScript(lab, 'h1', add, 1)) ?? assert.fail();
+  assert.doesNotMatch(await runScript(lab, 'h1', 'gnt-node list -o name'), /h4/);
+  await runScript(lab, 'h1', `${remedy}${bmcAddress}:${bmcPort('h4')} --yes`);
   await changeNodes(lab, 'h1', add);
   await waitForHealth(lab, FOUR);
 });
@@ -82,7 +83,7 @@ step('gnt-node add --readd replaces a dead node by a new machine', async () => {
   await waitForOffline(lab, 'h3', sinceSeconds, 90_000);
   await waitUntilMoved(lab, 'shop', 'h3', sinceSeconds);
   const empty = runsOn(lab, 'shop').includes('h4') ? 'h2' : 'h4';
-  assert.match(await run(lab, 'h1', `gnt-node remove ${empty}`, 1), /only while all nodes are up/);
+  assert.match(await runScript(lab, 'h1', `gnt-node remove ${empty}`, 1), /only while all nodes are up/);
   await bootNew('h3');
   await changeNodes(lab, 'h1', 'gnt-node add --readd --no-ssh-key-check h3.lab.test');
   await waitForHealth(lab, FOUR);
@@ -90,7 +91,7 @@ step('gnt-node add --readd replaces a dead node by a new machine', async () => {
 });
 
 step('gnt-ha switchover moves the master role to the new machine', async () => {
-  assert.match(await run(lab, 'h1', 'gnt-ha switchover h3'), /^h3\.lab\.test is the master now/m);
+  assert.match(await runScript(lab, 'h1', 'gnt-ha switchover h3'), /^h3\.lab\.test is the master now/m);
   assert.equal(await lab.ganetiMaster(), 'h3');
   await waitForHealth(lab, FOUR);
 });
@@ -98,12 +99,12 @@ step('gnt-ha switchover moves the master role to the new machine', async () => {
 step(
   'gnt-node remove takes the first master out of Pacemaker, and out of the configuration file',
   async () => {
-    await run(lab, 'h3', 'gnt-ha maintenance h1');
+    await runScript(lab, 'h3', 'gnt-ha maintenance h1');
     await changeNodes(lab, 'h3', 'gnt-node remove h1');
-    await run(lab, 'h1', '! pidof corosync pacemakerd');
-    await run(lab, 'h1', '! ls /etc/ganeti-ha | grep -e password -e setup.yaml');
-    await run(lab, 'h2', `! cibadmin --query --scope configuration | cat - ${SETUP_FILE} | grep -w h1`);
-    assert.match(await run(lab, 'h3', 'gnt-ha setup --dry-run'), IS_SET_UP);
+    await runScript(lab, 'h1', '! pidof corosync pacemakerd');
+    await runScript(lab, 'h1', '! ls /etc/ganeti-ha | grep -e password -e setup.yaml');
+    await runScript(lab, 'h2', `! cibadmin --query --scope configuration | cat - ${SETUP_FILE} | grep -w h1`);
+    assert.match(await runScript(lab, 'h3', 'gnt-ha setup --dry-run'), ALREADY_SET_UP_PATTERN);
     await waitForHealth(lab, ['h2', 'h3', 'h4']);
   },
 );

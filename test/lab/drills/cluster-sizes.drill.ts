@@ -1,13 +1,13 @@
 // Clusters of two and of nine hosts.
 
 import assert from 'node:assert/strict';
-import { startedOn } from '../configure.ts';
+import { listNodesRunning } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, clusterDevice } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bootAndWait, drillsOn, QUICK_MONITORS, readmit, type Scene } from './drill-lab.ts';
-import { hasResults, loggedSince, markNow } from './invariants.ts';
+import { bootAndWait, type DrillContext, drillsOn, QUICK_MONITORS, readmit } from './drill-lab.ts';
+import { hasResults, markNow, readEventLogsSince } from './invariants.ts';
 import { inMaintenance, restartLuxid, restartLuxidBy } from './luxid.ts';
 import { waitUntilMoved } from './setup-assertions.ts';
 
@@ -28,7 +28,7 @@ drill('the survivor of two nodes takes the master role and keeps it', async (sce
   const dead = { fenced: [victim], offlined: [victim], offlineNow: [victim] };
   await check(dead);
   assert.equal(await lab.ganetiMaster(), survivor);
-  const taken = loggedSince(lab, mark).find(({ event }) => event === 'master-taken');
+  const taken = readEventLogsSince(lab, mark).find(({ event }) => event === 'master-taken');
   assert.match(taken?.text ?? '', /without Ganeti's vote/);
   await assertVotesAreSkipped(lab, survivor);
   await restartWithoutPacemaker(scene, survivor);
@@ -54,7 +54,7 @@ const FAILED_MONITOR = { resource: 'ganeti-master', action: 'monitor' };
 const MARKER = '/run/ganeti-ha/no-voting.sh';
 
 /** Restarts luxid as a package upgrade, the watcher or an administrator would. */
-async function restartWithoutPacemaker({ lab, t }: Scene, host: string): Promise<void> {
+async function restartWithoutPacemaker({ lab, t }: DrillContext, host: string): Promise<void> {
   const restarts = [
     { title: 'init script', command: '/etc/init.d/ganeti restart' },
     {
@@ -79,7 +79,7 @@ async function restartWithoutPacemaker({ lab, t }: Scene, host: string): Promise
  * The other node is up, but still offline in Ganeti. Its stale files name itself as master, so it would vote for
  * itself.
  */
-async function restartWhileOffline({ lab, t }: Scene, host: string): Promise<void> {
+async function restartWhileOffline({ lab, t }: DrillContext, host: string): Promise<void> {
   await restartLuxid(lab, host, 'while the other stays offline');
   await assertVotesAreSkipped(lab, host);
   t.diagnostic('luxid restarted while the other stayed offline');
@@ -134,7 +134,7 @@ async function harm(lab: Lab, host: string, command: string, code: string): Prom
 }
 
 async function isRoleComplete(lab: Lab, host: string): Promise<boolean | NotYet> {
-  const started = startedOn(await lab.crmMon(host), 'ganeti-master');
+  const started = listNodesRunning(await lab.crmMon(host), 'ganeti-master');
   if (started[0] !== host) return new NotYet(`ganeti-master on [${started.join(' ')}]`);
   // redist-conf is a job, so it needs luxid and wconfd.
   const script = `set -e

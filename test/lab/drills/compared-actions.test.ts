@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { actedOn } from './compared-actions.ts';
-import { agree, decisionLines } from './decisions.ts';
+import { summarizeActions } from './compared-actions.ts';
+import { areEquivalent, formatDecisions } from './decisions.ts';
 import type { Action, PowerCut } from './pacemaker-actions.ts';
 
 /**
@@ -17,7 +17,7 @@ function actions(...words: readonly string[]): readonly Action[] {
   });
 }
 const summarize = (all: readonly Action[], cuts: readonly PowerCut[] = []): readonly string[] =>
-  decisionLines(actedOn(all, cuts));
+  formatDecisions(summarizeActions(all, cuts));
 
 describe('what Pacemaker did', () => {
   test('is how the role went, and what was done to each resource on each host', () => {
@@ -51,7 +51,7 @@ describe('what Pacemaker did', () => {
       'h1 node start',
       'h1 master start',
     );
-    assert.deepEqual(actedOn(inOneOrder, []), actedOn(inAnotherOrder, []));
+    assert.deepEqual(summarizeActions(inOneOrder, []), summarizeActions(inAnotherOrder, []));
   });
 
   test('tells promotions and demotions, and not the starts beside them, as the way of a promotable role', () => {
@@ -71,8 +71,8 @@ describe('what Pacemaker did', () => {
     ];
     const demotedAgain = actions(...failed, 'h1 master demote', 'h1 master stop', 'h2 master demote');
     assert.deepEqual(
-      actedOn(demotedAgain, []),
-      actedOn(
+      summarizeActions(demotedAgain, []),
+      summarizeActions(
         demotedAgain.filter((_, index) => index !== 4),
         [],
       ),
@@ -123,13 +123,16 @@ describe('what Pacemaker did', () => {
 describe('a drill and its scenario do not agree', () => {
   const restarted = actions('h3 node monitor 1 GNH201', 'h3 node stop', 'h3 node start');
   const differs = (...words: readonly string[]): void =>
-    assert.ok(!agree(actedOn(restarted, []), actedOn(actions(...words), [])), words.join('; '));
+    assert.ok(
+      !areEquivalent(summarizeActions(restarted, []), summarizeActions(actions(...words), [])),
+      words.join('; '),
+    );
 
   test('where a resource is not recovered, on another host, by another reason, or in another order', () => {
     assert.ok(
-      agree(
-        actedOn(restarted, []),
-        actedOn(actions('h1 node monitor 1 GNH201', 'h1 node stop', 'h1 node start'), []),
+      areEquivalent(
+        summarizeActions(restarted, []),
+        summarizeActions(actions('h1 node monitor 1 GNH201', 'h1 node stop', 'h1 node start'), []),
       ),
     );
     differs();
@@ -141,7 +144,7 @@ describe('a drill and its scenario do not agree', () => {
   });
 
   test('where the role goes to a host before it has left the other', () => {
-    const moved = actedOn(actions('h1 master stop', 'h2 master start'), []);
-    assert.ok(!agree(moved, actedOn(actions('h2 master start', 'h1 master stop'), [])));
+    const moved = summarizeActions(actions('h1 master stop', 'h2 master start'), []);
+    assert.ok(!areEquivalent(moved, summarizeActions(actions('h2 master start', 'h1 master stop'), [])));
   });
 });

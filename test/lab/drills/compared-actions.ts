@@ -1,7 +1,7 @@
 // Selects the actions of Pacemaker that a drill and its scenario must have in common, and their order.
 
 import type { Decision } from './decisions.ts';
-import { type Action, isFine, type PowerCut } from './pacemaker-actions.ts';
+import { type Action, isSuccessful, type PowerCut } from './pacemaker-actions.ts';
 
 /**
  * Longest time from the loss of a host to its power cut. In between, corosync agrees on the membership,
@@ -14,7 +14,7 @@ const DYING_MS = 10_000;
  * order, because Pacemaker waits between them. Then come the actions of each resource on each host. Hosts
  * work in parallel, so the order between hosts is random and is not compared.
  */
-export function actedOn(actions: readonly Action[], cuts: readonly PowerCut[]): readonly Decision[] {
+export function summarizeActions(actions: readonly Action[], cuts: readonly PowerCut[]): readonly Decision[] {
   const compared = actions
     .toSorted((a, b) => a.at - b.at)
     .filter((action) => isCompared(action) && !isDying(action, cuts))
@@ -41,7 +41,7 @@ function isCompared(result: Action): boolean {
   if (action !== 'monitor') return true;
 
   // A successful monitor runs at every interval, and a scenario does not log it.
-  if (isFine(result)) return PERSISTENT_REASONS.includes(reason);
+  if (isSuccessful(result)) return PERSISTENT_REASONS.includes(reason);
 
   // With GNH108 the agent has already reported to Pacemaker where the role is. Pacemaker then usually cancels
   // the monitor before its result arrives.

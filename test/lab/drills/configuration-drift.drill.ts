@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CheckStatus } from '../../../src/check/rules/finding.ts';
-import { OWN_MARK } from '../../../src/cluster/rules/hosts-file.ts';
+import { SETUP_LINE_MARKER } from '../../../src/cluster/rules/hosts-file.ts';
 import { formatRemedy } from '../../../src/problems/remedy.ts';
 import { configureBySetup } from '../configure.ts';
 import { addGuests, listenToGuests } from '../guests/guests.ts';
@@ -15,9 +15,9 @@ import { addSecondNetwork } from '../links.ts';
 import { clusterName, fullName, hostNumber } from '../network.ts';
 import { readTimeline } from '../timeline.ts';
 import { killQemu, waitForStatus } from './guest-drills.ts';
-import { openOwnLab, prepare } from './open-lab.ts';
+import { openOwnLab, prepareOrClose } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { waitForLine } from './setup-assertions.ts';
+import { waitForCheckStatus } from './setup-assertions.ts';
 
 async function run(lab: Lab, host: string, script: string): Promise<string> {
   return (await lab.exec(host, `{ ${script}\n} 2>&1`, { timeoutMs: 300_000 })).stdout;
@@ -29,7 +29,7 @@ async function runOnAll(lab: Lab, script: (host: string) => string): Promise<rea
 
 /** Waits until a line of the check has this status. Returns all lines, each with its status and its remedy. */
 async function readCheck(lab: Lab, id: string, wanted: CheckStatus): Promise<string> {
-  const { results } = await waitForLine(lab, id, wanted);
+  const { results } = await waitForCheckStatus(lab, id, wanted);
   return results
     .map((line) => `${line.status} ${line.id}: ${line.text}. ${formatRemedy(line.remedy)}`)
     .join('\n');
@@ -42,7 +42,7 @@ function oldAddress(host: string): string {
 /** Opens an armed cluster with a replication network. */
 async function open(): Promise<Lab> {
   const options = { realGuests: true, blockStorage: true, watcher: false };
-  return await prepare(await openOwnLab(3, options), async (lab) => {
+  return await prepareOrClose(await openOwnLab(3, options), async (lab) => {
     await runOnAll(lab, (host) => `ip address add ${oldAddress(host)}/24 dev eth0`);
     for (const host of lab.hosts) {
       await run(lab, 'h1', `gnt-node modify --force --secondary-ip=${oldAddress(host)} ${fullName(host)}`);
@@ -86,7 +86,7 @@ const NEW_MASTER_IP = '192.0.2.102';
 async function changeAddresses(lab: Lab): Promise<void> {
   await addSecondNetwork(lab);
   await runOnAll(lab, (host) => `ip address del ${oldAddress(host)}/24 dev eth0`);
-  await runOnAll(lab, () => `sed -i 's/ gcluster$/ ${OWN_MARK}/' /etc/hosts`);
+  await runOnAll(lab, () => `sed -i 's/ gcluster$/ ${SETUP_LINE_MARKER}/' /etc/hosts`);
   await run(lab, 'h1', `sed -i s/192.0.2.100/192.0.2.101/ /etc/hosts; gnt-cluster rename -f ${clusterName}`);
   await waitForPage(lab, '192.0.2.101');
   await run(lab, 'h3', 'rm /etc/ganeti/hooks/instance-start-pre.d/ganeti-ha');
@@ -112,7 +112,7 @@ async function renameAndSetUp(lab: Lab): Promise<void> {
 async function upgradeGaneti(lab: Lab): Promise<void> {
   const upgrade = 'gnt-cluster upgrade --to "$(basename "$(readlink /etc/ganeti/lib)")" || true';
   assert.match(await run(lab, 'h1', upgrade), /^Verifying cluster/m);
-  await waitForLine(lab, 'pause', 'ok');
+  await waitForCheckStatus(lab, 'pause', 'ok');
 }
 
 testInLab('an armed cluster that changes', open, async (lab, t) => {

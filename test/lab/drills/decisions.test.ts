@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { agree, decisionLines, decisionsOf, type EventLine } from './decisions.ts';
+import { areEquivalent, type EventLine, extractDecisions, formatDecisions } from './decisions.ts';
 
 const line = (at: number, event: string, node?: string, fields: Partial<EventLine> = {}): EventLine => ({
   at,
@@ -13,7 +13,7 @@ const line = (at: number, event: string, node?: string, fields: Partial<EventLin
 const moved = (at: number, from: string, to: string): EventLine =>
   line(at, 'master-taken', undefined, { from: `${from}.lab.test`, to: `${to}.lab.test` });
 const summarize = (...entries: readonly EventLine[]): readonly string[] =>
-  decisionLines(decisionsOf(entries));
+  formatDecisions(extractDecisions(entries));
 
 describe('decisions', () => {
   test('come in the order of the clock, and not in that of the event logs', () => {
@@ -50,8 +50,11 @@ describe('decisions', () => {
   });
 
   test('of several nodes in a row are a set', () => {
-    const inOneOrder = decisionsOf([line(1, 'offline-submitted', 'h1'), line(2, 'offline-submitted', 'h5')]);
-    const inAnotherOrder = decisionsOf([
+    const inOneOrder = extractDecisions([
+      line(1, 'offline-submitted', 'h1'),
+      line(2, 'offline-submitted', 'h5'),
+    ]);
+    const inAnotherOrder = extractDecisions([
       line(1, 'offline-submitted', 'h5'),
       line(9, 'offline-submitted', 'h1'),
     ]);
@@ -79,28 +82,28 @@ describe('repairs', () => {
   });
 
   test('that end in another way, or not at all, are another decision', () => {
-    const wanted = decisionsOf([repaired(1, 'db'), repaired(2, 'web')]);
-    assert.ok(agree(decisionsOf([repaired(1, 'web'), repaired(2, 'db')]), wanted));
-    assert.ok(!agree(decisionsOf([repaired(1, 'web'), repaired(2, 'db', 'failure')]), wanted));
-    assert.ok(!agree(decisionsOf([repaired(1, 'web')]), wanted));
+    const wanted = extractDecisions([repaired(1, 'db'), repaired(2, 'web')]);
+    assert.ok(areEquivalent(extractDecisions([repaired(1, 'web'), repaired(2, 'db')]), wanted));
+    assert.ok(!areEquivalent(extractDecisions([repaired(1, 'web'), repaired(2, 'db', 'failure')]), wanted));
+    assert.ok(!areEquivalent(extractDecisions([repaired(1, 'web')]), wanted));
   });
 });
 
 describe('a drill and its scenario agree', () => {
   const kill = (victim: string, successor: string) =>
-    decisionsOf([line(1, 'offline-submitted', victim), moved(2, victim, successor)]);
+    extractDecisions([line(1, 'offline-submitted', victim), moved(2, victim, successor)]);
 
   test('whatever their hosts are called', () => {
-    assert.ok(agree(kill('h1', 'h2'), kill('h3', 'h1')));
-    assert.ok(agree([], []));
+    assert.ok(areEquivalent(kill('h1', 'h2'), kill('h3', 'h1')));
+    assert.ok(areEquivalent([], []));
   });
 
   test('but not where another host was meant, something was left out, or the order is another', () => {
-    const offlineOnly = decisionsOf([line(1, 'offline-submitted', 'h1')]);
-    assert.ok(!agree(kill('h1', 'h2'), offlineOnly));
-    const wrongVictim = decisionsOf([line(1, 'offline-submitted', 'h2'), moved(2, 'h1', 'h2')]);
-    assert.ok(!agree(kill('h1', 'h2'), wrongVictim));
-    const late = decisionsOf([moved(1, 'h1', 'h2'), line(2, 'offline-submitted', 'h1')]);
-    assert.ok(!agree(kill('h1', 'h2'), late));
+    const offlineOnly = extractDecisions([line(1, 'offline-submitted', 'h1')]);
+    assert.ok(!areEquivalent(kill('h1', 'h2'), offlineOnly));
+    const wrongVictim = extractDecisions([line(1, 'offline-submitted', 'h2'), moved(2, 'h1', 'h2')]);
+    assert.ok(!areEquivalent(kill('h1', 'h2'), wrongVictim));
+    const late = extractDecisions([moved(1, 'h1', 'h2'), line(2, 'offline-submitted', 'h1')]);
+    assert.ok(!areEquivalent(kill('h1', 'h2'), late));
   });
 });

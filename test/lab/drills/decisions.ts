@@ -44,7 +44,7 @@ export const MASTER_MOVES = 'the master role moves';
  * Returns the decisions in the event logs of all hosts. Nodes were marked offline, drained, set online or
  * blocked, or the master role moved. The result of each repair follows at the end.
  */
-export function decisionsOf(entries: readonly EventLine[]): readonly Decision[] {
+export function extractDecisions(entries: readonly EventLine[]): readonly Decision[] {
   const ordered = entries.toSorted((a, b) => a.at - b.at);
   const persistent = ordered.filter((entry, index) => !isTransient(entry, ordered.slice(index + 1)));
 
@@ -161,7 +161,7 @@ function appendOrMerge(all: readonly Decision[], decision: Decision): readonly D
  * Returns whether both lists are equal after the hosts are renamed. A drill may have another master than its
  * scenario.
  */
-export function agree(left: readonly Decision[], right: readonly Decision[]): boolean {
+export function areEquivalent(left: readonly Decision[], right: readonly Decision[]): boolean {
   const names = listHosts(left);
   const others = listHosts(right);
   if (names.length !== others.length) return false;
@@ -174,7 +174,7 @@ export function agree(left: readonly Decision[], right: readonly Decision[]): bo
 }
 
 /** Formats one line per decision. Hosts are called "node 1", "node 2" and so on. */
-export function decisionLines(decisions: readonly Decision[]): readonly string[] {
+export function formatDecisions(decisions: readonly Decision[]): readonly string[] {
   const names = listHosts(decisions);
   const aliases = new Map(names.map((name, index) => [name, `node ${index + 1}`]));
   return renameHosts(decisions, aliases).map(

@@ -4,19 +4,19 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cutCorosync, healCorosync } from '../links.ts';
-import { readRecords, waitForAhead } from '../storage/records.ts';
+import { readRecords, waitForAheadRecords } from '../storage/records.ts';
 import { cutMirrors, healMirrors, readMirrorAddresses, waitForDrbd } from '../storage/storage.ts';
 import {
   assertSuspended,
   assertWaitsForPrimary,
   drbdDrillsOn,
-  type MirrorScene,
-  OLD_COPY,
+  type MirrorDrillContext,
+  OLD_COPY_PATTERN,
   runOnMaster,
   waitForLocalStatus,
   waitUntilWritesAlone,
 } from './drbd-drills.ts';
-import { bringBack } from './drill-lab.ts';
+import { bootAndReadmit } from './drill-lab.ts';
 
 const drill = drbdDrillsOn();
 
@@ -26,7 +26,7 @@ const DEATHS = [
 ] as const;
 
 for (const [victim, place, seconds] of DEATHS) {
-  const steps = async (scene: MirrorScene) => {
+  const steps = async (scene: MirrorDrillContext) => {
     const { lab, client, primary, secondary } = scene;
     await cutMirrors(lab, primary);
     // DRBD gives up its peer after 11 to 21 s. So only the last case is sure to have written alone.
@@ -36,25 +36,25 @@ for (const [victim, place, seconds] of DEATHS) {
     const { ahead } = await readRecords(lab);
     if (ahead.some(({ node }) => node.startsWith(`${primary}.`))) {
       assert.ok(seconds > 1, 'DRBD has given up its peer within a second');
-      await assertWaitsForPrimary(scene, RegExp(OLD_COPY));
+      await assertWaitsForPrimary(scene, RegExp(OLD_COPY_PATTERN));
     } else {
       await client.waitUntilHeard('db', { on: secondary });
-      await bringBack(lab, primary);
+      await bootAndReadmit(lab, primary);
     }
-    await waitForAhead(lab, []);
+    await waitForAheadRecords(lab, []);
     return { fenced: [primary], offlined: [primary] };
   };
   drill(`a mirror is cut, and ${victim} dies ${seconds} s later`, steps, place);
 }
 
 /** Does nothing if an earlier drill in this lab has added it. */
-async function addSecondDisk({ lab, client }: MirrorScene): Promise<void> {
+async function addSecondDisk({ lab, client }: MirrorDrillContext): Promise<void> {
   const count = await runOnMaster(lab, 'gnt-instance', 'list', '--no-headers', '-o', 'disk.count');
   if (count.trim() === '2') return;
   await runOnMaster(lab, 'gnt-instance', 'shutdown', '--timeout=0', 'db');
   await runOnMaster(lab, 'gnt-instance', 'modify', '--disk', 'add:size=32M', 'db');
   await runOnMaster(lab, 'gnt-instance', 'startup', 'db');
-  await Promise.all([client.waitUntilHeard('db'), waitForAhead(lab, [])]);
+  await Promise.all([client.waitUntilHeard('db'), waitForAheadRecords(lab, [])]);
 }
 
 drill('after a cold start without its primary node, a guest with two disks fails over', async (scene) => {
@@ -63,7 +63,7 @@ drill('after a cold start without its primary node, a guest with two disks fails
   await Promise.all(lab.hosts.map((host) => lab.kill(host)));
   await Promise.all(lab.hosts.filter((host) => host !== primary).map((host) => lab.boot(host)));
   await client.waitUntilHeard('db', { on: secondary, timeoutMs: 300_000 });
-  await bringBack(lab, primary);
+  await bootAndReadmit(lab, primary);
   return { fenced: [primary], offlined: [primary] };
 });
 
@@ -77,7 +77,7 @@ drill('a guest does not fail over if one of its two disks was written alone', as
   await Promise.all([waitUntilWritesAlone(scene), waitForDrbd(lab, primary, /cs:Connected/)]);
   await lab.kill(primary);
   await runOnMaster(lab, 'gnt-ha', 'resume', '--yes');
-  await assertWaitsForPrimary(scene, RegExp(OLD_COPY));
+  await assertWaitsForPrimary(scene, RegExp(OLD_COPY_PATTERN));
   return { fenced: [primary], offlined: [primary], isLabSpent: true };
 });
 
@@ -88,9 +88,9 @@ twoNodeDrill('with two nodes a guest writes on when only its mirror is cut', asy
   const { lab, primary, secondary } = scene;
   await cutMirrors(lab, secondary);
   await waitUntilWritesAlone(scene);
-  await waitForAhead(lab, [primary], secondary);
+  await waitForAheadRecords(lab, [primary], secondary);
   await healMirrors(lab, secondary);
-  await waitForAhead(lab, []);
+  await waitForAheadRecords(lab, []);
   return {};
 });
 
@@ -108,7 +108,7 @@ twoNodeDrill('two nodes lose each other, and the fencing decides which one write
   const winner = loser === primary ? secondary : primary;
   await client.waitUntilHeard('db', { on: winner, timeoutMs: 180_000 });
   await Promise.all([healCorosync(lab, winner), healMirrors(lab, winner)]);
-  await bringBack(lab, loser);
-  await waitForAhead(lab, []);
+  await bootAndReadmit(lab, loser);
+  await waitForAheadRecords(lab, []);
   return { fenced: [loser], offlined: [loser] };
 });

@@ -4,19 +4,26 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { qemuStates } from '../guests/guests.ts';
-import { instances, masterOf } from '../instances.ts';
+import { listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { waitForAhead, waitForGuards } from '../storage/records.ts';
+import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
-import { bringBack, type Scene } from './drill-lab.ts';
-import { type GuestScene, guestDrillsOn, type Hosts, readStatusText, waitForStatus } from './guest-drills.ts';
-import type { Expected } from './invariants.ts';
+import { bootAndReadmit, type DrillContext } from './drill-lab.ts';
+import {
+  type GuestDrillContext,
+  guestDrillsOn,
+  type HostRoles,
+  readStatusText,
+  waitForStatus,
+} from './guest-drills.ts';
+import type { ExpectedOutcome } from './invariants.ts';
 import { assertTwoCopies } from './mirror-copies.ts';
 
 /** The context of a DRBD drill, with the nodes that db has at its start. */
-export type MirrorScene = Scene & GuestScene & { readonly primary: string; readonly secondary: string };
+export type MirrorDrillContext = DrillContext &
+  GuestDrillContext & { readonly primary: string; readonly secondary: string };
 
-type Steps = (scene: MirrorScene) => Promise<Expected>;
+type Steps = (scene: MirrorDrillContext) => Promise<ExpectedOutcome>;
 
 /** Whether the primary node of db is the master. */
 type Place = 'master' | 'other';
@@ -31,8 +38,8 @@ export function drbdDrillsOn(
       title,
       async (lab) => ({ db: await chooseNodes(lab, place) }),
       async (scene) => {
-        await Promise.all([waitForGuards(scene.lab), waitForAhead(scene.lab, [])]);
-        const { host: primary = '', secondary = '' } = (await instances(scene.lab)).get('db') ?? {};
+        await Promise.all([waitForGuards(scene.lab), waitForAheadRecords(scene.lab, [])]);
+        const { host: primary = '', secondary = '' } = (await listInstances(scene.lab)).get('db') ?? {};
 
         const expected = await steps({ ...scene, primary, secondary });
         await assertTwoCopies(scene, 'db');
@@ -45,15 +52,15 @@ export function drbdDrillsOn(
  * Chooses the primary and secondary node of db. It prefers the current ones, because a move takes half a
  * minute.
  */
-async function chooseNodes(lab: Lab, place: Place): Promise<readonly [keyof Hosts, keyof Hosts]> {
+async function chooseNodes(lab: Lab, place: Place): Promise<readonly [keyof HostRoles, keyof HostRoles]> {
   const master = await masterOf(lab);
   const [second, third] = lab.hosts.filter((host) => host !== master);
-  const toRole = (name: string | undefined): keyof Hosts => {
+  const toRole = (name: string | undefined): keyof HostRoles => {
     if (name === master) return 'master';
     return name === second ? 'second' : 'third';
   };
 
-  const current = (await instances(lab, master)).get('db');
+  const current = (await listInstances(lab, master)).get('db');
   const host = current?.host ?? third ?? second;
   const secondary = current?.secondary ?? (third === undefined ? master : second);
 
@@ -63,32 +70,32 @@ async function chooseNodes(lab: Lab, place: Place): Promise<readonly [keyof Host
 }
 
 /** Matches a disconnected primary with suspended I/O in /proc/drbd. */
-export const SUSPENDED = /cs:\w+ ro:Primary\/Unknown ds:\S+ . s/;
+export const SUSPENDED_IO_PATTERN = /cs:\w+ ro:Primary\/Unknown ds:\S+ . s/;
 
 /** The pattern of ganeti-ha's message about an outdated copy. */
-export const OLD_COPY = 'its copy on \\S+ lacks the writes since \\d';
+export const OLD_COPY_PATTERN = 'its copy on \\S+ lacks the writes since \\d';
 
 const WRITES_ALONE = /cs:\w+ ro:Primary\/Unknown ds:\S+ . r/;
 
 /** Waits until DRBD has given up its peer, and the guest is heard after that. */
-export async function waitUntilWritesAlone({ lab, client, primary }: MirrorScene): Promise<void> {
+export async function waitUntilWritesAlone({ lab, client, primary }: MirrorDrillContext): Promise<void> {
   await waitForDrbd(lab, primary, WRITES_ALONE, 120_000);
   await client.waitUntilHeard('db', { on: primary });
 }
 
 /** Waits until the I/O of db is suspended, and checks that its client then hears nothing new. */
-export async function assertSuspended({ lab, client, primary }: MirrorScene): Promise<void> {
-  await waitForDrbd(lab, primary, SUSPENDED);
+export async function assertSuspended({ lab, client, primary }: MirrorDrillContext): Promise<void> {
+  await waitForDrbd(lab, primary, SUSPENDED_IO_PATTERN);
 
   const count = (): number | undefined => client.verdict().guests.get('db')?.acknowledged;
   const before = count();
   await sleep(3_000);
   assert.equal(count(), before, 'acknowledged records');
-  await waitForDrbd(lab, primary, SUSPENDED, 5_000);
+  await waitForDrbd(lab, primary, SUSPENDED_IO_PATTERN, 5_000);
 }
 
 /** Checks that db stays down after its primary node wrote alone and died, then brings that node back. */
-export async function assertWaitsForPrimary(scene: MirrorScene, reason: RegExp): Promise<void> {
+export async function assertWaitsForPrimary(scene: MirrorDrillContext, reason: RegExp): Promise<void> {
   const { lab, client, primary, secondary } = scene;
   await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
   assert.match(await waitForStatus(lab, /GNH434 .*--accept-old-copy/, 180_000), reason);
@@ -97,7 +104,7 @@ export async function assertWaitsForPrimary(scene: MirrorScene, reason: RegExp):
   const { lost = 0 } = client.verdictOnCopy(secondary, 'db').guests.get('db') ?? {};
   assert.ok(lost > 0, 'a failover would have lost records');
 
-  await bringBack(lab, primary);
+  await bootAndReadmit(lab, primary);
   await client.waitUntilHeard('db', { on: primary });
 }
 

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { readFromDisk, writeToDisk } from '../disks.ts';
-import { addInstances, instances, masterOf } from '../instances.ts';
+import { addInstances, listInstances, masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { cutCorosync } from '../links.ts';
 import { runsOn } from '../running.ts';
-import { waitForAhead } from '../storage/records.ts';
+import { waitForAheadRecords } from '../storage/records.ts';
 import {
   changeResyncRate,
   cutMirrors,
@@ -19,12 +19,12 @@ import {
   assertSuspended,
   assertWaitsForPrimary,
   drbdDrillsOn,
-  OLD_COPY,
+  OLD_COPY_PATTERN,
   runOnMaster,
   waitForLocalStatus,
   waitUntilWritesAlone,
 } from './drbd-drills.ts';
-import { bootAndWait, bringBack, drillsOn } from './drill-lab.ts';
+import { bootAndReadmit, bootAndWait, drillsOn } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
 
 const drill = drbdDrillsOn();
@@ -37,8 +37,8 @@ drill(
     await assertSuspended(scene);
     await waitForLocalStatus(lab, primary, /GNH438 .*db\S*: .*no quorum.* drbdsetup resume-io \d/);
     await client.waitUntilHeard('db', { on: secondary, timeoutMs: 180_000 });
-    await bringBack(lab, primary);
-    await waitForAhead(lab, []);
+    await bootAndReadmit(lab, primary);
+    await waitForAheadRecords(lab, []);
     return { fenced: [primary], offlined: [primary] };
   },
 );
@@ -69,13 +69,13 @@ drill('neither the gate nor DRBD lets a failover by hand use an outdated copy', 
     'N',
   );
   const { stderr } = await attempt(master, 'gnt-instance failover -f --shutdown-timeout=0 db');
-  assert.match(stderr, RegExp(`ganeti-ha: nothing was done with db\\S*: ${OLD_COPY}`));
-  assert.equal((await instances(lab, master)).get('db')?.host, primary);
+  assert.match(stderr, RegExp(`ganeti-ha: nothing was done with db\\S*: ${OLD_COPY_PATTERN}`));
+  assert.equal((await listInstances(lab, master)).get('db')?.host, primary);
   await waitForDrbd(lab, secondary, /cs:WFConnection/);
   assert.notEqual((await attempt(secondary, 'drbdsetup primary 0')).code, 0);
   await waitForDrbd(lab, secondary, /ro:Secondary\/Unknown/, 5_000);
   await healMirrors(lab, secondary);
-  await waitForAhead(lab, []);
+  await waitForAheadRecords(lab, []);
   return {};
 });
 
@@ -90,7 +90,7 @@ drill('a guest starts by itself after its node has rebooted during a resync to t
   await client.waitUntilHeard('db', { on: primary });
   await changeResyncRate(lab, primary, 61_440);
   await setResyncRate(lab, master, 61_440);
-  const { tags = [] } = (await instances(lab, master)).get('db') ?? {};
+  const { tags = [] } = (await listInstances(lab, master)).get('db') ?? {};
   assert.ok(!tags.includes('ocf:repair:keep-volumes'), 'nobody has given up a write');
   return {};
 });
@@ -155,7 +155,7 @@ async function fallBehind(lab: Lab, data: string): Promise<void> {
   const { primary, secondary } = await hostsOf(lab);
   await lab.shutdown(secondary);
   await writeToDisk(lab, primary, 'db', data);
-  await waitForAhead(lab, [primary]);
+  await waitForAheadRecords(lab, [primary]);
 }
 
 async function losePrimaryWithOldCopy(lab: Lab, data: string): Promise<void> {
@@ -166,7 +166,7 @@ async function losePrimaryWithOldCopy(lab: Lab, data: string): Promise<void> {
   await bootAndWait(lab, secondary);
   await lab.kill(primary);
   await lab.exec(master, ['gnt-ha', 'resume', '--yes']);
-  await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY}.*--accept-old-copy`));
+  await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY_PATTERN}.*--accept-old-copy`));
   assert.deepEqual(runsOn(lab, 'db'), []);
-  assert.equal((await instances(lab)).get('db')?.host, primary);
+  assert.equal((await listInstances(lab)).get('db')?.host, primary);
 }

@@ -2,11 +2,11 @@
 // With our fencing policy DRBD then marks that copy as outdated, although the guest has stopped.
 
 import assert from 'node:assert/strict';
-import { instances } from '../instances.ts';
-import { waitForAhead } from '../storage/records.ts';
+import { listInstances } from '../instances.ts';
+import { waitForAheadRecords } from '../storage/records.ts';
 import { waitForDrbd } from '../storage/storage.ts';
-import { drbdDrillsOn, type MirrorScene, OLD_COPY, runOnMaster } from './drbd-drills.ts';
-import { bringBack } from './drill-lab.ts';
+import { drbdDrillsOn, type MirrorDrillContext, OLD_COPY_PATTERN, runOnMaster } from './drbd-drills.ts';
+import { bootAndReadmit } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
 
 const drill = drbdDrillsOn();
@@ -17,14 +17,14 @@ const STOP = ['gnt-instance', 'stop', '--timeout=0', 'db'];
 
 const START = ['gnt-instance', 'start', 'db'];
 
-async function waitUntilMirrored({ lab, client }: MirrorScene, host: string): Promise<void> {
+async function waitUntilMirrored({ lab, client }: MirrorDrillContext, host: string): Promise<void> {
   await client.waitUntilHeard('db', { on: host });
   await waitForDrbd(lab, host, /cs:Connected ro:Primary\/Secondary ds:UpToDate\/UpToDate/);
-  await waitForAhead(lab, []);
+  await waitForAheadRecords(lab, []);
 }
 
 /** Moves db to its secondary and back, so that either order occurs. Each handshake takes 5 s instead of 0.5 s. */
-async function moveThereAndBack(scene: MirrorScene, commands: readonly string[][]): Promise<void> {
+async function moveThereAndBack(scene: MirrorDrillContext, commands: readonly string[][]): Promise<void> {
   const { lab, primary, secondary } = scene;
   await runOnMaster(lab, 'gnt-cluster', 'modify', '-D', 'drbd:net-custom=--socket-check-timeout=50');
   for (const host of [secondary, primary]) {
@@ -57,13 +57,13 @@ drill('a copy that became outdated when its instance was stopped has all writes'
   await runOnMaster(lab, ...STOP);
   await lab.kill(third);
   await lab.waitFor('a master', () => lab.ganetiMaster(), 90_000);
-  await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY}.*--accept-old-copy`), 180_000);
+  await waitForStatus(lab, RegExp(`GNH434 .*${OLD_COPY_PATTERN}.*--accept-old-copy`), 180_000);
   await runOnMaster(lab, 'gnt-ha', 'repair', '--accept-old-copy', 'db');
-  const hasMoved = async () => (await instances(lab)).get('db')?.host === primary;
+  const hasMoved = async () => (await listInstances(lab)).get('db')?.host === primary;
   await lab.waitFor(`db on ${primary}`, hasMoved, 90_000);
   await runOnMaster(lab, ...START);
   await client.waitUntilHeard('db', { on: primary });
   assert.equal(client.verdictOnCopy(primary, 'db').guests.get('db')?.lost, 0);
-  await bringBack(lab, third);
+  await bootAndReadmit(lab, third);
   return { fenced: [third], offlined: [third] };
 });

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import type { Lab } from '../lab.ts';
 import { cutCorosync } from '../links.ts';
-import { waitForAhead } from '../storage/records.ts';
+import { waitForAheadRecords } from '../storage/records.ts';
 import { cutMirrors, waitForDrbd } from '../storage/storage.ts';
 import { assertSuspended, drbdDrillsOn, runOnMaster } from './drbd-drills.ts';
-import { bringBack } from './drill-lab.ts';
+import { bootAndReadmit } from './drill-lab.ts';
 
 const drill = drbdDrillsOn();
 
@@ -43,7 +43,7 @@ drill('neither disk parameters nor drbdsetup let a guest write alone without a r
   await runOnMaster(lab, 'crm_attribute', '--name=maintenance-mode', '--delete');
   await client.waitUntilHeard('db', { on: primary });
   await waitForDrbd(lab, primary, /cs:Connected .* ds:UpToDate\/UpToDate/);
-  await waitForAhead(lab, []);
+  await waitForAheadRecords(lab, []);
 
   for (const option of ['--set-defaults', '--fencing=dont-care']) {
     await lab.exec(primary, ['drbdsetup', 'disk-options', '0', option]);
@@ -53,6 +53,6 @@ drill('neither disk parameters nor drbdsetup let a guest write alone without a r
   await Promise.all([cutCorosync(lab, primary), cutMirrors(lab, primary)]);
   await assertSuspended(scene);
   await client.waitUntilHeard('db', { on: secondary, timeoutMs: 240_000 });
-  await bringBack(lab, primary);
+  await bootAndReadmit(lab, primary);
   return { fenced: [primary], offlined: [primary], isLabSpent: true };
 });

@@ -3,20 +3,20 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { DRBD_CALLS_DIR, DRBD_HELPER } from '../../../src/env/paths.ts';
+import { DRBD_CALLS_DIR, DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
 import { configureBySetup, runSetup } from '../configure.ts';
 import { addGuests, assertNothingLost, type GuestClient, listenToGuests } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
-import { waitForAhead, waitForGuards } from '../storage/records.ts';
+import { waitForAheadRecords, waitForGuards } from '../storage/records.ts';
 import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
-import { SUSPENDED } from './drbd-drills.ts';
+import { SUSPENDED_IO_PATTERN } from './drbd-drills.ts';
 import { bootAndWait } from './drill-lab.ts';
 import { assertNeverRestarted, waitForStatus } from './guest-drills.ts';
 import { packNewer } from './newer-package.ts';
 import { putScript } from './node-faults.ts';
 import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
-import { IS_SET_UP } from './setup-assertions.ts';
+import { ALREADY_SET_UP_PATTERN } from './setup-assertions.ts';
 import { createSteps } from './steps.ts';
 
 const PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
@@ -55,9 +55,9 @@ async function assertHandler(isOn: boolean): Promise<void> {
     info,
     new RegExp(`disk-custom: ${SITE.options}${isOn ? ' --fencing=resource-and-stonith' : ''}\n`),
   );
-  assert.match(info, new RegExp(`usermode helper: ${isOn ? DRBD_HELPER : SITE.helper}\n`));
+  assert.match(info, new RegExp(`usermode helper: ${isOn ? DRBD_HELPER_PATH : SITE.helper}\n`));
   for (const host of ['h2', 'h3']) {
-    assert.equal((await run(host, `cat ${PARAMETER}`)).trim(), isOn ? DRBD_HELPER : SITE.helper);
+    assert.equal((await run(host, `cat ${PARAMETER}`)).trim(), isOn ? DRBD_HELPER_PATH : SITE.helper);
     const shown = await run(host, 'drbdsetup show all | grep -E "fencing|al-extents"');
     assert.deepEqual([/resource-and-stonith/.test(shown), /al-extents\s+997/.test(shown)], [isOn, true]);
   }
@@ -65,7 +65,7 @@ async function assertHandler(isOn: boolean): Promise<void> {
 
 /** Somebody promotes the secondary before the handler of the primary has begun. That record keeps the primary suspended. */
 async function suspend(): Promise<void> {
-  await Promise.all([waitForGuards(lab), waitForAhead(lab, [])]);
+  await Promise.all([waitForGuards(lab), waitForAheadRecords(lab, [])]);
   await run(
     'h3',
     `mkdir -p ${DRBD_CALLS_DIR}; systemd-run --unit=hold flock ${DRBD_CALLS_DIR}/lock sleep 400`,
@@ -73,7 +73,7 @@ async function suspend(): Promise<void> {
   await cutMirrors(lab, 'h3');
   await run('h2', 'until drbdsetup primary 0; do sleep 0.2; done; drbdsetup secondary 0');
   await run('h3', 'systemctl stop hold; systemctl reset-failed hold || true');
-  await waitForDrbd(lab, 'h3', SUSPENDED);
+  await waitForDrbd(lab, 'h3', SUSPENDED_IO_PATTERN);
   await waitForStatus(lab, /GNH438 .*the copy on h2\S* has newer writes\. Do not resume it/);
 }
 
@@ -90,10 +90,10 @@ step('an armed setup gives running devices the handler, and keeps the settings o
   await configureBySetup(lab);
   await assertHandler(true);
   assert.match(await run('h1', 'gnt-ha check --all || true'), /^ok +drbd +no DRBD device writes alone/im);
-  assert.match(await runSetup(lab), IS_SET_UP);
+  assert.match(await runSetup(lab), ALREADY_SET_UP_PATTERN);
   await cutMirrors(lab, 'h3');
   await assertWritesOn();
-  await waitForAhead(lab, []);
+  await waitForAheadRecords(lab, []);
   assert.match(await run('h3', 'cat /var/log/site-helper'), /^fence-peer\n(.*\n)*unfence-peer\n/m);
 });
 
@@ -101,7 +101,7 @@ step('the handler survives a reboot', async () => {
   await lab.shutdown('h2');
   await lab.boot('h2');
   await run('h2', 'systemctl start lab-storage');
-  assert.equal((await run('h2', `cat ${PARAMETER}`)).trim(), DRBD_HELPER);
+  assert.equal((await run('h2', `cat ${PARAMETER}`)).trim(), DRBD_HELPER_PATH);
   await bootAndWait(lab, 'h2');
   await waitForDrbd(lab, 'h3', /ds:UpToDate\/UpToDate/, 120_000);
   await assertHandler(true);
@@ -111,7 +111,7 @@ step('disarming ends a suspension that has outlasted an upgrade of the package',
   await suspend();
   packNewer(join(lab.paths.shared, 'h3'));
   await run('h3', 'dpkg --install /lab/newer.deb');
-  await waitForDrbd(lab, 'h3', SUSPENDED, 5_000);
+  await waitForDrbd(lab, 'h3', SUSPENDED_IO_PATTERN, 5_000);
   await run('h1', 'gnt-ha setup --mode observe --yes');
   await assertHandler(false);
   await assertWritesOn();

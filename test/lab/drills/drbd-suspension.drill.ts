@@ -2,21 +2,21 @@
 
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import { DRBD_HELPER } from '../../../src/env/paths.ts';
+import { DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
 import { qemuStates, waitForTransfer } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
 import { cutCorosync, healCorosync } from '../links.ts';
-import { waitForAhead } from '../storage/records.ts';
+import { waitForAheadRecords } from '../storage/records.ts';
 import { cutMirrors, healMirrors, waitForDrbd } from '../storage/storage.ts';
 import {
   assertSuspended,
   drbdDrillsOn,
-  OLD_COPY,
+  OLD_COPY_PATTERN,
   runOnMaster,
   waitForLocalStatus,
   waitUntilWritesAlone,
 } from './drbd-drills.ts';
-import { bringBack, waitUntilHealthy } from './drill-lab.ts';
+import { bootAndReadmit, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverRestarted, killJobs, killQemu, migrateByHand, waitForStatus } from './guest-drills.ts';
 
 const drill = drbdDrillsOn({ hasSlowMigrations: true });
@@ -39,7 +39,7 @@ drill('without quorum a guest waits, says why, and goes on when the quorum is ba
     await waitForLocalStatus(lab, primary, /GNH438 .*no quorum.* drbdsetup resume-io \d/);
   });
   await waitUntilWritesAlone(scene);
-  await waitForAhead(lab, [primary]);
+  await waitForAheadRecords(lab, [primary]);
   await healMirrors(lab, primary);
   assertNeverRestarted(client, 'db');
   return {};
@@ -59,7 +59,7 @@ drill(
       check: false,
       timeoutMs: 90_000,
     });
-    assert.match(failover.stdout + failover.stderr, RegExp(OLD_COPY));
+    assert.match(failover.stdout + failover.stderr, RegExp(OLD_COPY_PATTERN));
     await healMirrors(lab, primary);
     await runOnMaster(lab, 'gnt-instance', 'startup', 'db');
     await client.waitUntilHeard('db', { on: primary });
@@ -86,8 +86,8 @@ drill(
     await waitForLocalStatus(lab, primary, new RegExp(`GNH438 .*Pacemaker does not run on ${master}`));
     await lab.exec(master, ['systemctl', 'start', 'pacemaker']);
     await waitUntilWritesAlone(scene);
-    await waitForAhead(lab, [primary], master);
-    await bringBack(lab, secondary);
+    await waitForAheadRecords(lab, [primary], master);
+    await bootAndReadmit(lab, secondary);
     assertNeverRestarted(client, 'db');
     return { fenced: [secondary], offlined: [secondary] };
   },
@@ -102,8 +102,9 @@ drill('the monitor resumes a device for which the kernel has called another help
     `until grep -q Unknown /proc/drbd; do printf /bin/true >${parameter}; sleep 0.2; done`,
   );
   await waitUntilWritesAlone(scene);
-  await waitForAhead(lab, [primary]);
-  const isRestored = async () => (await lab.exec(primary, ['cat', parameter])).stdout.trim() === DRBD_HELPER;
+  await waitForAheadRecords(lab, [primary]);
+  const isRestored = async () =>
+    (await lab.exec(primary, ['cat', parameter])).stdout.trim() === DRBD_HELPER_PATH;
   await lab.waitFor('our helper in the kernel', isRestored, 60_000);
   await healMirrors(lab, primary);
   return {};
@@ -119,7 +120,7 @@ drill(
     await waitUntilWritesAlone(scene);
     const hasEnded = async () => isDeepStrictEqual(await qemuStates(lab, 'db'), { [primary]: 'running' });
     await lab.waitFor('the end of the migration', hasEnded, 120_000);
-    await waitForAhead(lab, [primary]);
+    await waitForAheadRecords(lab, [primary]);
     await healMirrors(lab, secondary);
     await waitForDrbd(lab, primary, IN_SYNC, 300_000);
     assertNeverRestarted(client, 'db');
@@ -137,7 +138,7 @@ drill('both networks of a live migration are cut, and the guest writes on', asyn
   await lab.exec(secondary, ['nft', drop]);
   await cutMirrors(lab, secondary);
   await waitUntilWritesAlone(scene);
-  await waitForAhead(lab, [primary]);
+  await waitForAheadRecords(lab, [primary]);
   await lab.exec(secondary, 'nft delete table inet lab_migration');
   await healMirrors(lab, secondary);
   await waitForDrbd(lab, primary, IN_SYNC, 300_000);

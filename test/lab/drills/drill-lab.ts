@@ -3,17 +3,24 @@
 
 import { after, type TestContext, test } from 'node:test';
 import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
-import { OPENED, SlowLab } from '../../runner/results.ts';
+import { LAB_OPENED_PREFIX, SlowLab } from '../../runner/results.ts';
 import { CommandFailed } from '../command.ts';
-import { startedOn } from '../configure.ts';
+import { listNodesRunning } from '../configure.ts';
 import { closeLab, type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { readTimeline } from '../timeline.ts';
 import { WaitTimeout } from '../wait.ts';
-import { checkHistory, checkInvariants, type Expected, hasDamage, type Mark, markNow } from './invariants.ts';
-import { type ClusterKind, openCluster, prepare } from './open-lab.ts';
+import {
+  checkHistory,
+  checkInvariants,
+  type ExpectedOutcome,
+  type HistoryMark,
+  hasDamage,
+  markNow,
+} from './invariants.ts';
+import { type ClusterKind, openCluster, prepareOrClose } from './open-lab.ts';
 import { outcomeSince } from './outcome.ts';
-import { agreesWithScenario } from './scenario-comparison.ts';
+import { assertMatchesScenario } from './scenario-comparison.ts';
 
 export interface DrillOptions extends ClusterKind {
   /** Arguments of `pcs resource update NAME`, for example `{ 'ganeti-node': ['debug=true'] }`. */
@@ -34,13 +41,13 @@ export const QUICK_MONITORS = { 'ganeti-node': MONITOR, 'ganeti-master': MONITOR
 export const QUICK_ROUND_MS = 8_000;
 
 /** The context that is passed to the steps of a drill. */
-export interface Scene {
+export interface DrillContext {
   readonly lab: Lab;
   readonly t: TestContext;
   /** When the drill began. The invariants check everything since then. */
-  readonly mark: Mark;
+  readonly mark: HistoryMark;
   /** Checks all invariants now. They are checked again at the end of the drill. */
-  check(expected?: Expected): Promise<void>;
+  check(expected?: ExpectedOutcome): Promise<void>;
 }
 
 export interface Drills {
@@ -49,7 +56,7 @@ export interface Drills {
    * marked offline. The decisions and Pacemaker's actions must match the scenario of the same title (see
    * scenario-comparison.ts).
    */
-  drill(title: string, steps: (scene: Scene) => Promise<Expected | undefined>): void;
+  drill(title: string, steps: (scene: DrillContext) => Promise<ExpectedOutcome | undefined>): void;
 }
 
 /** The lab of this file, as long as the next drill can use it. `kind` identifies its options. */
@@ -73,13 +80,13 @@ export function drillsOn(options: DrillOptions): Drills {
   const open = async (t: TestContext): Promise<Lab> => {
     const beganMs = performance.now();
     await closeReusableLab();
-    const lab = await prepare(await openCluster(cluster), async (opened) => {
+    const lab = await prepareOrClose(await openCluster(cluster), async (opened) => {
       for (const [name, settings] of Object.entries(update)) {
         await opened.exec('h1', ['pcs', 'resource', 'update', name, ...settings]);
       }
     });
 
-    t.diagnostic(`${OPENED} ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
+    t.diagnostic(`${LAB_OPENED_PREFIX} ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
     return lab;
   };
 
@@ -108,9 +115,9 @@ async function runDrill(
   lab: Lab,
   t: TestContext,
   title: string,
-  steps: (scene: Scene) => Promise<Expected | undefined>,
+  steps: (scene: DrillContext) => Promise<ExpectedOutcome | undefined>,
   { hasScenarios }: DrillOptions,
-): Promise<Expected> {
+): Promise<ExpectedOutcome> {
   const beganSeconds = Date.now() / 1000;
   let mark = markNow(lab);
 
@@ -119,7 +126,7 @@ async function runDrill(
     mark = markNow(lab);
     const master = await lab.ganetiMaster();
 
-    const check = (expected: Expected = {}) => checkInvariants(lab, mark, expected);
+    const check = (expected: ExpectedOutcome = {}) => checkInvariants(lab, mark, expected);
     const expected = (await steps({ lab, t, mark, check })) ?? {};
 
     if (expected.isUndone) {
@@ -129,12 +136,17 @@ async function runDrill(
     }
 
     if (hasScenarios !== false) {
-      await agreesWithScenario(expected.scenario ?? title, master, outcomeSince(lab, mark), expected.decided);
+      await assertMatchesScenario(
+        expected.scenario ?? title,
+        master,
+        outcomeSince(lab, mark),
+        expected.decided,
+      );
     }
     return expected;
   } catch (error) {
     const isSaved = error instanceof Error && error.message.includes('; evidence in ');
-    if (!isSaved) t.diagnostic(`evidence in ${await lab.collect(title)}`);
+    if (!isSaved) t.diagnostic(`evidence in ${await lab.collectEvidence(title)}`);
     throw isOnlySlow(lab, mark, error) ? new SlowLab(String(error), { cause: error }) : error;
   } finally {
     printTimeline(lab, t, beganSeconds);
@@ -145,7 +157,7 @@ async function runDrill(
  * Whether a drill merely timed out and may be repeated. With real guests every failure is final, because only
  * the end of the drill would show a lost write.
  */
-function isOnlySlow(lab: Lab, mark: Mark, error: unknown): boolean {
+function isOnlySlow(lab: Lab, mark: HistoryMark, error: unknown): boolean {
   const isTimeout = error instanceof WaitTimeout || (error instanceof CommandFailed && error.result.timedOut);
   return isTimeout && !lab.hasRealGuests && !hasDamage(lab, mark);
 }
@@ -178,12 +190,12 @@ async function checkHealth(lab: Lab): Promise<Attempt> {
   // crm_mon lists a degraded monitor (190) as a failure, too. It disappears together with its reason.
   const failures = [...xml.matchAll(/<failure [^>]*>/g)].filter(([tag]) => !tag.includes('exitcode="190"'));
   if (failures.length > 0) {
-    await forgetFailures(lab, await lab.reachableHost());
+    await cleanUpFailures(lab, await lab.reachableHost());
     return failure('failures on record, cleaned up');
   }
 
-  const nodes = startedOn(xml, 'ganeti-node').toSorted().join(' ');
-  const masters = startedOn(xml, 'ganeti-master');
+  const nodes = listNodesRunning(xml, 'ganeti-node').toSorted().join(' ');
+  const masters = listNodesRunning(xml, 'ganeti-master');
   if (nodes !== all || masters.length !== 1) {
     return failure(`ganeti-node on ${nodes}, ganeti-master on ${masters.join(' ')}`);
   }
@@ -197,7 +209,7 @@ async function checkHealth(lab: Lab): Promise<Attempt> {
  * A script that waits until Pacemaker has nothing to do. An idle controller also counts: if a monitor's first
  * result is "degraded", Pacemaker 3.0 keeps it pending, and `crm_resource --wait` never ends.
  */
-export const SETTLE = `until crm_resource --wait --timeout=3s ||
+export const WAIT_UNTIL_IDLE = `until crm_resource --wait --timeout=3s ||
   crmadmin --status "$(crmadmin --quiet --dc_lookup)" | grep -q S_IDLE; do sleep 0.2; done`;
 
 /**
@@ -205,8 +217,8 @@ export const SETTLE = `until crm_resource --wait --timeout=3s ||
  * executor. A start at that moment fails with "Internal communication failure (No such device)". Afterwards
  * it waits until the failed resources have started again.
  */
-export async function forgetFailures(lab: Lab, host: string): Promise<void> {
-  const settle = () => lab.exec(host, SETTLE, { check: false });
+export async function cleanUpFailures(lab: Lab, host: string): Promise<void> {
+  const settle = () => lab.exec(host, WAIT_UNTIL_IDLE, { check: false });
   await settle();
   await lab.exec(host, ['pcs', 'resource', 'cleanup']);
   await settle();
@@ -219,7 +231,7 @@ export async function bootAndWait(lab: Lab, host: string, timeoutMs = 90_000): P
     `${host} a member again, with ganeti-node started and noded running`,
     async () => {
       const xml = await lab.crmMon();
-      const nodes = startedOn(xml, 'ganeti-node');
+      const nodes = listNodesRunning(xml, 'ganeti-node');
       if (!nodes.includes(host)) return new NotYet(`ganeti-node on ${nodes.join(' ')}`);
 
       const noded = await lab.exec(host, [DAEMON_UTIL, 'check', 'ganeti-noded'], { check: false });
@@ -237,7 +249,7 @@ export async function waitForNodeRoleStopped(lab: Lab, host: string): Promise<vo
   await lab.waitFor(
     `ganeti-node stopped on ${host}`,
     async () => {
-      const nodes = startedOn(await lab.crmMon(host), 'ganeti-node');
+      const nodes = listNodesRunning(await lab.crmMon(host), 'ganeti-node');
       return !nodes.includes(host) || new NotYet(`it is on [${nodes.join(' ')}]`);
     },
     60_000,
@@ -245,7 +257,12 @@ export async function waitForNodeRoleStopped(lab: Lab, host: string): Promise<vo
 }
 
 /** Returns whether the journal of a host has a line since the mark that matches the pattern. */
-export async function agentLogged(lab: Lab, mark: Mark, host: string, pattern: string): Promise<boolean> {
+export async function hasJournalLine(
+  lab: Lab,
+  mark: HistoryMark,
+  host: string,
+  pattern: string,
+): Promise<boolean> {
   const { stdout } = await lab.exec(host, [
     'journalctl',
     '--output=cat',
@@ -281,7 +298,7 @@ export async function readmit(lab: Lab, ...hosts: readonly string[]): Promise<vo
   const master = await lab.waitFor('a Ganeti master', () => lab.ganetiMaster(), 30_000);
   for (const host of hosts) await setOnline(lab, master, host);
 
-  await forgetFailures(lab, master);
+  await cleanUpFailures(lab, master);
   await waitUntilHealthy(lab);
 }
 
@@ -296,7 +313,7 @@ export async function setOnline(lab: Lab, master: string, host: string): Promise
 }
 
 /** Boots a host and sets it online in Ganeti. */
-export async function bringBack(lab: Lab, host: string): Promise<void> {
+export async function bootAndReadmit(lab: Lab, host: string): Promise<void> {
   await bootAndWait(lab, host);
   await readmit(lab, host);
 }

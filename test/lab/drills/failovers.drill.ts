@@ -1,11 +1,11 @@
 // Real guests of hosts that die: their order, and what must not delay them.
 
 import assert from 'node:assert/strict';
-import { MAINTD_LOG } from '../../../src/env/paths.ts';
-import { instances } from '../instances.ts';
+import { MAINTD_LOG_FILE } from '../../../src/env/paths.ts';
+import { listInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { bringBack } from './drill-lab.ts';
+import { bootAndReadmit } from './drill-lab.ts';
 import { guestDrillsOn, killJobs, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
@@ -38,7 +38,7 @@ drill(
 /** Waits until the second of the web servers has left. The first one takes the plain way. */
 async function waitForNewPrimary(lab: Lab, master: string, dead: string): Promise<void> {
   const hasLeft = async (): Promise<true | NotYet> => {
-    const configured = await instances(lab, master);
+    const configured = await listInstances(lab, master);
     const moved = WEBS.filter((name) => configured.get(name)?.host !== dead);
     return moved.length > 1 || new NotYet(`moved: ${moved.join(' ')}`);
   };
@@ -63,11 +63,11 @@ drill(
     await lab.kill(third);
     await client.waitUntilHeard('shop', { on: master, timeoutMs: 150_000 });
     assert.match(
-      (await lab.exec(master, ['cat', MAINTD_LOG])).stdout,
+      (await lab.exec(master, ['cat', MAINTD_LOG_FILE])).stdout,
       /hangs during a recovery: calls to it are refused/,
     );
     await signal('CONT');
-    await bringBack(lab, third);
+    await bootAndReadmit(lab, third);
     return { fenced: [third], offlined: [third] };
   },
 );

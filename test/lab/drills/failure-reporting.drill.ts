@@ -8,21 +8,21 @@ import { after, before } from 'node:test';
 import type { Browser, Page } from 'playwright-core';
 import * as v from 'valibot';
 import { NOTIFY_DIR } from '../../../src/env/paths.ts';
-import { statusPage } from '../../../src/monitoring/page.ts';
+import { renderStatusPage } from '../../../src/monitoring/page.ts';
 import { REPORT_SHAPE } from '../../src/cli/json-shapes.ts';
 import { largeView } from '../../src/monitoring/views.ts';
 import { BROWSER_PACKAGES, openBrowser } from '../browser.ts';
-import { forgetPacemaker, runSetup } from '../configure.ts';
+import { removePacemakerCluster, runSetup } from '../configure.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterName } from '../network.ts';
 import { projectDir } from '../paths.ts';
-import { RECEIVER_PACKAGES, type Received, receiversOn } from '../receivers.ts';
-import { bringBack } from './drill-lab.ts';
+import { RECEIVER_PACKAGES, type ReceivedNotification, receiversOn } from '../receivers.ts';
+import { bootAndReadmit } from './drill-lab.ts';
 import { waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
-import { check } from './setup-assertions.ts';
+import { runHaCheck } from './setup-assertions.ts';
 import { createSteps } from './steps.ts';
 
 /** It has the mailbox, the webhook and the browser. It never fails. */
@@ -35,7 +35,7 @@ let browser: Browser | undefined;
 before(async () => {
   lab = await openOwnLab(3, { realGuests: true, packages: [...RECEIVER_PACKAGES, ...BROWSER_PACKAGES] });
   receivers = receiversOn(lab, OUTSIDE);
-  await forgetPacemaker(lab);
+  await removePacemakerCluster(lab);
   for (const host of lab.hosts) await receivers.startOn(host);
   await receivers.startWebhook();
 });
@@ -52,8 +52,8 @@ async function gntHa(host: string, ...words: readonly string[]): Promise<string>
 }
 
 /** Waits until the mailbox and the webhook have these many messages. They must be the same. Returns the last. */
-async function waitForMessages(count: number): Promise<Received> {
-  const ask = async (): Promise<readonly Received[] | NotYet> => {
+async function waitForMessages(count: number): Promise<ReceivedNotification> {
+  const ask = async (): Promise<readonly ReceivedNotification[] | NotYet> => {
     const mails = await receivers.listMails();
     const posts = await receivers.listPosts();
     return Math.min(mails.length, posts.length) >= count
@@ -95,7 +95,7 @@ step('before setup each command says once what to do, and setup ends with the ch
   assert.ok(output.slice(0, output.indexOf('[1/')).trim().split('\n').length <= 12);
   assert.doesNotMatch(output, /SECRET|</);
   assert.match(output, /\[(\d+)\/\1\] .*Running gnt-ha check.*\nDone/s);
-  assert.equal((await check(lab)).results.find(({ id }) => id === 'notifications')?.status, 'ok');
+  assert.equal((await runHaCheck(lab)).results.find(({ id }) => id === 'notifications')?.status, 'ok');
   const { stdout: sockets } = await lab.exec('h2', 'ss -Hlunp | grep corosync');
   // The README's second port is that of a second link.
   const [, port = ''] = /UDP ports (\d+) and/.exec(readFileSync(join(projectDir, 'README.md'), 'utf8')) ?? [];
@@ -107,7 +107,7 @@ step('before setup each command says once what to do, and setup ends with the ch
   assert.match((await waitForMessages(1)).text, /test from h2/);
 });
 
-async function assertAllSayTheSame(page: Page, mail: Received, killedMs: number): Promise<void> {
+async function assertAllSayTheSame(page: Page, mail: ReceivedNotification, killedMs: number): Promise<void> {
   const master = await masterOf(lab);
   const other = master === 'h2' ? 'h3' : 'h2';
   const report = v.parse(REPORT_SHAPE, JSON.parse(await gntHa(master, 'report', '-o', 'json')));
@@ -184,7 +184,7 @@ step(
   'with 100 nodes and 2,000 instances the page shows the dead node first, and folds the rest',
   async () => {
     const page = (await browser?.newPage()) ?? assert.fail('no browser');
-    await page.setContent(statusPage(largeView(), Date.now()));
+    await page.setContent(renderStatusPage(largeView(), Date.now()));
     await takePictures(page, 'large');
     assert.equal(await page.locator('article h3').first().textContent(), 'node77 fenced, offline');
     assert.deepEqual(
@@ -199,12 +199,12 @@ step(
 
 step('the return of the node makes the third and last message', async () => {
   for (const host of ['h2', 'h3']) await lab.exec(host, ['rm', `${NOTIFY_DIR}/hangs`]);
-  await bringBack(lab, 'h1');
+  await bootAndReadmit(lab, 'h1');
   assert.match((await waitForMessages(4)).subject, new RegExp(`^\\[OK\\] ${clusterName}: resolved: \\w`));
 });
 
 step('a BMC that dies while all is well makes a message', async () => {
-  await lab.bmc({ dead: [OUTSIDE] });
+  await lab.setBmcState({ dead: [OUTSIDE] });
   const { subject, text } = await waitForMessages(5);
   // The daemon's own check of the device may be sooner than Pacemaker, which tries it on each node.
   assert.match(subject, /^\[WARNING\] \S+: (a fence device is stopped|the next failure may not be handled)$/);

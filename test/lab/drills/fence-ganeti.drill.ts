@@ -8,7 +8,7 @@ import { configurePcs } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { projectDir } from '../paths.ts';
-import { bringBack, waitUntilHealthy } from './drill-lab.ts';
+import { bootAndReadmit, waitUntilHealthy } from './drill-lab.ts';
 import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
 
@@ -66,7 +66,7 @@ test('a dead master is fenced and replaced, although no luxid runs', async () =>
   await lab.kill(old);
   assert.notEqual(await waitForOffline(old), old);
   assert.ok((await fencedBy(old)) !== undefined);
-  await bringBack(lab, old);
+  await bootAndReadmit(lab, old);
 });
 
 /** Both work with `gnt-node power status`, as long as all nodes are healthy. */

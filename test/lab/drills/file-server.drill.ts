@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { forgetPacemaker, setupCommand } from '../configure.ts';
+import { removePacemakerCluster, setupCommand } from '../configure.ts';
 import type { Lab } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { readTimeline } from '../timeline.ts';
@@ -33,7 +33,7 @@ testInLab(
   'a file server that is away for two minutes costs no node its power, and no guest its data',
   () => openOwnLab(4, { realGuests: true, packages: ['glusterfs-server', 'glusterfs-client'] }),
   async (lab, t) => {
-    await forgetPacemaker(lab);
+    await removePacemakerCluster(lab);
     await shareStorage(lab);
     await lab.exec('h1', `${setupCommand(NODES)} --yes`, { timeoutMs: 400_000 });
     await withGuests(lab, t, { shop: 'second', wiki: 'third' }, async ({ client, third }) => {

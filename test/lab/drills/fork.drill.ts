@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
-import { MASTER_STARTED } from '../../../src/env/paths.ts';
+import { MASTER_STARTED_FILE } from '../../../src/env/paths.ts';
 import { configureBySetup } from '../configure.ts';
 import {
   addGuests,
@@ -63,7 +63,7 @@ async function makeFork(tag: string): Promise<void> {
   await waitUntilSucceeds(
     lab,
     'h1',
-    `grep h2 /var/lib/ganeti/ssconf_offline_nodes && test -e ${MASTER_STARTED}`,
+    `grep h2 /var/lib/ganeti/ssconf_offline_nodes && test -e ${MASTER_STARTED_FILE}`,
   );
   assert.deepEqual(await qemuStates(lab, 'db'), {}, 'db does not start on the old copy');
 }
@@ -83,14 +83,18 @@ async function endFork(master: string, returned: string): Promise<void> {
 
 step('the working master keeps its role when the other side of a fork returns', async () => {
   await makeFork('only-on-h2');
-  const startedAt = await runStep(lab, 'h1', `cat ${MASTER_STARTED}`);
+  const startedAt = await runStep(lab, 'h1', `cat ${MASTER_STARTED_FILE}`);
 
   await bootAndWait(lab, 'h2');
   await runWatcher(lab, 'h2');
   await waitForLocalStatus(lab, 'h1', /CRITICAL +GNH109 .*has forked.*run on h2\S*: gnt-ha readmit h2/);
 
   assert.deepEqual(await answeringMasters(lab), ['h1']);
-  assert.equal(await runStep(lab, 'h1', `cat ${MASTER_STARTED}`), startedAt, 'the role was not restarted');
+  assert.equal(
+    await runStep(lab, 'h1', `cat ${MASTER_STARTED_FILE}`),
+    startedAt,
+    'the role was not restarted',
+  );
   assert.deepEqual(await qemuStates(lab, 'shop'), { h1: 'running' });
 });
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { qemuStates, shutDownFromInside } from '../guests/guests.ts';
-import { instances, masterOf } from '../instances.ts';
+import { listInstances, masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
@@ -57,7 +57,7 @@ drill(
     const result = await releaseWithoutDaemon(held, ['gnt-instance', 'shutdown', '--timeout=0', 'shop']);
     assert.match(result, /somebody has stopped it meanwhile/);
     assert.deepEqual(await qemuStates(lab, 'shop'), {});
-    assert.equal((await instances(lab)).get('shop')?.admin, 'down');
+    assert.equal((await listInstances(lab)).get('shop')?.admin, 'down');
     await lab.exec(master, ['gnt-instance', 'startup', 'shop'], { timeoutMs: 90_000 });
     return {};
   },
@@ -114,7 +114,7 @@ drill(
     await waitForStatus(lab, /^shop\S+ +\S+ +user-down/m);
     await lab.waitFor(
       'wiki moved',
-      async () => (await instances(lab)).get('wiki')?.host !== master,
+      async () => (await listInstances(lab)).get('wiki')?.host !== master,
       90_000,
       2_000,
     );

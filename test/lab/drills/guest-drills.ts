@@ -12,23 +12,25 @@ import {
   qemuStates,
   slowMigrations,
 } from '../guests/guests.ts';
-import { instances, masterOf, removeInstances } from '../instances.ts';
+import { listInstances, masterOf, removeInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { drillsOn, type Scene } from './drill-lab.ts';
-import type { Expected } from './invariants.ts';
+import { type DrillContext, drillsOn } from './drill-lab.ts';
+import type { ExpectedOutcome } from './invariants.ts';
 
 /** The three hosts when a drill begins. */
-export interface Hosts {
+export interface HostRoles {
   readonly master: string;
   readonly second: string;
   readonly third: string;
 }
 
 /** The host of each guest, by guest name. A pair names the primary and secondary node of a guest on DRBD. */
-export type Placement = Readonly<Record<string, keyof Hosts | readonly [keyof Hosts, keyof Hosts]>>;
+export type Placement = Readonly<
+  Record<string, keyof HostRoles | readonly [keyof HostRoles, keyof HostRoles]>
+>;
 
-export interface GuestScene extends Hosts {
+export interface GuestDrillContext extends HostRoles {
   readonly lab: Lab;
   readonly client: GuestClient;
 }
@@ -47,7 +49,7 @@ interface GuestDrills {
   drill(
     title: string,
     placement: Placement | ((lab: Lab) => Promise<Placement>),
-    steps: (scene: Scene & GuestScene) => Promise<Expected>,
+    steps: (scene: DrillContext & GuestDrillContext) => Promise<ExpectedOutcome>,
   ): void;
 }
 
@@ -74,7 +76,7 @@ export async function withGuests<T>(
   lab: Lab,
   t: TestContext,
   placement: Placement,
-  steps: (scene: GuestScene) => Promise<T>,
+  steps: (scene: GuestDrillContext) => Promise<T>,
 ): Promise<T> {
   const hosts = await placeGuests(lab, placement);
   const client = listenToGuests(lab);
@@ -102,7 +104,7 @@ async function placeMirror(
   wanted: Required<Omit<NewGuest, 'tags'>>,
 ): Promise<void> {
   const run = (words: readonly string[]) => lab.exec(master, [...words, wanted.name], { timeoutMs: 300_000 });
-  const find = async () => (await instances(lab, master)).get(wanted.name);
+  const find = async () => (await listInstances(lab, master)).get(wanted.name);
   const mirrorTo = async (host: string) => {
     if ((await find())?.secondary !== host) await run(['gnt-instance', 'replace-disks', '-n', host]);
   };
@@ -118,12 +120,12 @@ async function placeMirror(
  * Creates the missing guests, moves the existing ones to their hosts, and removes all others. Returns when
  * all write.
  */
-export async function placeGuests(lab: Lab, placement: Placement): Promise<Hosts> {
+export async function placeGuests(lab: Lab, placement: Placement): Promise<HostRoles> {
   const master = await masterOf(lab);
   const [second = '', third = ''] = lab.hosts.filter((host) => host !== master);
   const hosts = { master, second, third };
 
-  const existing = await instances(lab, master);
+  const existing = await listInstances(lab, master);
   const wanted = Object.entries(placement).map(
     ([name, role]): NewGuest =>
       typeof role === 'string'
@@ -167,7 +169,7 @@ export async function waitUntilSettled(
 
   const findDifference = async (): Promise<true | NotYet> => {
     const master = await masterOf(lab);
-    const configured = await instances(lab, master);
+    const configured = await listInstances(lab, master);
 
     for (const name of names) {
       const states = JSON.stringify(await qemuStates(lab, name));

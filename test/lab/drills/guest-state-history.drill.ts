@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { guestDrillsOn, killQemu } from './guest-drills.ts';
-import { loggedSince, type Mark } from './invariants.ts';
+import { type HistoryMark, readEventLogsSince } from './invariants.ts';
 import { assertTwoCopies } from './mirror-copies.ts';
 
 // ganeti-watcher would start the guests, too.
@@ -20,9 +20,9 @@ async function tellQemu(lab: Lab, host: string, name: string, command: string): 
   await lab.exec(host, `echo ${command} | socat - UNIX-CONNECT:${KVM}/ctrl/${fullName(name)}.monitor`);
 }
 
-async function waitForEvents(lab: Lab, mark: Mark, text: RegExp, count: number): Promise<void> {
+async function waitForEvents(lab: Lab, mark: HistoryMark, text: RegExp, count: number): Promise<void> {
   const hasAll = async (): Promise<true | NotYet> => {
-    const found = loggedSince(lab, mark).filter((line) => text.test(JSON.stringify(line))).length;
+    const found = readEventLogsSince(lab, mark).filter((line) => text.test(JSON.stringify(line))).length;
     return found >= count || new NotYet(`${found} so far`);
   };
   await lab.waitFor(`${count} events with ${text}`, hasAll, 150_000, 500);
@@ -46,7 +46,7 @@ drill(
     await lab.exec(third, ['rm', folder]);
     await waitForEvents(lab, mark, /was ended, with the status prelaunch/, 1);
     await Promise.all(['db', 'shop'].map((name) => client.waitUntilHeard(name, { on: third })));
-    const crashes = loggedSince(lab, mark).filter(({ event }) => event === 'crashed');
+    const crashes = readEventLogsSince(lab, mark).filter(({ event }) => event === 'crashed');
     assert.ok(!crashes.some(({ instance }) => instance === fullName('shop')), 'a reboot is no crash');
     return {};
   },

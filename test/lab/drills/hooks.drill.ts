@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
 import { failOverIfUnmoved, failOverInSteps } from '../../../src/ganeti/conditions.ts';
-import { addInstances, instances } from '../instances.ts';
+import { addInstances, listInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { runsOn } from '../running.ts';
@@ -67,7 +67,7 @@ test('a rehearsal fences a node and brings it back, and no hook starts the binar
     power.map(({ host, event }) => `${host} ${event}`),
     ['h2 power-off', 'h2 boot'],
   );
-  const web = (await instances(lab)).get('web');
+  const web = (await listInstances(lab)).get('web');
   assert.deepEqual([runsOn(lab, 'web'), web?.secondary, web?.tags], [['h2'], 'h1', []]);
   assert.match(await run('cat /var/lib/ganeti-ha/rehearsals.log'), /^mark offline +\d+\.\d s$/m);
   await run('test ! -e /root/hook-asked');

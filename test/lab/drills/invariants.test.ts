@@ -6,14 +6,14 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { type Lab, labAt } from '../lab.ts';
-import { checkHistory, type Expected, type Mark, markNow } from './invariants.ts';
+import { checkHistory, type ExpectedOutcome, type HistoryMark, markNow } from './invariants.ts';
 
 const LOG = 'Nov 21 02:34:05.776 h1 pacemaker-controld  [151] (log_executor_event) \t';
 
 /** The folder of a lab with two hosts. The hosts never run. */
 class Folder {
   readonly lab: Lab;
-  readonly mark: Mark;
+  readonly mark: HistoryMark;
   readonly #dir = mkdtempSync(join(tmpdir(), 'ganeti-ha-drill-'));
 
   constructor() {
@@ -79,7 +79,7 @@ const OFFLINE = { OP_ID: 'OP_NODE_SET_PARAMS', node_name: 'h2.lab.test', offline
 interface Case {
   readonly title: string;
   readonly happened: (folder: Folder) => void;
-  readonly expected?: Expected;
+  readonly expected?: ExpectedOutcome;
   /** Undefined: no invariant is broken. */
   readonly fails?: RegExp;
 }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type Lab, NotYet } from '../lab.ts';
-import { forgetFailures, SETTLE } from './drill-lab.ts';
+import { cleanUpFailures, WAIT_UNTIL_IDLE } from './drill-lab.ts';
 
 async function luxidAnswers(lab: Lab, host: string): Promise<boolean | NotYet> {
   const { code, stderr } = await lab.exec(host, 'timeout 5 gnt-cluster info >/dev/null', { check: false });
@@ -16,13 +16,13 @@ async function luxidAnswers(lab: Lab, host: string): Promise<boolean | NotYet> {
 export async function inMaintenance(lab: Lab, host: string, work: () => Promise<void>): Promise<void> {
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=true']);
   // Pacemaker must have cancelled the monitors. A degraded one can take 90 s: see docs/explanation/limits.md.
-  await lab.exec(host, SETTLE, { timeoutMs: 150_000 });
+  await lab.exec(host, WAIT_UNTIL_IDLE, { timeoutMs: 150_000 });
 
   await work();
 
   await lab.exec(host, ['pcs', 'property', 'set', 'maintenance-mode=false']);
   // Without a cleanup, a monitor that was degraded never runs again.
-  await forgetFailures(lab, host);
+  await cleanUpFailures(lab, host);
 }
 
 /**
@@ -44,10 +44,10 @@ export async function restartLuxidBy(
   assert.notEqual(await pid(), before, `luxid was restarted ${description}`);
 }
 
-export const RESTART =
+export const RESTART_LUXID =
   "for step in 'stop ganeti-luxid' 'start ganeti-luxid'; do /usr/lib/ganeti/daemon-util $step; done";
 
 /** Restarts luxid in maintenance mode. `occasion` appears in the failure messages. */
 export async function restartLuxid(lab: Lab, host: string, occasion: string): Promise<void> {
-  await inMaintenance(lab, host, () => restartLuxidBy(lab, host, RESTART, occasion));
+  await inMaintenance(lab, host, () => restartLuxidBy(lab, host, RESTART_LUXID, occasion));
 }

@@ -1,12 +1,19 @@
 // The maintenance daemon with real jobs of Ganeti: it works without Pacemaker, and it runs the repair command of a node.
 
 import assert from 'node:assert/strict';
-import { addInstances, instances, masterOf } from '../instances.ts';
+import { addInstances, listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { runsOn } from '../running.ts';
 import { drillsOn } from './drill-lab.ts';
-import { DIAGNOSE_DIR, FAULT_TIMEOUT_MS, putScript, report, tagsOf, waitForTag } from './node-faults.ts';
+import {
+  DIAGNOSE_DIR,
+  FAULT_TIMEOUT_MS,
+  listIncidentTags,
+  putScript,
+  reportFault,
+  waitForTag,
+} from './node-faults.ts';
 import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
 
@@ -40,7 +47,7 @@ drill('a node repairs itself once when it reports live-repair', async ({ lab }) 
   const victim = lab.hosts.find((host) => host !== master) ?? assert.fail('no other host');
   const command = '#!/bin/sh\n{ cat; echo; } >> /root/repaired\n';
   await putScript(lab, victim, `${COMMANDS_DIR}/mend`, command);
-  await report(lab, victim, { status: 'live-repair', command: 'mend', details: { disk: 'sda "1"' } });
+  await reportFault(lab, victim, { status: 'live-repair', command: 'mend', details: { disk: 'sda "1"' } });
   await waitForTag(lab, master, victim, 'maintd:repairready:');
   const { stdout } = await lab.exec(victim, ['cat', '/root/repaired']);
   const events = stdout.split('\n').filter((line) => line !== '');
@@ -59,7 +66,7 @@ async function endIncident(lab: Lab, master: string, host: string): Promise<void
   const done = ['gnt-ha', 'readmit', host];
   const early = await lab.exec(master, done, { check: false, timeoutMs: 120_000 });
   assert.match(early.stderr, /^Nothing was done\. \S+ still reports a fault/);
-  assert.equal((await tagsOf(lab, master, host)).length, 1);
+  assert.equal((await listIncidentTags(lab, master, host)).length, 1);
   await lab.exec(host, ['rm', `${DIAGNOSE_DIR}/fault`]);
   await lab.exec(master, done, { timeoutMs: 120_000 });
   const flags = await lab.exec(master, [
@@ -93,7 +100,7 @@ async function waitForMove(lab: Lab, from: string): Promise<string> {
   return await lab.waitFor(
     `web1 running on another host than ${from}`,
     async () => {
-      const host = (await instances(lab)).get('web1')?.host ?? from;
+      const host = (await listInstances(lab)).get('web1')?.host ?? from;
       return (host !== from && runsOn(lab, 'web1').includes(host) && host) || new NotYet(host);
     },
     120_000,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
-import { addInstances, instances, masterOf, type NewInstance } from '../instances.ts';
+import { addInstances, listInstances, masterOf, type NewInstance } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { domain } from '../network.ts';
 import { runsOn } from '../running.ts';
@@ -64,7 +64,7 @@ async function keepRunning(steps: () => Promise<void>): Promise<void> {
   await steps();
   await waitUntilHealthy(lab);
   for (const { name, host, secondary } of CAST) {
-    const now = (await instances(lab)).get(name);
+    const now = (await listInstances(lab)).get(name);
     assert.deepEqual([now?.host, now?.secondary, now?.tags], [host, secondary, []], name);
     assert.deepEqual(runsOn(lab, name), [host], `${name} runs there and nowhere else`);
     const gap = longestGap(`${name}.${domain}`, sinceSeconds);

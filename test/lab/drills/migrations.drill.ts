@@ -5,10 +5,10 @@ import { qemuStates, waitForTransfer } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
 import { NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
-import { bringBack } from './drill-lab.ts';
+import { bootAndReadmit } from './drill-lab.ts';
 import {
   assertNeverAway,
-  type GuestScene,
+  type GuestDrillContext,
   guestDrillsOn,
   killJobs,
   migrateByHand,
@@ -16,7 +16,7 @@ import {
   waitForStatus,
   waitUntilSettled,
 } from './guest-drills.ts';
-import type { Expected } from './invariants.ts';
+import type { ExpectedOutcome } from './invariants.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: true });
 
@@ -91,7 +91,11 @@ drill(
 );
 
 /** Waits until shop has written on the target, while the source still has its old memory. */
-async function waitForArrival({ lab, client }: GuestScene, source: string, target: string): Promise<void> {
+async function waitForArrival(
+  { lab, client }: GuestDrillContext,
+  source: string,
+  target: string,
+): Promise<void> {
   await client.waitUntilHeard('shop', { on: target });
   await lab.waitFor(
     `shop paused on ${source}`,
@@ -104,7 +108,7 @@ async function waitForArrival({ lab, client }: GuestScene, source: string, targe
 }
 
 /** The guests must be back before anybody helps. The watcher of the dead host, with its old files, must start no second copy. */
-async function recover({ lab, client }: GuestScene, victim: string): Promise<Expected> {
+async function recover({ lab, client }: GuestDrillContext, victim: string): Promise<ExpectedOutcome> {
   await lab.waitFor(
     `${victim} offline in Ganeti`,
     async () => (await lab.gntNodeFlags()).get(victim)?.role === 'offline',
@@ -114,7 +118,7 @@ async function recover({ lab, client }: GuestScene, victim: string): Promise<Exp
   await waitUntilSettled(lab, client, GUESTS);
   await lab.boot(victim);
   await runWatcher(lab, victim);
-  await bringBack(lab, victim);
+  await bootAndReadmit(lab, victim);
   return { fenced: [victim], offlined: [victim] };
 }
 

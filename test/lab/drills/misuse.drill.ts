@@ -5,9 +5,9 @@ import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import { flood, readDaemonMemory } from '../flood.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { bringBack, drillsOn } from './drill-lab.ts';
+import { bootAndReadmit, drillsOn } from './drill-lab.ts';
 import { waitForStatus } from './guest-drills.ts';
-import { check, MAY_FAIL_OVER, waitUntilMoved, waitUntilReady } from './setup-assertions.ts';
+import { FAILOVER_TAG, runHaCheck, waitUntilMoved, waitUntilReady } from './setup-assertions.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 
@@ -75,7 +75,7 @@ drill(
     assert.notEqual(httpUid, 0);
     await waitForStatus(lab, /GNH405 .* of instance noisy/);
     await lab.exec('h1', 'gnt-instance remove -f noisy', { timeoutMs: 60_000 });
-    await bringBack(lab, 'h3');
+    await bootAndReadmit(lab, 'h3');
     return { fenced: ['h3'], offlined: ['h3'] };
   },
 );
@@ -103,10 +103,10 @@ const LONG = { timeoutMs: 120_000 };
 const CORRECT = `LC_ALL=C sed -i 's/"caf[^"]*"/"cafe"/' /var/lib/ganeti/config.data`;
 
 drill('a tag that is not ASCII is named, and the documented steps remove it', async ({ lab }) => {
-  await addInstances(lab, [{ name: 'menu', template: 'sharedfile', host: 'h3', tags: [MAY_FAIL_OVER] }]);
+  await addInstances(lab, [{ name: 'menu', template: 'sharedfile', host: 'h3', tags: [FAILOVER_TAG] }]);
   await waitUntilReady(lab);
   await lab.exec('h1', 'gnt-instance add-tags menu café', { check: false });
-  const { status, results } = await check(lab);
+  const { status, results } = await runHaCheck(lab);
   assert.equal(status, 'critical');
   assert.match(results.find(({ id }) => id === 'tags')?.text ?? '', /non-ASCII.*caf/);
   await lab.exec('h1', 'pcs resource disable ganeti-master --wait', LONG);

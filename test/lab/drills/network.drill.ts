@@ -5,18 +5,18 @@ import { runSetup, setupCommand } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { addSecondNetwork } from '../links.ts';
-import { BARE_HOSTS, listUnanswered, moveNamesToDns, setNameServer } from '../name-server.ts';
+import { BARE_HOSTS, listUnansweredNames, moveNamesToDns, setNameServer } from '../name-server.ts';
 import { replicationAddress } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import { drillsOn } from './drill-lab.ts';
-import { check, IS_SET_UP, waitUntilMoved } from './setup-assertions.ts';
+import { ALREADY_SET_UP_PATTERN, runHaCheck, waitUntilMoved } from './setup-assertions.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
 
 const WEBHOOK_HOST = 'chat.example.test';
 
 async function askAboutDns(lab: Lab) {
-  return (await check(lab)).results.find(({ id }) => id === 'dns') ?? assert.fail('no line dns');
+  return (await runHaCheck(lab)).results.find(({ id }) => id === 'dns') ?? assert.fail('no line dns');
 }
 
 async function readHostsFiles(lab: Lab): Promise<readonly string[]> {
@@ -38,7 +38,7 @@ async function warnAndMend(lab: Lab): Promise<void> {
   await setUpAgain(lab, '--yes', '--notify', `https://${WEBHOOK_HOST}/hook`);
   assert.equal((await askAboutDns(lab)).status, 'ok');
   assert.equal(new Set(await readHostsFiles(lab)).size, 1, 'gnt-cluster verify may compare the files');
-  assert.match(await setUpAgain(lab, '--dry-run'), IS_SET_UP);
+  assert.match(await setUpAgain(lab, '--dry-run'), ALREADY_SET_UP_PATTERN);
 }
 
 drill(
@@ -54,10 +54,10 @@ drill(
     t.diagnostic(`web runs ${(Date.now() / 1_000 - sinceSeconds).toFixed(0)} s after the power cut`);
     await waitForOffline(lab, 'h1', sinceSeconds, 30_000);
     const triesWebhook = async (): Promise<true | NotYet> =>
-      (await listUnanswered(lab)).includes(WEBHOOK_HOST) || new NotYet('no such question');
+      (await listUnansweredNames(lab)).includes(WEBHOOK_HOST) || new NotYet('no such question');
     await lab.waitFor('a notification that waits for the name server', triesWebhook, 60_000);
     // A limit in seconds would depend on the load. Who asks no question waits for no answer.
-    const others = (await listUnanswered(lab)).filter((name) => !name.startsWith(WEBHOOK_HOST));
+    const others = (await listUnansweredNames(lab)).filter((name) => !name.startsWith(WEBHOOK_HOST));
     assert.deepEqual(others, []);
     await removeAndUndo(lab);
     return { fenced: ['h1'], offlined: ['h1'], isUndone: true };
@@ -82,7 +82,7 @@ const CONF = '/etc/corosync/corosync.conf';
 /** `wanted`: a pattern for the lines `detection` and `links`, each with its status. */
 async function waitForLines(lab: Lab, wanted: RegExp): Promise<void> {
   const compare = async (): Promise<true | NotYet> => {
-    const lines = (await check(lab)).results.filter(({ id }) => id === 'detection' || id === 'links');
+    const lines = (await runHaCheck(lab)).results.filter(({ id }) => id === 'detection' || id === 'links');
     const found = lines.map(({ status, text }) => `${status}: ${text}`).join('. ');
     return wanted.test(found) || new NotYet(found);
   };
@@ -109,7 +109,7 @@ drill(
       await lab.exec('h1', `sed -i 's/token_coefficient: .*/token_coefficient: 2000/' ${CONF}`);
       await runSetup(lab);
       await waitForLines(lab, /after 6\.6 s/);
-      assert.match(await runSetup(lab), IS_SET_UP);
+      assert.match(await runSetup(lab), ALREADY_SET_UP_PATTERN);
       assert.match((await lab.exec('h3', `cat ${CONF}`)).stdout, /token_coefficient: 2000\n.*token: 1000\n/);
     });
     await t.test('check warns of a link that is down, and nobody is fenced for it', async () => {

@@ -1,13 +1,13 @@
 // A cluster loses its quorum, and some nodes stay dead with their BMCs. Pacemaker then starts no agent by itself.
 
 import assert from 'node:assert/strict';
-import { startedOn } from '../configure.ts';
+import { listNodesRunning } from '../configure.ts';
 import type { Lab } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
-import { bootAndWait, bringBack, DAEMON_UTIL, waitForNodeRoleStopped } from './drill-lab.ts';
+import { bootAndReadmit, bootAndWait, DAEMON_UTIL, waitForNodeRoleStopped } from './drill-lab.ts';
 import { assertNeverRestarted, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
 import { runWithoutMajority } from './without-majority.ts';
 
@@ -18,15 +18,15 @@ for (const victim of ['master', 'third'] as const) {
     `gnt-ha recover works if the ${victim} node and its BMC stay dead after a cold start`,
     { shop: victim, db: [victim, 'second'] },
     async ({ lab, client, second, [victim]: dead }) => {
-      await lab.bmc({ dead: [dead] });
+      await lab.setBmcState({ dead: [dead] });
       await Promise.all(lab.hosts.map((host) => lab.kill(host)));
       await Promise.all(lab.hosts.filter((host) => host !== dead).map((host) => lab.boot(host)));
       await waitForFailedFencing(lab, second);
-      assert.deepEqual(startedOn(await lab.crmMon(second), 'ganeti-node'), []);
+      assert.deepEqual(listNodesRunning(await lab.crmMon(second), 'ganeti-node'), []);
       await lab.exec(second, ['gnt-ha', 'recover', '--yes', dead], { timeoutMs: 400_000 });
       await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name)));
-      await lab.bmc({ dead: [] });
-      await bringBack(lab, dead);
+      await lab.setBmcState({ dead: [] });
+      await bootAndReadmit(lab, dead);
       return { fenced: [dead], offlined: [dead] };
     },
   );
@@ -37,14 +37,14 @@ drill(
   { shop: 'master', db: ['second', 'third'], wiki: ['third', 'master'] },
   async ({ lab, client, master, second, third }) => {
     const dead = [master, second];
-    await lab.bmc({ dead });
+    await lab.setBmcState({ dead });
     await Promise.all(dead.map((host) => lab.kill(host)));
     await waitForNodeRoleStopped(lab, third);
     await runWithoutMajority(lab, third, dead);
     await Promise.all(['shop', 'db', 'wiki'].map((name) => client.waitUntilHeard(name, { on: third })));
     assertNeverRestarted(client, 'wiki');
 
-    await lab.bmc({ dead: [] });
+    await lab.setBmcState({ dead: [] });
     for (const [index, host] of dead.entries()) {
       await lab.boot(host);
       await lab.exec(third, ['gnt-ha', 'readmit', host], { timeoutMs: 400_000 });
@@ -63,14 +63,14 @@ drill(
     await waitForOffline(lab, second, Date.now() / 1_000, 120_000);
     await waitUntilSettled(lab, client, ['shop']);
     await bootAndWait(lab, second);
-    await lab.bmc({ dead: [master] });
+    await lab.setBmcState({ dead: [master] });
     await lab.kill(master);
     await waitForFailedFencing(lab, third);
     await lab.exec(third, ['gnt-ha', 'recover', '--ignore-limit', master]);
     await lab.exec(third, ['gnt-ha', 'recover', '--yes', master], { timeoutMs: 400_000 });
     await client.waitUntilHeard('shop', { on: third });
     assertNeverRestarted(client, 'wiki');
-    await lab.bmc({ dead: [] });
+    await lab.setBmcState({ dead: [] });
     await lab.boot(master);
     const dead = [second, master];
     for (const host of dead) {
@@ -91,13 +91,13 @@ for (const when of ['together with it', 'before it'] as const) {
         await lab.kill(second);
         await waitForOffline(lab, second, Date.now() / 1_000, 120_000);
       }
-      await lab.bmc({ dead });
+      await lab.setBmcState({ dead });
       await Promise.all((when === 'before it' ? [master] : dead).map((host) => lab.kill(host)));
       await waitForNodeRoleStopped(lab, third);
       await runWithoutMajority(lab, third, dead);
       await Promise.all(['shop', 'db'].map((name) => client.waitUntilHeard(name, { on: third })));
 
-      await lab.bmc({ dead: [] });
+      await lab.setBmcState({ dead: [] });
       await Promise.all(dead.map((host) => bootAndWait(lab, host)));
       await waitForOnlyMaster(lab, third);
       const start = `${DAEMON_UTIL} start-master; gnt-instance startup ${fullName('shop')} 2>&1`;

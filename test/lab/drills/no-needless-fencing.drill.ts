@@ -11,7 +11,7 @@ import {
   assertFilterHolds,
   DIAGNOSE_DIR,
   loseStorage,
-  readConfiguration,
+  readCibConfiguration,
   waitForNextMaster,
   waitForTag,
   watchStorage,
@@ -124,7 +124,7 @@ drill(
       await lab.exec(host, `echo 'ganeti-maintd ${PORT}/tcp' >>/etc/services`);
       assert.match((await lab.exec(host, [`${DIAGNOSE_DIR}/uplink`])).stdout, /"Ok".*a carrier: gnt-br0"/);
     }
-    const configuration = await readConfiguration(lab, master);
+    const configuration = await readCibConfiguration(lab, master);
     await lab.exec(master, 'ip link set guest0 down');
 
     const next = await waitForNextMaster(lab, master);
@@ -135,7 +135,7 @@ drill(
     await client.waitUntilHeard('shop');
     assertNeverRestarted(client, 'shop');
     await assertMarked(lab, next, lastBefore);
-    assert.equal(await readConfiguration(lab, next), configuration);
+    assert.equal(await readCibConfiguration(lab, next), configuration);
     assert.doesNotMatch((await lab.exec(next, 'crm_mon -1 -A')).stdout, /ganeti-master-moved/);
 
     await assertPartIsNamed(lab, next, master);

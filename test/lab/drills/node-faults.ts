@@ -20,7 +20,7 @@ export async function putScript(lab: Lab, host: string, path: string, text: stri
 }
 
 /** Installs a diagnose script that reports the given fault. */
-export async function report(lab: Lab, host: string, fault: object): Promise<void> {
+export async function reportFault(lab: Lab, host: string, fault: object): Promise<void> {
   const script = `#!/bin/sh\necho noise >&2\ncat <<'END'\n${JSON.stringify(fault)}\nEND\n`;
   await putScript(lab, host, `${DIAGNOSE_DIR}/fault`, script);
 }
@@ -67,7 +67,7 @@ export async function waitForTag(lab: Lab, master: string, host: string, prefix:
   return await lab.waitFor(
     `${host} tagged ${prefix}`,
     async () => {
-      const tags = await tagsOf(lab, master, host);
+      const tags = await listIncidentTags(lab, master, host);
       const [tag = '', ...otherTags] = tags;
       return tag.startsWith(prefix) && otherTags.length === 0 ? tag : new NotYet(tags.join(' '));
     },
@@ -77,7 +77,7 @@ export async function waitForTag(lab: Lab, master: string, host: string, prefix:
 }
 
 /** Returns the tags that the maintenance daemon has put on a node. */
-export async function tagsOf(lab: Lab, master: string, host: string): Promise<readonly string[]> {
+export async function listIncidentTags(lab: Lab, master: string, host: string): Promise<readonly string[]> {
   const { stdout } = await lab.exec(master, ['gnt-node', 'list-tags', fullName(host)], { check: false });
   return stdout.split('\n').filter((tag) => tag.startsWith('maintd:'));
 }
@@ -95,7 +95,7 @@ export async function waitForNextMaster(lab: Lab, old: string): Promise<string> 
   return await lab.waitFor('another master', find, FAULT_TIMEOUT_MS, 2_000);
 }
 
-export async function readConfiguration(lab: Lab, host: string): Promise<string> {
+export async function readCibConfiguration(lab: Lab, host: string): Promise<string> {
   return (await lab.exec(host, ['cibadmin', '--query', '--scope', 'configuration'])).stdout;
 }
 

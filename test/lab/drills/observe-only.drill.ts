@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { after, before, type TestContext } from 'node:test';
 import { NOTIFY_DIR } from '../../../src/env/paths.ts';
-import { forgetPacemaker, setupCommand } from '../configure.ts';
+import { removePacemakerCluster, setupCommand } from '../configure.ts';
 import { assertNothingLost, formatVerdict, type GuestClient, listenToGuests } from '../guests/guests.ts';
-import { instances, masterOf } from '../instances.ts';
+import { listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { answeringMasters } from '../luxi.ts';
 import { fullName } from '../network.ts';
@@ -28,7 +28,7 @@ let client: GuestClient;
 before(async () => {
   // Without the watcher each job is one of the drill, or of ganeti-ha.
   lab = await openOwnLab(3, { realGuests: true, blockStorage: true, watcher: false });
-  await forgetPacemaker(lab);
+  await removePacemakerCluster(lab);
   const install = `touch ${MESSAGES}; mkdir -p ${NOTIFY_DIR}; cd ${NOTIFY_DIR}; cat >file && chmod 755 file`;
   for (const host of lab.hosts) await lab.exec(host, install, { input: RECEIVER });
 });
@@ -189,7 +189,7 @@ step('armed by a second setup, the cluster needs no person for a failover', asyn
   const master = await masterOf(lab);
   await run(t, master, `${setupCommand(lab.hosts)} --yes`, /ARM the cluster.*exit 0\n$/s);
   assert.match(await waitForStatus(lab, /^instances +2 running; 2 protected$/m, 150_000), /^mode +armed/m);
-  const victim = (await instances(lab, master)).get('shop')?.host ?? '';
+  const victim = (await listInstances(lab, master)).get('shop')?.host ?? '';
   const mark = markNow(lab);
   await lab.kill(victim);
   await client.waitUntilHeard('shop', { timeoutMs: 120_000 });

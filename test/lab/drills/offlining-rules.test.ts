@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LabEvent } from '../timeline.ts';
-import { type OffliningRecord, unjustifiedOfflinings } from './offlining-rules.ts';
+import { listUnjustifiedOfflinings, type OffliningRecord } from './offlining-rules.ts';
 
 const BEGAN = 1_795_000_000;
 
@@ -199,6 +199,6 @@ const CASES: readonly (readonly [string, OffliningRecord, ...string[]])[] = [
 
 for (const [title, record, ...problems] of CASES) {
   test(`offlinings are ${problems.length === 0 ? 'justified' : 'unjustified'} where ${title}`, () => {
-    assert.deepEqual(unjustifiedOfflinings(record), problems);
+    assert.deepEqual(listUnjustifiedOfflinings(record), problems);
   });
 }

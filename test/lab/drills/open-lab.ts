@@ -7,12 +7,12 @@ import { markUsed, removeStale, UNFINISHED_PREFIX } from '../cache.ts';
 import { runCommand } from '../command.ts';
 import { configureBySetup, configureCrmsh, configurePcs, waitForResources } from '../configure.ts';
 import { findHolder } from '../holder/client.ts';
-import { closeLab, type Lab, labAt, openLab, type UpOptions } from '../lab.ts';
+import { closeLab, type Lab, type LabOptions, labAt, openLab } from '../lab.ts';
 import { builtPackage, packageLayer } from '../layer/build.ts';
 import { withLock } from '../lock.ts';
 import { cacheDir, hashFiles, labPaths, newHash, projectDir } from '../paths.ts';
 
-export interface ClusterKind extends Pick<UpOptions, 'realGuests' | 'blockStorage'> {
+export interface ClusterKind extends Pick<LabOptions, 'realGuests' | 'blockStorage'> {
   readonly hosts: number;
   /**
    * The documented snippet that configures the resources. `setup` is the README's `gnt-ha setup`. Default:
@@ -36,7 +36,7 @@ function ownFolder(): string {
  */
 export async function openOwnLab(
   hosts: number,
-  options: Pick<UpOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher'> = {},
+  options: Pick<LabOptions, 'realGuests' | 'blockStorage' | 'packages' | 'watcher'> = {},
   snapshot?: string,
 ): Promise<Lab> {
   const dir = ownFolder();
@@ -67,10 +67,10 @@ export async function openCluster(kind: ClusterKind): Promise<Lab> {
   const { hosts, snippet = 'pcs', ...options } = kind;
   const isCommon = hosts === 3 && snippet !== 'crmsh' && !isVagrant;
   if (!isCommon || process.env.DRILL_SNAPSHOTS !== '1') {
-    return await prepare(await openOwnLab(hosts, options), (lab) => configure(lab, snippet));
+    return await prepareOrClose(await openOwnLab(hosts, options), (lab) => configure(lab, snippet));
   }
 
-  return await prepare(await openOwnLab(hosts, options, await ensureSnapshot(kind)), async (lab) => {
+  return await prepareOrClose(await openOwnLab(hosts, options, await ensureSnapshot(kind)), async (lab) => {
     await lab.exec('h1', [...DEADTIME, '--delete']);
     await waitForResources(lab);
   });
@@ -79,12 +79,12 @@ export async function openCluster(kind: ClusterKind): Promise<Lab> {
 /**
  * Runs `work` on a new lab and returns the lab. If `work` fails, the evidence is saved and the lab is closed.
  */
-export async function prepare(lab: Lab, work: (lab: Lab) => Promise<void>): Promise<Lab> {
+export async function prepareOrClose(lab: Lab, work: (lab: Lab) => Promise<void>): Promise<Lab> {
   try {
     await work(lab);
     return lab;
   } catch (error) {
-    console.error(`evidence in ${await lab.collect('opening')}`);
+    console.error(`evidence in ${await lab.collectEvidence('opening')}`);
     await closeLab(lab);
     throw error;
   }
@@ -133,7 +133,7 @@ async function ensureSnapshot(kind: ClusterKind): Promise<string> {
     removeStale(parent, 1);
 
     const lab = await openOwnLab(hosts, { realGuests, blockStorage, watcher: true });
-    await prepare(lab, async () => {
+    await prepareOrClose(lab, async () => {
       await configure(lab, snippet);
       await shutDown(lab);
     });

@@ -7,7 +7,7 @@ import { closeLab, type Lab } from '../lab.ts';
  * Saves the lab's evidence unless the test passed. Node.js documents `passed`, but its types lack the field.
  */
 async function saveEvidence(lab: Lab, t: TestContext & { readonly passed?: boolean }): Promise<void> {
-  if (t.passed !== true) t.diagnostic(`evidence in ${await lab.collect(t.name)}`);
+  if (t.passed !== true) t.diagnostic(`evidence in ${await lab.collectEvidence(t.name)}`);
 }
 
 /** Defines a test that has a lab to itself. */

@@ -6,7 +6,7 @@ import {
   type Action,
   actionsInLog,
   actionsInScenario,
-  isFine,
+  isSuccessful,
   powerCutsInScenario,
   resultsInLog,
 } from './pacemaker-actions.ts';
@@ -52,7 +52,7 @@ describe('what Pacemaker did, by its log', () => {
   });
 
   test('is fine where the agent succeeded, also with a reason, and where a probe found nothing', () => {
-    const fine = (action: string, code?: number): boolean => isFine({ action, code });
+    const fine = (action: string, code?: number): boolean => isSuccessful({ action, code });
     assert.deepEqual(
       [0, 8, 190, 191].map((code) => fine('monitor', code)),
       [true, true, true, true],

@@ -25,7 +25,7 @@ export interface PowerCut {
 const SUCCESS_CODES: readonly (number | undefined)[] = [0, 8, 190, 191];
 
 /** Whether an action succeeded. A probe may also report "not running" (7). */
-export function isFine({ action, code }: Pick<Action, 'action' | 'code'>): boolean {
+export function isSuccessful({ action, code }: Pick<Action, 'action' | 'code'>): boolean {
   return SUCCESS_CODES.includes(code) || (action === 'probe' && code === 7);
 }
 

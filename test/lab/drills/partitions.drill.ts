@@ -3,21 +3,21 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startedOn } from '../configure.ts';
+import { listNodesRunning } from '../configure.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
 import {
+  bootAndReadmit,
   bootAndWait,
-  bringBack,
   drillsOn,
   QUICK_MONITORS,
   QUICK_ROUND_MS,
   waitForNodeRoleStopped,
   waitUntilHealthy,
 } from './drill-lab.ts';
-import { loggedSince, type Mark } from './invariants.ts';
+import { type HistoryMark, readEventLogsSince } from './invariants.ts';
 
 const { drill } = drillsOn({ hosts: 3, update: QUICK_MONITORS });
 
@@ -33,7 +33,7 @@ drill('a failed node is not marked offline until its fencing works', async (scen
   const master = await masterOf(lab);
   const victim = lab.hosts.findLast((host) => host !== master) ?? assert.fail('no other host');
   const jobs = (await lab.gntJobs(master)).length;
-  await lab.bmc(REFUSING);
+  await lab.setBmcState(REFUSING);
   await lab.kill(victim);
   await waitForReason(lab, master, victim);
   await sleep(QUICK_ROUND_MS);
@@ -42,10 +42,10 @@ drill('a failed node is not marked offline until its fencing works', async (scen
   assert.equal((await lab.gntJobs(master)).length, jobs, 'no job was submitted');
   await check();
 
-  await lab.bmc(WORKING);
+  await lab.setBmcState(WORKING);
   await waitForOffline(lab, victim, mark.since, 60_000);
   await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
-  await bringBack(lab, victim);
+  await bootAndReadmit(lab, victim);
   return { fenced: [victim], offlined: [victim] };
 });
 
@@ -53,7 +53,7 @@ drill('an isolated master has the role again if it returns before its fencing', 
   const { lab, mark, check } = scene;
   const master = await masterOf(lab);
   const survivors = lab.hosts.filter((host) => host !== master);
-  await lab.bmc(REFUSING);
+  await lab.setBmcState(REFUSING);
   await lab.cut(master);
   await Promise.all(survivors.map((host) => waitForReason(lab, host, master)));
   await waitForNodeRoleStopped(lab, master);
@@ -67,7 +67,7 @@ drill('an isolated master has the role again if it returns before its fencing', 
     async () => !/<fence_event [^>]*status="pending"/.test(await lab.crmMon()),
     60_000,
   );
-  await lab.bmc(WORKING);
+  await lab.setBmcState(WORKING);
   return undefined;
 });
 
@@ -99,10 +99,10 @@ async function assertStatusSaysWhy(lab: Lab, host: string, victim: string, role:
   assert.match(stdout, new RegExp(`${victim} is gone .*its fencing has failed`));
 }
 
-function nothingWasDone(lab: Lab, mark: Mark): void {
+function nothingWasDone(lab: Lab, mark: HistoryMark): void {
   // The agents may log what they report, and an isolated master steps down.
   const harmless = ['blocked', 'problem', 'master-stepped-down'];
-  const done = loggedSince(lab, mark).filter(({ event }) => !harmless.includes(event));
+  const done = readEventLogsSince(lab, mark).filter(({ event }) => !harmless.includes(event));
   assert.deepEqual(done, [], 'nothing was done');
 }
 
@@ -115,7 +115,7 @@ drill('a master without quorum stops its daemons and marks no node offline', asy
   await waitForNodeRoleStopped(lab, master);
   await sleep(QUICK_ROUND_MS);
   assert.deepEqual(await leftOfTheRole(lab, master), []);
-  assert.deepEqual(offliningsOf(loggedSince(lab, mark)), []);
+  assert.deepEqual(offliningsOf(readEventLogsSince(lab, mark)), []);
   await check({ noMaster: true });
 
   await Promise.all(others.map((host) => bootAndWait(lab, host, 120_000)));
@@ -141,7 +141,7 @@ async function waitForSurrender(lab: Lab, host: string): Promise<void> {
     async () => {
       const xml = await lab.crmMon(host);
       if (!xml.includes('with_quorum="false"')) return new NotYet('it has quorum');
-      const started = startedOn(xml, 'ganeti-master');
+      const started = listNodesRunning(xml, 'ganeti-master');
       if (started.length > 0) return new NotYet(`ganeti-master on [${started.join(' ')}]`);
       const left = await leftOfTheRole(lab, host);
       return left.length === 0 || new NotYet(left.join(' '));
@@ -157,7 +157,7 @@ async function leftOfTheRole(lab: Lab, host: string): Promise<readonly string[]>
   return stdout.split('\n').filter((line) => line !== '');
 }
 
-function offliningsOf(entries: ReturnType<typeof loggedSince>): readonly unknown[] {
+function offliningsOf(entries: ReturnType<typeof readEventLogsSince>): readonly unknown[] {
   return entries.filter(({ event }) => event === 'offline-submitted' || event === 'traffic-blocked');
 }
 
@@ -182,10 +182,10 @@ drill('an isolated node is marked offline at once despite a hanging job', async 
   const expected = { fenced: [victim], offlined: [victim] };
   await check({ ...expected, offlineNow: [victim] });
   assert.ok(
-    loggedSince(lab, mark).some(({ event }) => event === 'connections-closed'),
+    readEventLogsSince(lab, mark).some(({ event }) => event === 'connections-closed'),
     'the job had hung, and its connection was ended',
   );
   assert.equal(await hanging(), false);
-  await bringBack(lab, victim);
+  await bootAndReadmit(lab, victim);
   return expected;
 });

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
-import { bringBack } from './drill-lab.ts';
-import { type GuestScene, guestDrillsOn } from './guest-drills.ts';
-import { type Expected, loggedSince, type Mark } from './invariants.ts';
+import { bootAndReadmit } from './drill-lab.ts';
+import { type GuestDrillContext, guestDrillsOn } from './guest-drills.ts';
+import { type ExpectedOutcome, type HistoryMark, readEventLogsSince } from './invariants.ts';
 import { assertTwoCopies } from './mirror-copies.ts';
 
 // ganeti-watcher could start the guests on the rebooted node, and then nothing would fail over.
@@ -31,16 +31,21 @@ async function resetWhenAsked(lab: Lab, host: string): Promise<void> {
   await lab.boot(host);
 }
 
-async function recoverFrom(scene: GuestScene & { readonly mark: Mark }, victim: string): Promise<Expected> {
+async function recoverFrom(
+  scene: GuestDrillContext & { readonly mark: HistoryMark },
+  victim: string,
+): Promise<ExpectedOutcome> {
   const { lab, client, mark, master, second } = scene;
   await lab.exec(master, ['gnt-cluster', 'add-tags', 'ocf:node-offline:use-powercycle']);
   await lab.exec(victim, CATCH_RESET);
-  await lab.bmc({ fail: true });
+  await lab.setBmcState({ fail: true });
   await lab.exec(victim, 'systemctl mask corosync && pkill -KILL -x corosync');
   await resetWhenAsked(lab, victim);
   await client.waitUntilHeard('db', { on: second, timeoutMs: 300_000 });
   await client.waitUntilHeard('shop');
-  const steps = loggedSince(lab, mark).filter(({ event }) => /^(powercycle-|offline-submitted)/.test(event));
+  const steps = readEventLogsSince(lab, mark).filter(({ event }) =>
+    /^(powercycle-|offline-submitted)/.test(event),
+  );
   assert.deepEqual(
     steps.map(({ event }) => event),
     ['powercycle-requested', 'powercycle-proven', 'offline-submitted'],
@@ -48,9 +53,9 @@ async function recoverFrom(scene: GuestScene & { readonly mark: Mark }, victim: 
   const report = await lab.exec(await masterOf(lab), ['gnt-ha', 'report'], { check: false });
   assert.match(report.stdout, /because nodes\.use-powercycle is set/);
 
-  await lab.bmc({ fail: false });
+  await lab.setBmcState({ fail: false });
   await lab.exec(victim, 'systemctl unmask corosync && systemctl start corosync pacemaker');
-  await bringBack(lab, victim);
+  await bootAndReadmit(lab, victim);
   await assertTwoCopies(scene, 'db');
   return { powerCycled: [victim], offlined: [victim] };
 }

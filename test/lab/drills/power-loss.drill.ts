@@ -6,9 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { masterOf } from '../instances.ts';
 import { fullName } from '../network.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bootAndWait, bringBack, drillsOn, readmit, type Scene } from './drill-lab.ts';
+import { bootAndReadmit, bootAndWait, type DrillContext, drillsOn, readmit } from './drill-lab.ts';
 import { blocksTraffic } from './firewall.ts';
-import { loggedSince } from './invariants.ts';
+import { readEventLogsSince } from './invariants.ts';
 
 const { drill } = drillsOn({ hosts: 3 });
 
@@ -34,7 +34,7 @@ drill('a fenced node is marked offline and stays offline when it rejoins', async
   );
   // Reports, and the end of an earlier job, may be logged late.
   const notes = ['problem', 'job-ended'];
-  const decided = () => loggedSince(lab, mark).filter(({ event }) => !notes.includes(event));
+  const decided = () => readEventLogsSince(lab, mark).filter(({ event }) => !notes.includes(event));
   const countBefore = decided().length;
   const jobs = (await lab.gntJobs()).length;
   await sleep(OBSERVE_MS);
@@ -69,8 +69,8 @@ drill('a fenced master is replaced and marked offline', async (scene) => {
 });
 
 /** No other check fails if traffic is never blocked. */
-function assertWasBlocked({ lab, mark }: Scene, victim: string): void {
-  const blocks = loggedSince(lab, mark).filter(({ event }) => event === 'traffic-blocked');
+function assertWasBlocked({ lab, mark }: DrillContext, victim: string): void {
+  const blocks = readEventLogsSince(lab, mark).filter(({ event }) => event === 'traffic-blocked');
   assert.ok(
     blocks.some(({ nodes }) => nodes?.includes(fullName(victim))),
     `TCP to ${victim} was refused until it was offline in Ganeti`,
@@ -84,10 +84,10 @@ drill('a fenced node in maintenance is marked offline by the next monitor', asyn
   await lab.exec(master, ['pcs', 'node', 'maintenance', victim]);
   await lab.kill(victim);
   await waitForOffline(lab, victim, mark.since, 90_000);
-  const submitted = loggedSince(lab, mark).find(({ event }) => event === 'offline-submitted');
+  const submitted = readEventLogsSince(lab, mark).find(({ event }) => event === 'offline-submitted');
   assert.equal(submitted?.trigger, 'monitor');
   await lab.exec(master, ['pcs', 'node', 'unmaintenance', victim]);
-  await bringBack(lab, victim);
+  await bootAndReadmit(lab, victim);
   return { fenced: [victim], offlined: [victim] };
 });
 
@@ -101,6 +101,6 @@ crmshDrill('configured with crmsh, a failed node is fenced and marked offline', 
   await waitForOffline(lab, victim, mark.since, 90_000);
   await check({ fenced: [victim], offlined: [victim], offlineNow: [victim] });
 
-  await bringBack(lab, victim);
+  await bootAndReadmit(lab, victim);
   return { fenced: [victim], offlined: [victim] };
 });

@@ -1,20 +1,20 @@
 // The promotable form of the master role: switchovers while a job runs, a master that dies, and one that reports a fault.
 
 import assert from 'node:assert/strict';
-import { JOB_MARK } from '../../../src/ganeti/conditions.ts';
-import { startedOn } from '../configure.ts';
-import { addInstances, instances, masterOf } from '../instances.ts';
+import { MAINTD_JOB_MARK } from '../../../src/ganeti/conditions.ts';
+import { listNodesRunning } from '../configure.ts';
+import { addInstances, listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { drillsOn, waitUntilHealthy } from './drill-lab.ts';
-import { loggedSince } from './invariants.ts';
+import { readEventLogsSince } from './invariants.ts';
 import {
   assertFilterHolds,
-  readConfiguration,
-  report,
+  readCibConfiguration,
+  reportFault,
   waitForNextMaster,
   waitForTag,
 } from './node-faults.ts';
-import { killAsPredicted, MAY_FAIL_OVER, waitUntilReady } from './setup-assertions.ts';
+import { FAILOVER_TAG, killAsPredicted, waitUntilReady } from './setup-assertions.ts';
 
 const PROMOTABLE = { hosts: 3, snippet: 'pcs-promotable' } as const;
 const { drill } = drillsOn(PROMOTABLE);
@@ -43,7 +43,7 @@ drill('a switchover waits for the running job and refuses new jobs', async ({ la
   const next = await submitDelay(lab, target, 0.1);
   await waitForJob(lab, target, next, 'success');
   await check();
-  const events = loggedSince(lab, mark).map(({ event }) => event);
+  const events = readEventLogsSince(lab, mark).map(({ event }) => event);
   assert.deepEqual(events, ['queue-drained', 'master-stepped-down', 'master-taken']);
   return undefined;
 });
@@ -57,7 +57,7 @@ drill('if every promotion fails, the old master gets the role back', async ({ la
   await lab.waitFor(
     'the queue of the old master undrained after both promotions have failed',
     async () => {
-      const eventLogs = loggedSince(lab, mark).filter(({ trigger }) => trigger === 'promote');
+      const eventLogs = readEventLogsSince(lab, mark).filter(({ trigger }) => trigger === 'promote');
       return eventLogs.some(({ event }) => event === 'queue-undrained') || new NotYet('it is drained');
     },
     60_000,
@@ -85,7 +85,7 @@ async function waitForMaster(lab: Lab, wanted: (host: string) => boolean): Promi
   return await lab.waitFor(
     'the role promoted where it shall be',
     async () => {
-      const [host, ...otherHosts] = startedOn(await lab.crmMon(), 'ganeti-master');
+      const [host, ...otherHosts] = listNodesRunning(await lab.crmMon(), 'ganeti-master');
       const isSettled = host !== undefined && otherHosts.length === 0 && wanted(host);
       return isSettled && (await lab.ganetiMaster()) === host ? host : new NotYet(`on ${host ?? 'none'}`);
     },
@@ -126,7 +126,7 @@ async function isDrained(lab: Lab, host: string): Promise<boolean> {
 
 drillWithoutScenario('the prediction names the node that is promoted next', async ({ lab }) => {
   const victim = await masterOf(lab);
-  await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: victim, tags: [MAY_FAIL_OVER] }]);
+  await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: victim, tags: [FAILOVER_TAG] }]);
   await waitUntilReady(lab);
   await killAsPredicted(lab, [victim]);
   return { fenced: [victim], offlined: [victim], offlineNow: [victim] };
@@ -136,20 +136,21 @@ drillWithoutScenario(
   'a promoted master that reports a fault hands its role over, and is emptied',
   async ({ lab }) => {
     const master = await masterOf(lab);
-    const configuration = await readConfiguration(lab, master);
-    await report(lab, master, { status: 'evacuate', details: 'sdb' });
+    const configuration = await readCibConfiguration(lab, master);
+    await reportFault(lab, master, { status: 'evacuate', details: 'sdb' });
     await addInstances(
       lab,
       ['web1', 'web2', 'web3'].map((name) => ({ name, template: 'sharedfile', host: master })),
     );
     // The daemon balances only after ten minutes, so this gives hbal the same reason by hand.
-    const hbal = `timeout -s KILL 8 hbal -L -X -l 1 --reason ${JOB_MARK}`;
+    const hbal = `timeout -s KILL 8 hbal -L -X -l 1 --reason ${MAINTD_JOB_MARK}`;
     await assertFilterHolds(lab, master, () => lab.exec(master, hbal, { check: false }));
 
     const next = await waitForNextMaster(lab, master);
     await waitForTag(lab, next, master, 'maintd:repairready:');
-    for (const { name, host } of (await instances(lab, next)).values()) assert.notEqual(host, master, name);
-    assert.equal(await readConfiguration(lab, next), configuration);
+    for (const { name, host } of (await listInstances(lab, next)).values())
+      assert.notEqual(host, master, name);
+    assert.equal(await readCibConfiguration(lab, next), configuration);
     const score = ['crm_attribute', '--promotion=ganeti-master', `--node=${next}`, '--query', '--quiet'];
     assert.equal((await lab.exec(next, score)).stdout.trim(), '1000');
     return { emptied: [master], offlineNow: [master] };

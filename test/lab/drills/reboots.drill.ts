@@ -7,7 +7,7 @@ import { fullName } from '../network.ts';
 import { firstEvent, readTimeline } from '../timeline.ts';
 import { waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, guestDrillsOn, waitUntilSettled } from './guest-drills.ts';
-import { loggedSince, type Mark } from './invariants.ts';
+import { type HistoryMark, readEventLogsSince } from './invariants.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false, blockStorage: true });
 
@@ -77,8 +77,10 @@ const GUESTS = ['shop', 'wiki'];
 /** After a start of the cluster, the first fencing of a missing node waits for a minute. */
 const COLD_START_MS = 240_000 + 60_000;
 
-function listRequests(lab: Lab, mark: Mark): readonly (string | undefined)[] {
-  return loggedSince(lab, mark).flatMap(({ event, node }) => (event === 'fencing-requested' ? [node] : []));
+function listRequests(lab: Lab, mark: HistoryMark): readonly (string | undefined)[] {
+  return readEventLogsSince(lab, mark).flatMap(({ event, node }) =>
+    event === 'fencing-requested' ? [node] : [],
+  );
 }
 
 drill(

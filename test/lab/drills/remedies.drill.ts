@@ -8,7 +8,7 @@ import { type Lab, NotYet } from '../lab.ts';
 import { waitForOffline } from '../timeline.ts';
 import { closeAfterTests } from './own-lab.ts';
 import { readStatus } from './setup-assertions.ts';
-import { changeNodes, openLabWithoutPcs, run, stepsOn, waitForHealth } from './without-pcs.ts';
+import { changeNodes, openLabWithoutPcs, runScript, stepsOn, waitForHealth } from './without-pcs.ts';
 
 let lab: Lab;
 
@@ -21,7 +21,7 @@ before(async () => {
 
 closeAfterTests(() => lab);
 
-const onMaster = (script: string, expected = 0) => run(lab, 'h1', script, expected);
+const onMaster = (script: string, expected = 0) => runScript(lab, 'h1', script, expected);
 
 step(
   'gnt-cluster upgrade fails no monitor in full mode, although it stops all daemons for long',
@@ -50,16 +50,16 @@ step('gnt-ha resume ends a ban, a standby and the maintenance mode, but only wit
   );
   await onMaster('crm_resource --wait && gnt-ha pause --maintenance-mode');
   assert.equal((await onMaster('gnt-ha resume </dev/null', 1)).match(/^Kept/gm)?.length, 3);
-  assert.equal((await run(lab, 'h2', 'gnt-ha resume --yes')).match(/^Ended/gm)?.length, 3);
+  assert.equal((await runScript(lab, 'h2', 'gnt-ha resume --yes')).match(/^Ended/gm)?.length, 3);
   await waitForHealth(lab, lab.hosts);
 });
 
 step('a switchover that fails says so, and gnt-ha resume lets that node try again', async (t) => {
   const simulation = '/etc/ganeti-ha/simulate.d/ganeti-master.start-fails';
-  await run(lab, 'h2', `touch ${simulation}`);
+  await runScript(lab, 'h2', `touch ${simulation}`);
   assert.match(await onMaster('gnt-ha switchover h2', 1), /has not moved to h2\.lab\.test \(failed there/);
-  await run(lab, 'h2', `rm ${simulation}`);
-  t.diagnostic(await run(lab, 'h3', 'gnt-ha resume'));
+  await runScript(lab, 'h2', `rm ${simulation}`);
+  t.diagnostic(await runScript(lab, 'h3', 'gnt-ha resume'));
   // Pacemaker deletes the failed start, and probes that node, after the command has ended.
   const hasSuccessors = async (): Promise<true | NotYet> => {
     const { successors } = await readStatus(lab, await masterOf(lab));
@@ -73,11 +73,11 @@ step('gnt-ha fence cuts the power of one node, and keeps the one that the quorum
   const master = await masterOf(lab);
   const [first = '', second = ''] = lab.hosts.filter((host) => host !== master);
   const sinceSeconds = Date.now() / 1000;
-  await run(lab, master, `gnt-ha fence --yes ${first}`);
+  await runScript(lab, master, `gnt-ha fence --yes ${first}`);
   await waitForOffline(lab, first, sinceSeconds, 90_000);
-  assert.match(await run(lab, master, `gnt-ha fence --yes ${second}`, 1), /may have no quorum/);
+  assert.match(await runScript(lab, master, `gnt-ha fence --yes ${second}`, 1), /may have no quorum/);
   const hasReport = async () =>
-    /manually, with gnt-ha fence/.test(await run(lab, master, 'gnt-ha report; true'));
+    /manually, with gnt-ha fence/.test(await runScript(lab, master, 'gnt-ha report; true'));
   await lab.waitFor('the report', hasReport, 30_000, 1_000);
   return { fenced: [first], offlined: [first] };
 });
@@ -89,9 +89,10 @@ step('of two nodes that were both off, one goes on alone after gnt-ha fence', as
   await changeNodes(lab, master, `gnt-node remove ${lab.hosts.find((host) => !on.includes(host))}`);
   await Promise.all(on.map((host) => lab.kill(host)));
   await lab.boot(survivor);
-  const hasDc = async () => /partition WITHOUT quorum/.test(await run(lab, survivor, 'crm_mon -1; true'));
+  const hasDc = async () =>
+    /partition WITHOUT quorum/.test(await runScript(lab, survivor, 'crm_mon -1; true'));
   await lab.waitFor('Pacemaker without quorum', hasDc, 90_000, 1_000);
-  await run(lab, survivor, `gnt-ha fence --yes ${master}`);
+  await runScript(lab, survivor, `gnt-ha fence --yes ${master}`);
   await lab.waitFor('a master', async () => (await lab.ganetiMaster()) === survivor, 120_000, 2_000);
   await lab.waitFor(
     'the old master offline',

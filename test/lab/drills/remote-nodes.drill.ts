@@ -5,17 +5,17 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
-import { forgetPacemaker, setupCommand, startedOn } from '../configure.ts';
+import { listNodesRunning, removePacemakerCluster, setupCommand } from '../configure.ts';
 import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
 import { fullName, hostNames } from '../network.ts';
 import { failoverTimes } from '../timeline.ts';
-import { SETTLE } from './drill-lab.ts';
+import { WAIT_UNTIL_IDLE } from './drill-lab.ts';
 import { fencingsSince, markNow } from './invariants.ts';
 import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { check, waitUntilMoved, waitUntilReady } from './setup-assertions.ts';
+import { runHaCheck, waitUntilMoved, waitUntilReady } from './setup-assertions.ts';
 
 const REMOTE = ['h4', 'h5', 'h6'];
 
@@ -61,7 +61,7 @@ async function waitForOffline(
 
 async function prepare(lab: Lab): Promise<void> {
   const deb = await downloadedPackage('pacemaker-remote');
-  await forgetPacemaker(lab);
+  await removePacemakerCluster(lab);
   await Promise.all(lab.hosts.map((host) => run(lab, host, NEW_KEY)));
   await run(lab, 'h1', 'gnt-cluster modify --candidate-pool-size 3');
   for (const host of REMOTE) {
@@ -93,7 +93,7 @@ async function setUp(lab: Lab): Promise<void> {
 }
 
 async function findingOf(lab: Lab, question: string): Promise<string> {
-  return JSON.stringify((await check(lab)).results.find(({ id }) => id === question));
+  return JSON.stringify((await runHaCheck(lab)).results.find(({ id }) => id === question));
 }
 
 async function makeCandidate(lab: Lab): Promise<void> {
@@ -127,12 +127,12 @@ async function bringBack(lab: Lab): Promise<void> {
   await run(lab, 'h6', 'systemctl is-system-running --wait; systemctl is-active pacemaker_remote');
   await run(lab, 'h1', 'crm_resource --cleanup --resource h6');
   await waitForState(lab, 'h6', 'member');
-  await run(lab, 'h1', `${SETTLE}; gnt-ha readmit h6`);
+  await run(lab, 'h1', `${WAIT_UNTIL_IDLE}; gnt-ha readmit h6`);
 }
 
 /** Neither the old fencing nor the lost connection proves anything. */
 async function cutWithoutFencing(lab: Lab): Promise<void> {
-  await lab.bmc({ fail: true });
+  await lab.setBmcState({ fail: true });
   await lab.cut('h6');
   await waitForState(lab, 'h6', 'lost');
   const hasReported = async (): Promise<boolean> =>
@@ -140,7 +140,7 @@ async function cutWithoutFencing(lab: Lab): Promise<void> {
   await lab.waitFor('a pass of the master', hasReported, 60_000, 1_000);
   assert.equal(await run(lab, 'h1', 'gnt-node list --no-headers -o offline h6'), 'N\n');
   const mended = Date.now() / 1000;
-  await lab.bmc({ fail: false });
+  await lab.setBmcState({ fail: false });
   // Pacemaker may merge the request with an attempt of its own, which the BMC has refused already.
   await lab.waitFor('a fencing of h6', () => run(lab, 'h1', 'gnt-ha fence --yes h6'), 60_000);
   await waitForOffline(lab, 'h6', mended, 90_000);
@@ -150,7 +150,7 @@ async function cutWithoutFencing(lab: Lab): Promise<void> {
 async function killMaster(lab: Lab): Promise<void> {
   await run(lab, 'h1', `cibadmin --create -o constraints --xml-text '${H4_ON_H1}' && crm_resource --wait`);
   assert.match(await run(lab, 'h1', 'crm_resource --locate --resource h4'), /running on: h1/);
-  await run(lab, 'h1', `${SETTLE}; crm_resource --cleanup --resource h6`);
+  await run(lab, 'h1', `${WAIT_UNTIL_IDLE}; crm_resource --cleanup --resource h6`);
   const isTrying = async (): Promise<boolean> =>
     /<resource id="h6" [^>]*"Starting"/.test(await lab.crmMon('h1'));
   await lab.waitFor('an attempt to connect to h6', isTrying, 30_000);
@@ -171,7 +171,7 @@ async function reboot(lab: Lab): Promise<void> {
   await lab.shutdown('h5');
   await lab.boot('h5');
   const isBack = async (): Promise<true | NotYet> => {
-    const nodes = startedOn(await lab.crmMon('h2'), 'ganeti-node');
+    const nodes = listNodesRunning(await lab.crmMon('h2'), 'ganeti-node');
     return nodes.includes('h5') || new NotYet(`ganeti-node on ${nodes.join(' ')}`);
   };
   await lab.waitFor('ganeti-node on h5 again', isBack, 240_000, 1_000);

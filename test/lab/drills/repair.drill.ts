@@ -2,13 +2,13 @@
 // No data may be lost, unless a tag allows it.
 
 import assert from 'node:assert/strict';
-import { marksOn, readFromDisk, writeToDisk } from '../disks.ts';
-import { addInstances, instances, type LabInstance, masterOf, type NewInstance } from '../instances.ts';
+import { listDiskMarks, readFromDisk, writeToDisk } from '../disks.ts';
+import { addInstances, type LabInstance, listInstances, masterOf, type NewInstance } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { ranTwice, runsOn } from '../running.ts';
-import { waitForAhead } from '../storage/records.ts';
+import { listDoubleRuns, runsOn } from '../running.ts';
+import { waitForAheadRecords } from '../storage/records.ts';
 import { waitForOffline } from '../timeline.ts';
-import { bootAndWait, bringBack, drillsOn } from './drill-lab.ts';
+import { bootAndReadmit, bootAndWait, drillsOn } from './drill-lab.ts';
 
 const { drill } = drillsOn({ hosts: 4, blockStorage: true });
 
@@ -27,7 +27,7 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
     await writeToDisk(lab, instance.host, instance.name, dataOf(instance.name));
   }
   await lab.exec(master, ['gnt-cluster', 'add-tags', `${PREFIX}failover`, 'ocf:repair:mirror-wait:0']);
-  const before = await instances(lab);
+  const before = await listInstances(lab);
 
   const killed = Date.now() / 1000;
   await lab.kill(victim);
@@ -72,17 +72,17 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
     assert.deepEqual(now.get(name), before.get(name), `${name} is as it was, its tags too`);
   }
   for (const name of ['local', 'scratch']) {
-    assert.ok(marksOn(lab, victim).includes(dataOf(name)), `the data of ${name} lie on the dead host`);
+    assert.ok(listDiskMarks(lab, victim).includes(dataOf(name)), `the data of ${name} lie on the dead host`);
   }
 
-  const later = await instances(lab, master);
+  const later = await listInstances(lab, master);
   assert.deepEqual(tagsOf(later, 'local'), tagsOf(now, 'local'), 'enoperm is noted once');
   t.diagnostic(`${(await lab.gntJobs(master)).length} jobs in the queue`);
-  await bringBack(lab, victim);
+  await bootAndReadmit(lab, victim);
   await lab.waitFor(
     `the instances that stayed on ${victim} started there again`,
     async () => {
-      const all = await instances(lab, master);
+      const all = await listInstances(lab, master);
       const isStarted = (name: string) =>
         resultsOf(all.get(name)).some((result) => result.includes(':success:'));
       return Object.keys(NOT_ALLOWED).every(isStarted);
@@ -93,13 +93,13 @@ drill('instances of a fenced node are repaired only as their tags allow', async 
   for (const name of Object.keys(NOT_ALLOWED)) assert.deepEqual(runsOn(lab, name), [victim], name);
   assert.deepEqual(runsOn(lab, 'suspended'), [], 'a suspended instance is not started');
   assert.equal(readFromDisk(lab, victim, 'local'), dataOf('local'), 'local has its data again');
-  assert.deepEqual(ranTwice(lab, killed), [], 'instances that ran on two hosts at once');
+  assert.deepEqual(listDoubleRuns(lab, killed), [], 'instances that ran on two hosts at once');
   return { fenced: [victim], offlined: [victim] };
 });
 
 function waitForResults(lab: Lab, names: readonly string[]): Promise<ReadonlyMap<string, LabInstance>> {
   const ask = async () => {
-    const all = await instances(lab);
+    const all = await listInstances(lab);
     const open = names.filter((name) => resultsOf(all.get(name)).length === 0);
     return open.length === 0 ? all : new NotYet(open.map((name) => formatInstance(all.get(name))).join('; '));
   };
@@ -180,7 +180,7 @@ setupDrill(
     await writeToDisk(lab, home, 'db', 'first write');
     await lab.kill(home);
     const isRepaired = async (): Promise<true | NotYet> => {
-      const { tags = [] } = (await instances(lab, master)).get('db') ?? {};
+      const { tags = [] } = (await listInstances(lab, master)).get('db') ?? {};
       return tags.some((tag) => /:result:.*:success:/.test(tag)) || new NotYet(tags.join(' '));
     };
     await lab.waitFor('db with a new mirror', isRepaired, 240_000, 2_000);
@@ -202,13 +202,13 @@ setupDrill(
     assert.deepEqual([refused.code, await listVolumes()], [1, old]);
     const done = await readmit('--remove-old-volumes');
     assert.equal(done.code, 0, done.stdout + done.stderr);
-    const db = (await instances(lab, master)).get('db');
+    const db = (await listInstances(lab, master)).get('db');
     assert.deepEqual([db?.host, db?.secondary, runsOn(lab, 'db')], [home, secondary, [home]]);
     assert.deepEqual(
       db?.tags.filter((tag) => tag.startsWith('ocf:')),
       [],
     );
-    await waitForAhead(lab, []);
+    await waitForAheadRecords(lab, []);
     for (const host of [home, secondary]) assert.equal(readFromDisk(lab, host, 'db'), 'later write');
     return { fenced: [home], offlined: [home], isLabSpent: true };
   },

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startedOn } from '../configure.ts';
+import { listNodesRunning } from '../configure.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, fullName } from '../network.ts';
@@ -11,22 +11,22 @@ import { firstEvent, type LabEvent, readTimeline, waitForOffline } from '../time
 import { MASTER_MOVES } from './decisions.ts';
 import {
   bootAndWait,
+  type DrillContext,
   drillsOn,
   QUICK_MONITORS,
   QUICK_ROUND_MS,
   readmit,
-  type Scene,
   waitForCandidacy,
   waitUntilHealthy,
 } from './drill-lab.ts';
 import {
   checkInvariants,
-  type Expected,
+  type ExpectedOutcome,
   fencingsSince,
+  type HistoryMark,
   hasResults,
-  loggedSince,
-  type Mark,
   markNow,
+  readEventLogsSince,
 } from './invariants.ts';
 import { assertNotified, waitForNotification } from './pass-trigger.ts';
 
@@ -46,7 +46,7 @@ drill('an old master with stale files is updated and can take the role again', a
     async () => /exitreason="GNH320 /.test(await lab.crmMon(master)) || new NotYet('no GNH320'),
     60_000,
   );
-  const blocked = loggedSince(lab, mark).find(
+  const blocked = readEventLogsSince(lab, mark).find(
     ({ event, node }) => event === 'blocked' && node === fullName(old),
   );
   assert.ok(blocked !== undefined, 'the event log says that nothing was done');
@@ -78,7 +78,7 @@ drill('after a switchover the new master marks a fenced node offline', async (sc
   assert.equal(await lab.ganetiMaster(), master);
   await lab.kill(victim);
   await waitForOffline(lab, victim, mark.since, 60_000);
-  const entries = loggedSince(lab, mark);
+  const entries = readEventLogsSince(lab, mark);
   const submitted = entries.filter(({ event }) => event === 'offline-submitted');
   assert.deepEqual(
     submitted.map(({ node }) => node),
@@ -92,7 +92,7 @@ async function waitForSuccessor(lab: Lab, old: string): Promise<string> {
   return await lab.waitFor(
     'another master, started for Pacemaker too',
     async () => {
-      const [started] = startedOn(await lab.crmMon(), 'ganeti-master');
+      const [started] = listNodesRunning(await lab.crmMon(), 'ganeti-master');
       if (started === undefined || started === old) return new NotYet(`it is started on ${started}`);
       return (await lab.ganetiMaster()) === started ? started : new NotYet('luxid does not answer');
     },
@@ -103,12 +103,12 @@ async function waitForSuccessor(lab: Lab, old: string): Promise<string> {
 /**
  * Checks each step: the probe on the old master, the event log and the job of the new master, and the updated file.
  */
-async function waitUntilHealed(lab: Lab, bootMark: Mark, old: string, master: string): Promise<void> {
+async function waitUntilHealed(lab: Lab, bootMark: HistoryMark, old: string, master: string): Promise<void> {
   const probe = { resource: 'ganeti-master', action: 'probe', code: 7, reason: 'GNH109' };
   assert.ok(hasResults(lab, bootMark, old, [probe]), 'the probe said why this node is not master');
   const submitted = await lab.waitFor(
     'redist-conf, submitted by the pass on the real master',
-    () => loggedSince(lab, bootMark).find(({ event }) => event === 'redist-submitted'),
+    () => readEventLogsSince(lab, bootMark).find(({ event }) => event === 'redist-submitted'),
     60_000,
   );
   assert.deepEqual(submitted.nodes, [fullName(old)]);
@@ -155,7 +155,7 @@ drill('with stonith-action=reboot a failed master is fenced once and rejoins', a
 });
 
 /** A host of the lab boots in 3 s. On a busy machine it would rejoin first and keep the role. */
-async function delayBootUntilFailover({ lab, mark }: Scene, victim: string): Promise<void> {
+async function delayBootUntilFailover({ lab, mark }: DrillContext, victim: string): Promise<void> {
   const otherHost = lab.hosts.find((host) => host !== victim);
   const isBoot = ({ host, event }: LabEvent) => host === victim && event === 'boot';
   await lab.waitFor(`the boot of ${victim}`, () => firstEvent(readTimeline(lab), mark.since, isBoot), 60_000);
@@ -175,10 +175,10 @@ async function delayBootUntilFailover({ lab, mark }: Scene, victim: string): Pro
  * reports it, and an administrator sets it online.
  */
 async function rebootedByFencing(
-  { lab, t, mark, check }: Scene,
+  { lab, t, mark, check }: DrillContext,
   victim: string,
   duringBoot?: () => Promise<void>,
-): Promise<Expected> {
+): Promise<ExpectedOutcome> {
   const old = await lab.ganetiMaster();
   await lab.kill(victim);
   await lab.waitFor('the reboot by fencing', () => fencings(lab, mark).length > 0, 60_000);
@@ -192,7 +192,9 @@ async function rebootedByFencing(
   if (isOffline) await waitUntilReported(lab, victim);
   await sleep(QUICK_ROUND_MS);
   const victims = isOffline ? [victim] : [];
-  const offlined = loggedSince(lab, mark).some(({ event }) => event === 'offline-submitted') ? [victim] : [];
+  const offlined = readEventLogsSince(lab, mark).some(({ event }) => event === 'offline-submitted')
+    ? [victim]
+    : [];
   await onlyTheMasterHasTheIp(lab, master);
   // For a reboot, fence_ipmilan switches the power off and then on.
   assert.deepEqual(fencings(lab, mark), [`off ${victim}`], 'fenced once, and nobody else');
@@ -205,7 +207,7 @@ async function rebootedByFencing(
   return { fenced: [victim], offlined, decided: waysOf(victim, old === victim ? master : undefined) };
 }
 
-function waysOf(victim: string, successor: string | undefined): NonNullable<Expected['decided']> {
+function waysOf(victim: string, successor: string | undefined): NonNullable<ExpectedOutcome['decided']> {
   const moves = successor === undefined ? [] : [{ what: MASTER_MOVES, hosts: [victim, successor] }];
   const off = { what: 'offline', hosts: [victim] };
   const ways = [moves, [off, ...moves], [off, ...moves, { what: 'readmit', hosts: [victim] }]];
@@ -220,8 +222,8 @@ async function waitUntilSettled(lab: Lab): Promise<string> {
     'all hosts back, one master, no unfinished job',
     async () => {
       const xml = await lab.crmMon();
-      const nodes = startedOn(xml, 'ganeti-node');
-      const [started, ...otherHosts] = startedOn(xml, 'ganeti-master');
+      const nodes = listNodesRunning(xml, 'ganeti-node');
+      const [started, ...otherHosts] = listNodesRunning(xml, 'ganeti-master');
       if (nodes.length < lab.hosts.length || started === undefined || otherHosts.length > 0) {
         return new NotYet(`ganeti-node on ${nodes.join(' ')}, ganeti-master on ${started}`);
       }
@@ -261,6 +263,6 @@ async function waitUntilReported(lab: Lab, victim: string): Promise<void> {
   );
 }
 
-function fencings(lab: Lab, mark: Mark): readonly string[] {
+function fencings(lab: Lab, mark: HistoryMark): readonly string[] {
   return fencingsSince(lab, mark).map(({ host, value }) => `${value} ${host}`);
 }

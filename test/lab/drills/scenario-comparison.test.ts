@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { agreesWithScenario, outcomeInScenario } from './scenario-comparison.ts';
+import { assertMatchesScenario, outcomeInScenario } from './scenario-comparison.ts';
 
 describe('a drill that goes as its scenario', () => {
   const title = 'a hung luxid or noded of the master is restarted in place';
@@ -10,14 +10,14 @@ describe('a drill that goes as its scenario', () => {
   test('agrees with it, also where another host is master', async () => {
     const { decided, acted } = await outcomeInScenario(title);
     assert.deepEqual(decided, [], 'nobody has anything to decide');
-    await agreesWithScenario(title, 'h2', { decided, acted });
+    await assertMatchesScenario(title, 'h2', { decided, acted });
   });
 
   test('does not where Pacemaker did less, or somebody decided more', async () => {
     const { decided, acted } = await outcomeInScenario(title);
-    const less = agreesWithScenario(title, 'h1', { decided, acted: acted.slice(1) });
+    const less = assertMatchesScenario(title, 'h1', { decided, acted: acted.slice(1) });
     await assert.rejects(less, /what was decided and done in the drill/);
-    const withMoreDecisions = agreesWithScenario(title, 'h1', {
+    const withMoreDecisions = assertMatchesScenario(title, 'h1', {
       decided: [{ what: 'offline', hosts: ['h3'] }],
       acted,
     });
@@ -33,22 +33,22 @@ describe('a drill that may go several ways', () => {
 
   test('goes one of them', async () => {
     const { acted } = await outcomeInScenario(title);
-    for (const decided of ways) await agreesWithScenario(title, 'h1', { decided, acted }, ways);
-    const inWrongOrder = agreesWithScenario(title, 'h1', { decided: [readmit, off], acted }, ways);
+    for (const decided of ways) await assertMatchesScenario(title, 'h1', { decided, acted }, ways);
+    const inWrongOrder = assertMatchesScenario(title, 'h1', { decided: [readmit, off], acted }, ways);
     await assert.rejects(inWrongOrder, /is none of what the drill may decide/);
     const offlineOfH2 = { what: 'offline', hosts: ['h2'] };
-    const wrongHost = agreesWithScenario(title, 'h1', { decided: [offlineOfH2], acted }, ways);
+    const wrongHost = assertMatchesScenario(title, 'h1', { decided: [offlineOfH2], acted }, ways);
     await assert.rejects(wrongHost, /is none of what the drill may decide/);
   });
 
   test('has a scenario that goes one of them', async () => {
     const { acted } = await outcomeInScenario(title);
-    const never = agreesWithScenario(title, 'h1', { decided: [], acted }, [[], [off]]);
+    const never = assertMatchesScenario(title, 'h1', { decided: [], acted }, [[], [off]]);
     await assert.rejects(never, /offline: node 1; readmit: node 1 is none of what the drill may decide/);
   });
 
   test('has Pacemaker do what it does in the scenario, whichever way it goes', async () => {
-    const idle = agreesWithScenario(title, 'h1', { decided: [off], acted: [] }, ways);
+    const idle = assertMatchesScenario(title, 'h1', { decided: [off], acted: [] }, ways);
     await assert.rejects(idle, /what was decided and done in the drill/);
   });
 });

@@ -4,8 +4,14 @@
 import assert from 'node:assert/strict';
 import { findScenario } from '../../scenarios/files.ts';
 import type { Scenario } from '../../simulator/scenario/scenario.ts';
-import { actedOn } from './compared-actions.ts';
-import { agree, type Decision, decisionLines, decisionsOf, type EventLine } from './decisions.ts';
+import { summarizeActions } from './compared-actions.ts';
+import {
+  areEquivalent,
+  type Decision,
+  type EventLine,
+  extractDecisions,
+  formatDecisions,
+} from './decisions.ts';
 import { actionsInScenario, powerCutsInScenario } from './pacemaker-actions.ts';
 
 /** Returns the scenario's file. Its name is the title in lower case, with dashes for all other characters. */
@@ -27,7 +33,7 @@ export interface Outcome {
  * drill, because Pacemaker chooses between equal hosts by their order. `alternatives` is for drills whose
  * result depends on timing. The decisions of the drill and of the scenario must then each be in this list.
  */
-export async function agreesWithScenario(
+export async function assertMatchesScenario(
   title: string,
   master: string | undefined,
   drilled: Outcome,
@@ -46,22 +52,24 @@ export async function agreesWithScenario(
     `${JSON.stringify(drilled.decided)} is none of what the drill may decide: ${allowed.join(' or ')}`,
   );
   assert.ok(
-    alternatives.some((alternative) => agree(simulated.decided, alternative)),
-    `${decisionLines(simulated.decided).join('; ')} is none of what the drill may decide: ${allowed.join(' or ')}\n${scenario}`,
+    alternatives.some((alternative) => areEquivalent(simulated.decided, alternative)),
+    `${formatDecisions(simulated.decided).join('; ')} is none of what the drill may decide: ${allowed.join(' or ')}\n${scenario}`,
   );
 
   assertAgree(drilled.acted, simulated.acted, scenario);
 }
 
 function assertAgree(drilled: readonly Decision[], simulated: readonly Decision[], scenario: string): void {
-  if (agree(drilled, simulated)) return;
+  if (areEquivalent(drilled, simulated)) return;
 
   assert.deepEqual(
-    decisionLines(drilled),
-    decisionLines(simulated),
+    formatDecisions(drilled),
+    formatDecisions(simulated),
     `what was decided and done in the drill (actual) and in its scenario (expected)\n${scenario}`,
   );
-  assert.fail(`in the drill and its scenario other hosts did the same: ${decisionLines(drilled).join('; ')}`);
+  assert.fail(
+    `in the drill and its scenario other hosts did the same: ${formatDecisions(drilled).join('; ')}`,
+  );
 }
 
 function flattenOutcome({ decided, acted }: Outcome): readonly Decision[] {
@@ -87,8 +95,8 @@ export async function outcomeInScenario(title: string, master?: string): Promise
   const lines = simCluster.world.lines.filter(({ ms }) => ms >= beganMs);
 
   return {
-    decided: decisionsOf(entries.filter(({ at }) => at >= SCENARIO_START_MS + beganMs)),
-    acted: actedOn(actionsInScenario(lines), powerCutsInScenario(lines)),
+    decided: extractDecisions(entries.filter(({ at }) => at >= SCENARIO_START_MS + beganMs)),
+    acted: summarizeActions(actionsInScenario(lines), powerCutsInScenario(lines)),
   };
 }
 

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { filesOf, PROJECT } from '../../runner/files.ts';
-import { agree, decisionLines } from './decisions.ts';
+import { areEquivalent, formatDecisions } from './decisions.ts';
 import { outcomeInScenario } from './scenario-comparison.ts';
 
 /** Only these drills are compared with a scenario. */
@@ -28,10 +28,10 @@ it('each drill that is compared has a scenario in which something is decided or 
 it('whoever is master in the lab, instances are on the hosts that mean the same', async () => {
   const title = 'instances of a fenced node are repaired only as their tags allow';
   const { decided } = await outcomeInScenario(title);
-  assert.ok(decisionLines(decided).some((line) => line.startsWith('repair: ')));
+  assert.ok(formatDecisions(decided).some((line) => line.startsWith('repair: ')));
   for (const master of ['h2', 'h3', 'h4']) {
     const other = (await outcomeInScenario(title, master)).decided;
-    assert.ok(agree(other, decided), `master ${master}: ${decisionLines(other).join('; ')}`);
+    assert.ok(areEquivalent(other, decided), `master ${master}: ${formatDecisions(other).join('; ')}`);
   }
 });
 

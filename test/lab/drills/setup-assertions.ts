@@ -3,18 +3,18 @@
 
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
-import { ACCEPT_PREFIX, type CheckStatus } from '../../../src/check/rules/finding.ts';
-import { SETUP_RECORD } from '../../../src/env/paths.ts';
+import { ACCEPT_TAG_PREFIX, type CheckStatus } from '../../../src/check/rules/finding.ts';
+import { SETUP_RECORD_FILE } from '../../../src/env/paths.ts';
 import { HEALTH_STATES } from '../../../src/health/rules/health.ts';
 import { CHECK_SHAPE, STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
-import { instances, masterOf } from '../instances.ts';
+import { listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName, shortName } from '../network.ts';
-import { ranTwice, runsOn } from '../running.ts';
+import { listDoubleRuns, runsOn } from '../running.ts';
 import { waitForOffline } from '../timeline.ts';
 
 /** Runs `gnt-ha check` on h1, asserts that its exit code matches its report, and returns the report. */
-export async function check(
+export async function runHaCheck(
   lab: Lab,
   ...words: readonly string[]
 ): Promise<v.InferOutput<typeof CHECK_SHAPE>> {
@@ -34,7 +34,7 @@ export async function check(
  */
 const WEAKNESSES = ['single-link', 'bmc-only', 'no-notifications', 'no-fencing-wait'];
 
-const ACCEPTED = WEAKNESSES.map((weakness) => ACCEPT_PREFIX + weakness);
+const ACCEPTED = WEAKNESSES.map((weakness) => ACCEPT_TAG_PREFIX + weakness);
 
 /**
  * Makes `gnt-ha check` accept the lab's weaknesses. The first call may run setup, so it must come before any
@@ -46,7 +46,7 @@ export async function acceptWeaknesses(lab: Lab): Promise<void> {
     // After a setup, a tag that is added by hand would be drift. Setup's own check may come too early to
     // pass.
     const bySetup = `gnt-ha setup --yes --set accept+=${WEAKNESSES.join()} | grep ^Done`;
-    const script = `if [ -e ${SETUP_RECORD} ]; then ${bySetup}; else gnt-cluster add-tags ${ACCEPTED.join(' ')}; fi`;
+    const script = `if [ -e ${SETUP_RECORD_FILE} ]; then ${bySetup}; else gnt-cluster add-tags ${ACCEPTED.join(' ')}; fi`;
     await lab.exec(await masterOf(lab), script, { timeoutMs: 240_000 });
   }
 }
@@ -57,7 +57,7 @@ export async function waitUntilReady(lab: Lab): Promise<void> {
   await lab.waitFor(
     'gnt-ha check finds no problem',
     async () => {
-      const { results } = await check(lab);
+      const { results } = await runHaCheck(lab);
       const bad = results.filter(({ status }) => status !== 'ok');
       return bad.length === 0 || new NotYet(JSON.stringify(bad));
     },
@@ -67,9 +67,13 @@ export async function waitUntilReady(lab: Lab): Promise<void> {
 }
 
 /** Waits until the check `id` has the wanted status, and returns the whole report. */
-export async function waitForLine(lab: Lab, id: string, wanted: CheckStatus): ReturnType<typeof check> {
+export async function waitForCheckStatus(
+  lab: Lab,
+  id: string,
+  wanted: CheckStatus,
+): ReturnType<typeof runHaCheck> {
   const ask = async () => {
-    const report = await check(lab);
+    const report = await runHaCheck(lab);
     const found = report.results.find((result) => result.id === id);
     return found?.status === wanted ? report : new NotYet(JSON.stringify(found));
   };
@@ -77,10 +81,10 @@ export async function waitForLine(lab: Lab, id: string, wanted: CheckStatus): Re
 }
 
 /** Matches the output of `gnt-ha setup` when it has nothing to do. */
-export const IS_SET_UP = /Everything is set up/;
+export const ALREADY_SET_UP_PATTERN = /Everything is set up/;
 
 /** Ganeti's autorepair tag that allows failovers. Without it no instance is moved. */
-export const MAY_FAIL_OVER = 'ganeti:watcher:autorepair:failover';
+export const FAILOVER_TAG = 'ganeti:watcher:autorepair:failover';
 
 /** Waits until the instance runs on another host, where Ganeti has it. `sinceSeconds`: when `dead` died. */
 export async function waitUntilMoved(
@@ -95,8 +99,8 @@ export async function waitUntilMoved(
     120_000,
   );
 
-  assert.deepEqual(runsOn(lab, name), [(await instances(lab)).get(name)?.host]);
-  assert.deepEqual(ranTwice(lab, sinceSeconds), [], 'instances that ran on two hosts at once');
+  assert.deepEqual(runsOn(lab, name), [(await listInstances(lab)).get(name)?.host]);
+  assert.deepEqual(listDoubleRuns(lab, sinceSeconds), [], 'instances that ran on two hosts at once');
 }
 
 /**
@@ -104,9 +108,9 @@ export async function waitUntilMoved(
  * moves.
  */
 export async function killAsPredicted(lab: Lab, victims: readonly string[]): Promise<void> {
-  const { prediction = assert.fail('no prediction') } = await check(lab, '--fail', ...victims);
+  const { prediction = assert.fail('no prediction') } = await runHaCheck(lab, '--fail', ...victims);
   const predicted = prediction.instances ?? assert.fail('the instances are not known');
-  const before = await instances(lab);
+  const before = await listInstances(lab);
 
   const sinceSeconds = Date.now() / 1_000;
   await Promise.all(victims.map((host) => lab.kill(host)));
@@ -126,7 +130,7 @@ export async function killAsPredicted(lab: Lab, victims: readonly string[]): Pro
     expected.set(shortName(instance), shortName(to));
   }
 
-  const after = await instances(lab);
+  const after = await listInstances(lab);
   assert.deepEqual(new Map([...after].map(([name, { host }]) => [name, host])), expected);
 
   const left = [...after.values()].filter(({ host, admin }) => admin === 'up' && victims.includes(host));

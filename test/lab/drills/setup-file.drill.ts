@@ -1,10 +1,10 @@
 // The examples about the configuration file, as the pages have them: the firewall, Ansible, passwords and Redfish.
 
 import assert from 'node:assert/strict';
-import { SETUP_FILE, SETUP_RECORD } from '../../../src/env/paths.ts';
+import { SETUP_FILE, SETUP_RECORD_FILE } from '../../../src/env/paths.ts';
 import { readText } from '../../docs/project.ts';
 import { filesOf } from '../../runner/files.ts';
-import { forgetPacemaker, startedOn } from '../configure.ts';
+import { listNodesRunning, removePacemakerCluster } from '../configure.ts';
 import {
   addBmcInterfaces,
   addPowerStrips,
@@ -16,10 +16,10 @@ import type { Lab } from '../lab.ts';
 import { bmcAddress, bmcLogin, bmcPort, fullName } from '../network.ts';
 import { documentedSnippet, type SnippetName } from '../snippet.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
-import { bringBack } from './drill-lab.ts';
+import { bootAndReadmit } from './drill-lab.ts';
 import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
-import { IS_SET_UP, MAY_FAIL_OVER, waitUntilReady } from './setup-assertions.ts';
+import { ALREADY_SET_UP_PATTERN, FAILOVER_TAG, waitUntilReady } from './setup-assertions.ts';
 import { changeNodes } from './without-pcs.ts';
 
 const ipmiAddress = (host: string): string => `${bmcAddress}:${bmcPort(host)}`;
@@ -57,7 +57,7 @@ async function runPlay(lab: Lab): Promise<void> {
     (await run(lab, `set -o pipefail; : | ${play} 2>&1 | cat`)).match(/changed=\d+/g);
   assert.deepEqual(await countChanges(), ['changed=4', 'changed=2', 'changed=2']);
   assert.deepEqual(await countChanges(), ['changed=0', 'changed=0', 'changed=0']);
-  assert.equal(startedOn(await lab.crmMon(), 'ganeti-node').length, 3);
+  assert.equal(listNodesRunning(await lab.crmMon(), 'ganeti-node').length, 3);
 }
 
 async function makeMistakes(lab: Lab): Promise<void> {
@@ -89,9 +89,10 @@ async function changePassword(lab: Lab): Promise<void> {
   // The restart only saves the wait for the next monitor.
   const setRole = 'crm_resource -r fence-h2 --meta -p target-role -v';
   await run(lab, `${setRole} Stopped; crm_resource --wait; ${setRole} Started; crm_resource --wait`);
-  assert.deepEqual(startedOn(await lab.crmMon(), 'fence-h2'), [], 'Pacemaker has given the device up');
+  assert.deepEqual(listNodesRunning(await lab.crmMon(), 'fence-h2'), [], 'Pacemaker has given the device up');
   await run(lab, `${example('new-password')} --yes`);
-  for (const host of lab.hosts) assert.equal(startedOn(await lab.crmMon(), `fence-${host}`).length, 1, host);
+  for (const host of lab.hosts)
+    assert.equal(listNodesRunning(await lab.crmMon(), `fence-${host}`).length, 1, host);
   await run(lab, `${CONFIGURATION} | cat - ${SETUP_FILE} | grep new-secret`, 1);
 }
 
@@ -105,19 +106,19 @@ async function giveOwnLogin(lab: Lab): Promise<void> {
 async function addAndEnd(lab: Lab): Promise<void> {
   await run(lab, `gnt-ha setup --yes ${await addPowerStrips(lab)} --autorepair reinstall`);
   assert.match(await run(lab, CONFIGURATION), /fence2-h3-2/);
-  assert.match(await run(lab, 'gnt-ha setup --dry-run'), IS_SET_UP);
+  assert.match(await run(lab, 'gnt-ha setup --dry-run'), ALREADY_SET_UP_PATTERN);
   await run(lab, 'gnt-ha setup --yes --set fencing.devices.1= --autorepair failover');
   assert.doesNotMatch(await run(lab, CONFIGURATION), /fence2-/);
-  assert.equal(await run(lab, 'gnt-cluster list-tags | grep autorepair'), `${MAY_FAIL_OVER}\n`);
+  assert.equal(await run(lab, 'gnt-cluster list-tags | grep autorepair'), `${FAILOVER_TAG}\n`);
 }
 
 async function loseFile(lab: Lab): Promise<void> {
   const before = await run(lab, CONFIGURATION);
-  const file = await run(lab, `cat ${SETUP_FILE}; rm ${SETUP_FILE} ${SETUP_RECORD}`);
+  const file = await run(lab, `cat ${SETUP_FILE}; rm ${SETUP_FILE} ${SETUP_RECORD_FILE}`);
   assert.match(await run(lab, 'gnt-ha setup --yes'), /take the settings of h2/);
   assert.equal(await run(lab, CONFIGURATION), before);
   assert.equal(await run(lab, `cat ${SETUP_FILE}`), file);
-  assert.match(await run(lab, 'gnt-ha setup --dry-run'), IS_SET_UP);
+  assert.match(await run(lab, 'gnt-ha setup --dry-run'), ALREADY_SET_UP_PATTERN);
 }
 
 async function useRedfish(lab: Lab): Promise<void> {
@@ -140,9 +141,9 @@ async function missSetup(lab: Lab): Promise<void> {
   // With a member offline the check at the end is CRITICAL.
   assert.match(await run(lab, 'gnt-ha setup --yes --notify=', 1), /Offline nodes were not updated: h3/);
   const file = await run(lab, `cat ${SETUP_FILE}`);
-  await bringBack(lab, 'h3');
+  await bootAndReadmit(lab, 'h3');
   await run(lab, 'gnt-cluster master-failover || true', 0, 'h3');
-  const isMoved = async () => startedOn(await lab.crmMon(), 'ganeti-master').join() === 'h3';
+  const isMoved = async () => listNodesRunning(await lab.crmMon(), 'ganeti-master').join() === 'h3';
   await lab.waitFor('the master role on h3', isMoved, 120_000, 1_000);
   // Ansible has put the first password there.
   assert.match(await run(lab, 'gnt-ha setup --yes', 1, 'h3'), /\/root\/bmc differs from the secret in use/);
@@ -175,7 +176,7 @@ testInLab(
   'the examples about the configuration file work as they are written',
   () => openOwnLab(3, { packages: ['ansible-core', REDFISH_PACKAGE] }),
   async (lab, t) => {
-    await forgetPacemaker(lab);
+    await removePacemakerCluster(lab);
     for (const [title, step] of STEPS) await t.test(title, () => step(lab));
     const switched = readTimeline(lab).filter(({ event }) => event === 'bmc-done');
     assert.deepEqual([...new Set(switched.map(({ host }) => host))], ['h3']);
@@ -199,7 +200,7 @@ async function armWithoutAddresses(lab: Lab): Promise<void> {
   const onTerminal = `while echo y; do sleep 2; done | script --quiet --return --command '${arm}' /dev/null`;
   assert.match(await run(lab, onTerminal), /Are they correct\?.*Trying 2 fence devices/s);
   await run(lab, 'test -e /run/lab-bmc-logins');
-  assert.match(await run(lab, 'gnt-ha setup --dry-run'), IS_SET_UP);
+  assert.match(await run(lab, 'gnt-ha setup --dry-run'), ALREADY_SET_UP_PATTERN);
 }
 
 async function addNodeBesideDrift(lab: Lab): Promise<void> {
@@ -220,7 +221,7 @@ testInLab(
   'setup proposes the BMC addresses, so that arming and adding a node are one command each',
   () => openOwnLab(3),
   async (lab) => {
-    await forgetPacemaker(lab);
+    await removePacemakerCluster(lab);
     await addBmcInterfaces(lab);
     await observeAndAdopt(lab);
     await armWithoutAddresses(lab);
@@ -241,7 +242,7 @@ function listSettingExamples(): readonly string[] {
 }
 
 const TAGS_OF_EXAMPLES = [
-  MAY_FAIL_OVER,
+  FAILOVER_TAG,
   'ocf:balance:on',
   'ocf:check:accept:bmc-only',
   'ocf:check:accept:dns',
@@ -258,7 +259,7 @@ testInLab(
   'each setting that the guides change with --set reaches the other nodes',
   () => openOwnLab(3),
   async (lab) => {
-    await forgetPacemaker(lab);
+    await removePacemakerCluster(lab);
     await write(lab, '/root/bmc', bmcLogin.password);
     await write(lab, SETUP_FILE, example('setup-file'));
     await run(lab, 'gnt-ha setup --yes --notify= --set repairs.policy=');
@@ -266,6 +267,6 @@ testInLab(
     for (const line of listSettingExamples()) await run(lab, `${line} --yes`);
     const tags = await run(lab, 'cat /var/lib/ganeti/ssconf_cluster_tags', 0, 'h2');
     assert.deepEqual(tags.trim().split('\n').sort(), TAGS_OF_EXAMPLES);
-    assert.match(await run(lab, 'gnt-ha setup --dry-run'), IS_SET_UP);
+    assert.match(await run(lab, 'gnt-ha setup --dry-run'), ALREADY_SET_UP_PATTERN);
   },
 );

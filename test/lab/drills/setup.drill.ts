@@ -2,7 +2,7 @@
 // `gnt-node power`, it needs no options for a node that is added.
 
 import assert from 'node:assert/strict';
-import { forgetPacemaker, setupCommand } from '../configure.ts';
+import { removePacemakerCluster, setupCommand } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { readTimeline, waitForOffline } from '../timeline.ts';
 import { openOwnLab } from './open-lab.ts';
@@ -33,7 +33,7 @@ testInLab(
         check: false,
         timeoutMs: 120_000,
       });
-    await forgetPacemaker(lab);
+    await removePacemakerCluster(lab);
     await lab.exec('h1', SPARE_AGENT);
     for (const [options, reason] of REFUSED) {
       const { code, stdout } = await dryRun(options);
@@ -77,7 +77,7 @@ testInLab(
   async (lab) => {
     const run = async (host: string, line: string) =>
       (await lab.exec(host, line, { timeoutMs: 400_000 })).stdout;
-    await forgetPacemaker(lab);
+    await removePacemakerCluster(lab);
     await run('h1', 'gnt-cluster modify --node-parameters oob_program=/etc/ganeti/oob-lab');
     await run('h1', 'gnt-ha setup --yes --fence ganeti-oob');
     await acceptWeaknesses(lab);

@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SHUN_PROGRAM, SHUNNED_FILE } from '../../../src/env/paths.ts';
+import { SHUN_PROGRAM_PATH, SHUNNED_NODES_FILE } from '../../../src/env/paths.ts';
 import { configurePcs } from '../configure.ts';
 import { qemuStates } from '../guests/guests.ts';
 import { masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { addSecondNetwork } from '../links.ts';
 import { fullName, hostAddress, replicationAddress } from '../network.ts';
-import { readmit, SETTLE, waitUntilHealthy } from './drill-lab.ts';
+import { readmit, WAIT_UNTIL_IDLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway, runWatcher, waitForStatus, waitUntilSettled, withGuests } from './guest-drills.ts';
 import { openOwnLab } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
@@ -20,7 +20,7 @@ let lab: Lab;
 before(async () => {
   lab = await openOwnLab(3, { realGuests: true });
   await addSecondNetwork(lab);
-  await onMaster('gnt-cluster', 'modify', '--node-parameters', `oob_program=${SHUN_PROGRAM}`);
+  await onMaster('gnt-cluster', 'modify', '--node-parameters', `oob_program=${SHUN_PROGRAM_PATH}`);
   const tags = ['evidence:lost', 'use-poweroff'].map((tag) => `ocf:node-offline:${tag}`);
   await onMaster('gnt-cluster', 'add-tags', 'ganeti:watcher:autorepair:failover', ...tags);
   await configurePcs(lab, { fencing: false });
@@ -131,7 +131,7 @@ test('with use-poweroff a dead master is shunned, and its guest comes back on an
     // Its probe has failed while it was alone. So Pacemaker starts the role again, and may try that node first.
     const isMember = async () => (await lab.membersOnline()).includes(master);
     await lab.waitFor(`${master} a member again`, isMember, 60_000);
-    await lab.exec(master, SETTLE, { timeoutMs: 180_000 });
+    await lab.exec(master, WAIT_UNTIL_IDLE, { timeoutMs: 180_000 });
     assert.notEqual(await masterOf(lab), master);
     await readmit(lab, master);
   });
@@ -148,20 +148,22 @@ test('a node whose restore fails at its boot lets no shunned node through', asyn
     await lab.shutdown(host);
     await lab.boot(host);
   };
-  const { stdout: list } = await lab.exec(host, `cat ${SHUNNED_FILE} || echo '{"entries":[]}'`);
+  const { stdout: list } = await lab.exec(host, `cat ${SHUNNED_NODES_FILE} || echo '{"entries":[]}'`);
   // Without noded no list comes from the master, and none goes there.
   await lab.exec(host, 'chmod -x /usr/sbin/ganeti-noded; /usr/lib/ganeti/daemon-util stop ganeti-noded');
-  await reboot(`echo '${JSON.stringify({ entries: [entry] })}' >${SHUNNED_FILE}; mv /usr/sbin/nft /root`);
+  await reboot(
+    `echo '${JSON.stringify({ entries: [entry] })}' >${SHUNNED_NODES_FILE}; mv /usr/sbin/nft /root`,
+  );
   assert.equal(await ping(), 1);
   await lab.exec(host, `systemctl start corosync && mv /root/nft /usr/sbin && systemctl reload ganeti-shun`);
   assert.equal((await lab.exec(host, 'ip route show type blackhole')).stdout, '');
   assert.equal(await ping(), 1);
 
-  await reboot(`echo damaged >${SHUNNED_FILE}`);
+  await reboot(`echo damaged >${SHUNNED_NODES_FILE}`);
   for (const unit of ['corosync', 'ganeti']) await lab.exec(host, `! systemctl start ${unit}`);
   await runWatcher(lab, host);
   await lab.exec(host, '! pgrep "corosync|ganeti-confd"');
-  await reboot(`echo '${list}' >${SHUNNED_FILE}; chmod +x /usr/sbin/ganeti-noded`);
+  await reboot(`echo '${list}' >${SHUNNED_NODES_FILE}; chmod +x /usr/sbin/ganeti-noded`);
   assert.equal(await ping(), 0);
   await waitUntilHealthy(lab);
 });
@@ -171,9 +173,9 @@ test('fence_ganeti, setup and check refuse shunning, also behind a script', asyn
   const node = fullName(lab.hosts.find((host) => host !== master) ?? '');
   const run = (...command: readonly string[]) =>
     lab.exec(master, command, { check: false, timeoutMs: 180_000 });
-  const input = `#!/bin/sh\nexec env -i ${SHUN_PROGRAM} "$@"\n`;
+  const input = `#!/bin/sh\nexec env -i ${SHUN_PROGRAM_PATH} "$@"\n`;
   await lab.exec(master, 'cat >/etc/ganeti/oob-script && chmod 755 /etc/ganeti/oob-script', { input });
-  for (const program of [SHUN_PROGRAM, '/etc/ganeti/oob-script']) {
+  for (const program of [SHUN_PROGRAM_PATH, '/etc/ganeti/oob-script']) {
     const off = await run(
       'fence_ganeti',
       '--action=off',

@@ -6,7 +6,7 @@ import { addInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { clusterAddress, clusterDevice } from '../network.ts';
 import { runsOn } from '../running.ts';
-import { agentLogged, bringBack, DAEMON_UTIL, drillsOn } from './drill-lab.ts';
+import { bootAndReadmit, DAEMON_UTIL, drillsOn, hasJournalLine } from './drill-lab.ts';
 import { FILL_RUN, putScript } from './node-faults.ts';
 
 const { drill } = drillsOn({ hosts: 3, hasScenarios: false });
@@ -26,7 +26,7 @@ drill(
     assert.equal(await lab.ganetiMaster(), other);
     await waitForStatus(lab, other, new RegExp(`GNH371 ${master}\\S* .*below /run`));
     await lab.exec(master, ['rm', '/tmp/filling']);
-    await bringBack(lab, victim);
+    await bootAndReadmit(lab, victim);
     assert.equal(await lab.ganetiMaster(), other, 'the role has not moved back');
     return { fenced: [victim], offlined: [victim] };
   },
@@ -50,7 +50,7 @@ drill('a master with a read-only disk hands its role over, and its successor die
   const last = await waitForOtherMaster([sick, successor]);
   await lab.exec(sick, `umount --lazy ${STATE_FOLDERS}`);
   await waitForStatus(lab, last, new RegExp(`GNH376 ${successor}`));
-  await bringBack(lab, successor);
+  await bootAndReadmit(lab, successor);
   // The sick node still names itself as master. If Pacemaker tries the role there first, that start is refused.
   const refusal = { resource: 'ganeti-master', action: 'start', reason: 'GNH109' } as const;
   return { fenced: [successor], offlined: [successor], failures: [refusal], isLabSpent: true };
@@ -103,7 +103,7 @@ drill('a master IP that vanishes is activated again, and rapi follows it', async
     return stdout.includes(clusterAddress) || new NotYet(stdout);
   };
   await lab.waitFor('rapi on the master IP', isListening, TIMEOUT_MS, 2_000);
-  assert.ok(await agentLogged(lab, mark, master, 'GNH114'));
+  assert.ok(await hasJournalLine(lab, mark, master, 'GNH114'));
   return undefined;
 });
 

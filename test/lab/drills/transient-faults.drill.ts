@@ -1,9 +1,9 @@
 // Troubles that pass: nothing stays behind in Pacemaker, although nobody runs `pcs resource cleanup`.
 
 import assert from 'node:assert/strict';
-import { startedOn } from '../configure.ts';
+import { listNodesRunning } from '../configure.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { drillsOn, SETTLE } from './drill-lab.ts';
+import { drillsOn, WAIT_UNTIL_IDLE } from './drill-lab.ts';
 import { acceptWeaknesses, waitUntilReady } from './setup-assertions.ts';
 
 const { drill } = drillsOn({ hosts: 3, snippet: 'setup', hasScenarios: false });
@@ -21,7 +21,7 @@ async function waitForOutput(lab: Lab, script: string, wanted: RegExp): Promise<
 }
 
 async function loseBmc(lab: Lab): Promise<void> {
-  await lab.bmc({ dead: ['h2'] });
+  await lab.setBmcState({ dead: ['h2'] });
   // The restart only saves the wait for the next monitor.
   await run(lab, 'pcs stonith disable fence-h2 --wait; pcs stonith enable fence-h2');
   await waitForOutput(lab, 'crm_mon -1 -f', /(fence-h2: migration-threshold.*){3}/s);
@@ -35,8 +35,8 @@ async function loseBmc(lab: Lab): Promise<void> {
     "grep -c 'Result of start operation for fence-h2' /var/log/pacemaker/pacemaker.log",
   );
   assert.ok(Number(starts.stdout) <= 2, `h1 has started fence-h2 ${starts.stdout} times`);
-  await lab.bmc({ dead: [] });
-  const isStarted = async () => startedOn(await lab.crmMon(), 'fence-h2').length === 1;
+  await lab.setBmcState({ dead: [] });
+  const isStarted = async () => listNodesRunning(await lab.crmMon(), 'fence-h2').length === 1;
   await lab.waitFor('the start of fence-h2', isStarted, 120_000, 2_000);
   assert.doesNotMatch(
     (await run(lab, 'crm_mon -1 -f')).stdout,
@@ -62,7 +62,7 @@ async function joinBesideDegradedMonitor(lab: Lab): Promise<void> {
   await waitForOutput(lab, 'crm_mon -1', /GNH320/);
   for (const host of ['h2', 'h3']) {
     await lab.exec(host, 'systemctl restart pacemaker', { timeoutMs: 90_000 });
-    await waitForOutput(lab, `${SETTLE}; crm_mon -1`, /Started: \[ h1 h2 h3 \]/);
+    await waitForOutput(lab, `${WAIT_UNTIL_IDLE}; crm_mon -1`, /Started: \[ h1 h2 h3 \]/);
   }
   assert.equal((await run(lab, MONITOR)).stdout, '', 'the record of the running monitor');
   assert.doesNotMatch((await run(lab, 'gnt-ha status')).stdout, /no longer monitors/);

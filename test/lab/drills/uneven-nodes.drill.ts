@@ -1,7 +1,7 @@
 // A node dies in a cluster whose nodes differ. Each instance must end on a node that can run it.
 
 import assert from 'node:assert/strict';
-import { instances } from '../instances.ts';
+import { listInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { bootAndWait } from './drill-lab.ts';
@@ -70,7 +70,7 @@ drill(
     const listFailed = () => run('gnt-job list --error --no-headers -o summary');
     await lab.waitFor('an attempt for zfs', async () => (await listFailed()).includes('zfs'), 120_000, 3_000);
     assert.doesNotMatch(await listFailed(), /shop|vlan|balloon/);
-    assert.notEqual((await instances(lab)).get('zfs')?.host, third);
+    assert.notEqual((await listInstances(lab)).get('zfs')?.host, third);
 
     await bootAndWait(lab, third);
     await run(`gnt-ha readmit ${third}`);

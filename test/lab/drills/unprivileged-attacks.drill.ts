@@ -1,7 +1,7 @@
 // Neither a local user nor a caller of RAPI keeps a real guest down, or gets past the gate.
 
 import assert from 'node:assert/strict';
-import { MAINTD_PID_FILE, REPAIR_STATE } from '../../../src/env/paths.ts';
+import { MAINTD_PID_FILE, REPAIR_STATE_FILE } from '../../../src/env/paths.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
 import { guestDrillsOn, killQemu, waitForStatus, waitUntilSettled } from './guest-drills.ts';
@@ -56,7 +56,7 @@ drill(
 
     const signal = `read -r pid _ <${MAINTD_PID_FILE}; kill -USR1 $pid; sleep 2; kill -0 $pid && ss -Hltn sport = 9229`;
     assert.equal((await lab.exec(master, signal)).stdout, '', 'the daemon lives, and opens no debugger');
-    assert.equal((await lab.exec(master, ['stat', '-c', '%a', REPAIR_STATE])).stdout, '600\n');
+    assert.equal((await lab.exec(master, ['stat', '-c', '%a', REPAIR_STATE_FILE])).stdout, '600\n');
 
     // Without its pid file Ganeti would start the guest a second time.
     await lab.exec(third, ['mv', PID_FILE, '/run/shop.pid']);

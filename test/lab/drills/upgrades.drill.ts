@@ -10,9 +10,9 @@ import { addGuests, assertNothingLost, listenToGuests } from '../guests/guests.t
 import { masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { downloadedPackage } from '../layer/build.ts';
-import { SETTLE, waitUntilHealthy } from './drill-lab.ts';
+import { WAIT_UNTIL_IDLE, waitUntilHealthy } from './drill-lab.ts';
 import { assertNeverAway } from './guest-drills.ts';
-import { checkHistory, type Expected, markNow } from './invariants.ts';
+import { checkHistory, type ExpectedOutcome, markNow } from './invariants.ts';
 import { packNewer } from './newer-package.ts';
 import { openCluster } from './open-lab.ts';
 import { closeAfterTests } from './own-lab.ts';
@@ -53,7 +53,7 @@ const runOnAll = (script: string) => Promise.all(lab.hosts.map((host) => run(hos
 const onMaster = async (script: string) => await run(await masterOf(lab), script);
 
 /** Nothing may be fenced or marked offline, no action may fail, and each guest must go on writing. */
-function step(title: string, act: () => Promise<Expected | undefined>): void {
+function step(title: string, act: () => Promise<ExpectedOutcome | undefined>): void {
   test(title, async (_t) => {
     const client = listenToGuests(lab);
     const mark = markNow(lab);
@@ -73,7 +73,7 @@ function step(title: string, act: () => Promise<Expected | undefined>): void {
 
 async function settle(): Promise<void> {
   await waitUntilHealthy(lab);
-  await onMaster(SETTLE);
+  await onMaster(WAIT_UNTIL_IDLE);
 }
 
 /** One node after the other, and the master last. */

@@ -1,12 +1,24 @@
 // Hosts lose their BMC together with their power or their network. A watchdog, a power strip or a quorum device decides.
 
 import assert from 'node:assert/strict';
-import { forgetPacemaker, runSetup, setupCommand, startedOn, waitForResources } from '../configure.ts';
-import { addPowerStrips, addWatchdogs, makeQuorumHost, pullPlug, setUp } from '../fencing/hardware.ts';
+import {
+  listNodesRunning,
+  removePacemakerCluster,
+  runSetup,
+  setupCommand,
+  waitForResources,
+} from '../configure.ts';
+import {
+  addPowerStrips,
+  addWatchdogs,
+  makeQuorumHost,
+  pullPlug,
+  runSetupWithOptions,
+} from '../fencing/hardware.ts';
 import { addInstances } from '../instances.ts';
 import type { Lab } from '../lab.ts';
 import { readTimeline } from '../timeline.ts';
-import { bringBack, drillsOn } from './drill-lab.ts';
+import { bootAndReadmit, drillsOn } from './drill-lab.ts';
 import {
   assertNeverAway,
   guestDrillsOn,
@@ -18,10 +30,10 @@ import { checkHistory, markNow } from './invariants.ts';
 import { openOwnLab } from './open-lab.ts';
 import { testInLab } from './own-lab.ts';
 import {
-  check,
-  IS_SET_UP,
+  ALREADY_SET_UP_PATTERN,
   killAsPredicted,
-  waitForLine,
+  runHaCheck,
+  waitForCheckStatus,
   waitUntilMoved,
   waitUntilReady,
 } from './setup-assertions.ts';
@@ -36,7 +48,7 @@ drill(
   async ({ lab, client, master }) => {
     await addWatchdog(lab, master);
     assertNeverAway(client, 'shop');
-    await lab.bmc({ dead: [master] });
+    await lab.setBmcState({ dead: [master] });
     await lab.cut(master);
     await lab.waitFor(`the reset of ${master}`, async () => !(await lab.hostsOn()).includes(master), 60_000);
     await waitUntilSettled(lab, client, ['shop']);
@@ -58,23 +70,23 @@ const PAUSE_DURING_STEPS = `gnt-ha setup --yes --set fencing.watchdog=true 2>&1 
 
 /** `gnt-ha check` warns of a BMC alone, and setup adds the watchdog while the guests go on. */
 async function addWatchdog(lab: Lab, master: string): Promise<void> {
-  const powerLine = async () => (await check(lab)).results.find(({ id }) => id === 'fencing-power');
+  const powerLine = async () => (await runHaCheck(lab)).results.find(({ id }) => id === 'fencing-power');
   assert.equal((await powerLine())?.status, 'warning');
   assert.match(
-    await setUp(lab, '--set fencing.watchdog=true'),
+    await runSetupWithOptions(lab, '--set fencing.watchdog=true'),
     /has no watchdog device .*Nothing was changed/s,
   );
   await addWatchdogs(lab);
   const before = await lab.exec(master, SETTINGS);
   assert.match(
-    await setUp(lab, '--set fencing.watchdog=true --dry-run'),
+    await runSetupWithOptions(lab, '--set fencing.watchdog=true --dry-run'),
     /without quorum resets itself, with all its guests/,
   );
   assert.equal((await lab.exec(master, SETTINGS)).stdout, before.stdout);
   const late = await lab.exec(master, PAUSE_DURING_QUESTION, { check: false, timeoutMs: 180_000 });
   assert.match(late.stdout, /Apply these changes.*in spite of the pause .*Nothing was changed/s);
   assert.match(
-    await setUp(lab, '--set fencing.watchdog=true'),
+    await runSetupWithOptions(lab, '--set fencing.watchdog=true'),
     /in spite of the pause .*Nothing was changed/s,
   );
   await lab.exec(master, 'gnt-ha resume');
@@ -86,7 +98,7 @@ async function addWatchdog(lab: Lab, master: string): Promise<void> {
   await lab.exec(master, 'gnt-ha resume');
   await waitForResources(lab);
   assert.match((await lab.exec(master, '! gnt-ha pause 2>&1')).stdout, /^Not paused: .* has a watchdog/);
-  assert.match(await setUp(lab, ''), IS_SET_UP);
+  assert.match(await runSetupWithOptions(lab, ''), ALREADY_SET_UP_PATTERN);
   await waitUntilReady(lab);
   assert.equal((await powerLine())?.text, 'no node depends on its own BMC alone');
   assert.equal(await lab.ganetiMaster(), master);
@@ -103,15 +115,15 @@ layoutDrill(
       addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2' }]),
     ]);
     assert.match(await runSetup(lab, '--set fencing.watchdog=true', await addPowerStrips(lab)), /^Done/m);
-    assert.match(await runSetup(lab), IS_SET_UP);
+    assert.match(await runSetup(lab), ALREADY_SET_UP_PATTERN);
     assert.doesNotMatch(await ask('cibadmin --query'), /strip-secret/);
     await waitUntilReady(lab);
-    await lab.bmc({ dead: ['h2'] });
+    await lab.setBmcState({ dead: ['h2'] });
     await failWithWeb(lab, () => lab.cut('h2'));
     const wasSwitched = readTimeline(lab).some(({ host, event }) => host === 'h2' && event === 'bmc-done');
     assert.ok(wasSwitched, 'the strips must have cut the power, and not the watchdog');
     await ask('rm /lab-pool/plug-h2.1 /lab-pool/plug-h2.2');
-    await bringBack(lab, 'h2');
+    await bootAndReadmit(lab, 'h2');
     await lab.exec('h2', 'systemctl is-active sbd');
     await ask(': >/lab-pool/strips-dead');
     await lab.exec('h1', 'gnt-instance failover -f -n h2 web', { timeoutMs: 90_000 });
@@ -128,15 +140,15 @@ async function failWithWeb(lab: Lab, fail: () => Promise<unknown>): Promise<void
   await fail();
   await waitUntilMoved(lab, 'web', 'h2', sinceSeconds);
   assert.deepEqual(await lab.hostsOn(), ['h1', 'h3']);
-  await lab.bmc({ dead: [] });
+  await lab.setBmcState({ dead: [] });
 }
 
 /** Of three nodes with a watchdog none leaves by a hook, but `setup --set fencing.watchdog=false` removes its levels. */
 async function removeThirdNode(lab: Lab): Promise<void> {
   const { stdout, stderr } = await lab.exec('h1', 'gnt-node remove h2', { timeoutMs: 120_000 });
   assert.match(stdout + stderr, /Pacemaker still has it/);
-  assert.match(await setUp(lab, ''), /two nodes need a quorum device/);
-  assert.match(await setUp(lab, '--set fencing.watchdog=false'), /^Done/m);
+  assert.match(await runSetupWithOptions(lab, ''), /two nodes need a quorum device/);
+  assert.match(await runSetupWithOptions(lab, '--set fencing.watchdog=false'), /^Done/m);
   const { stdout: configuration } = await lab.exec('h1', 'cibadmin --query --scope configuration');
   assert.doesNotMatch(configuration, /h2|watchdog-timeout|devices="watchdog"/);
   assert.match(configuration, /devices="ganeti-wait-2,fence2-h3-1,fence2-h3-2"/);
@@ -147,12 +159,15 @@ testInLab(
   'a watchdog alone fences a dead node, but marks no node offline that was stopped',
   () => openOwnLab(3),
   async (lab) => {
-    await Promise.all([forgetPacemaker(lab), addWatchdogs(lab)]);
+    await Promise.all([removePacemakerCluster(lab), addWatchdogs(lab)]);
     await addInstances(lab, [{ name: 'web', template: 'sharedfile', host: 'h2' }]);
-    assert.match(await setUp(lab, '--set fencing.watchdog=true --autorepair failover'), /^Done/m);
+    assert.match(
+      await runSetupWithOptions(lab, '--set fencing.watchdog=true --autorepair failover'),
+      /^Done/m,
+    );
     await waitUntilReady(lab);
     await killAsPredicted(lab, ['h2']);
-    await bringBack(lab, 'h2');
+    await bootAndReadmit(lab, 'h2');
     const mark = markNow(lab);
     await lab.exec('h2', 'systemctl stop pacemaker corosync', { timeoutMs: 90_000 });
     await lab.cut('h2');
@@ -164,13 +179,22 @@ testInLab(
 );
 
 async function addQuorumDevice(lab: Lab): Promise<void> {
-  assert.match(await setUp(lab, '--set fencing.watchdog=true'), /two nodes need a quorum device/);
-  assert.match(await setUp(lab, '--set corosync.qdevice=h2'), /is a part of this cluster/);
-  assert.match(await setUp(lab, '--set corosync.qdevice=h3.lab.test --dry-run'), /tls: required/);
+  assert.match(
+    await runSetupWithOptions(lab, '--set fencing.watchdog=true'),
+    /two nodes need a quorum device/,
+  );
+  assert.match(await runSetupWithOptions(lab, '--set corosync.qdevice=h2'), /is a part of this cluster/);
+  assert.match(
+    await runSetupWithOptions(lab, '--set corosync.qdevice=h3.lab.test --dry-run'),
+    /tls: required/,
+  );
   await lab.exec('h1', 'test ! -e /etc/corosync/qdevice/net/nssdb');
-  assert.match(await setUp(lab, '--set corosync.qdevice=h3.lab.test --set fencing.watchdog=true'), /^Done/m);
+  assert.match(
+    await runSetupWithOptions(lab, '--set corosync.qdevice=h3.lab.test --set fencing.watchdog=true'),
+    /^Done/m,
+  );
   for (const options of ['--set corosync.qdevice=h3.lab.test', '']) {
-    assert.match(await setUp(lab, options), IS_SET_UP);
+    assert.match(await runSetupWithOptions(lab, options), ALREADY_SET_UP_PATTERN);
   }
   const { stdout } = await lab.exec('h3', 'corosync-qnetd-tool -l -v');
   assert.equal(stdout.match(/TLS active:\s+Yes \(client certificate verified\)/g)?.length, 2, stdout);
@@ -182,7 +206,7 @@ async function restartSecondNode(lab: Lab): Promise<void> {
     'systemctl is-active sbd && corosync-qdevice-tool -s | grep "^State:.*Connected" && crm_node -q';
   const waitUntilBack = async () => {
     await lab.waitFor('sbd and the quorum device on h2', () => lab.exec('h2', ask), 60_000, 1_000);
-    const hasAgent = async () => startedOn(await lab.crmMon('h1'), 'ganeti-node').includes('h2');
+    const hasAgent = async () => listNodesRunning(await lab.crmMon('h1'), 'ganeti-node').includes('h2');
     await lab.waitFor('ganeti-node on h2', hasAgent, 90_000, 1_000);
   };
   await lab.exec('h2', 'systemctl stop corosync && systemctl start corosync pacemaker', {
@@ -198,7 +222,7 @@ testInLab(
   'of two nodes with a quorum device one survives a cut, and has the guest',
   () => openOwnLab(3, { realGuests: true }),
   async (lab, t) => {
-    await forgetPacemaker(lab);
+    await removePacemakerCluster(lab);
     await makeQuorumHost(lab, 'h3');
     await addWatchdogs(lab);
     await lab.exec('h1', `${setupCommand(['h1', 'h2'])} --yes`, { timeoutMs: 400_000 });
@@ -206,7 +230,7 @@ testInLab(
       await addQuorumDevice(lab);
       await restartSecondNode(lab);
       await lab.exec('h3', 'systemctl stop corosync-qnetd');
-      await waitForLine(lab, 'quorum', 'critical');
+      await waitForCheckStatus(lab, 'quorum', 'critical');
       await lab.exec('h3', 'systemctl start corosync-qnetd');
       await waitUntilReady(lab);
       assertNeverAway(client, 'shop');

@@ -3,11 +3,11 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { SETUP_LOG } from '../../../src/env/paths.ts';
-import { forgetPacemaker } from '../configure.ts';
+import { SETUP_LOG_FILE } from '../../../src/env/paths.ts';
+import { removePacemakerCluster } from '../configure.ts';
 import { masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
-import { checkHistory, type Expected, markNow } from './invariants.ts';
+import { checkHistory, type ExpectedOutcome, markNow } from './invariants.ts';
 import { openOwnLab } from './open-lab.ts';
 import { readStatus } from './setup-assertions.ts';
 
@@ -17,13 +17,15 @@ import { readStatus } from './setup-assertions.ts';
  */
 export async function openLabWithoutPcs(hosts: number): Promise<Lab> {
   const lab = await openOwnLab(hosts);
-  await forgetPacemaker(lab);
-  await Promise.all(lab.hosts.map((host) => run(lab, host, 'dpkg --remove pcs crmsh && ! which pcs crm')));
+  await removePacemakerCluster(lab);
+  await Promise.all(
+    lab.hosts.map((host) => runScript(lab, host, 'dpkg --remove pcs crmsh && ! which pcs crm')),
+  );
   return lab;
 }
 
 /** Runs a script, asserts its exit code, and returns its stdout and stderr. */
-export async function run(lab: Lab, host: string, script: string, expected = 0): Promise<string> {
+export async function runScript(lab: Lab, host: string, script: string, expected = 0): Promise<string> {
   const options = { check: false, env: { DEBIAN_FRONTEND: 'noninteractive' }, timeoutMs: 240_000 };
   const { code, stdout, stderr } = await lab.exec(host, script, options);
   assert.equal(code, expected, `${host}: ${script}: ${stdout}${stderr}`);
@@ -32,10 +34,13 @@ export async function run(lab: Lab, host: string, script: string, expected = 0):
 
 /** Runs a command of Ganeti, and waits for the setup that its hook starts. */
 export async function changeNodes(lab: Lab, master: string, command: string): Promise<void> {
-  assert.match(await run(lab, master, `rm -f ${SETUP_LOG}; ${command}`), /Pacemaker is being updated/);
+  assert.match(
+    await runScript(lab, master, `rm -f ${SETUP_LOG_FILE}; ${command}`),
+    /Pacemaker is being updated/,
+  );
 
   const hasEnded = async (): Promise<string | NotYet> => {
-    const log = await run(lab, master, `cat ${SETUP_LOG}`);
+    const log = await runScript(lab, master, `cat ${SETUP_LOG_FILE}`);
     return /^Done|Nothing was changed|same command again/m.test(log) ? log : new NotYet(log);
   };
   assert.match(await lab.waitFor('the setup of the hook', hasEnded, 150_000, 1_000), /^Done/m);
@@ -58,7 +63,7 @@ export async function waitForHealth(lab: Lab, hosts: readonly string[]): Promise
  * nothing fails.
  */
 export function stepsOn(getLab: () => Lab) {
-  return (title: string, act: (t: TestContext) => Promise<Expected | undefined>): void => {
+  return (title: string, act: (t: TestContext) => Promise<ExpectedOutcome | undefined>): void => {
     test(title, async (t) => {
       const lab = getLab();
       const mark = markNow(lab);

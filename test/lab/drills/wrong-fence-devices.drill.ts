@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { waitForResources } from '../configure.ts';
-import { addPowerStrips, addWatchdogs, pullPlug, setUp } from '../fencing/hardware.ts';
+import { addPowerStrips, addWatchdogs, pullPlug, runSetupWithOptions } from '../fencing/hardware.ts';
 import { qemuStates } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
 import { waitForLocalStatus } from './drbd-drills.ts';
-import { bringBack } from './drill-lab.ts';
+import { bootAndReadmit } from './drill-lab.ts';
 import { guestDrillsOn, readStatusText, waitForStatus } from './guest-drills.ts';
 
 const { drill } = guestDrillsOn({ hasSlowMigrations: false });
@@ -23,7 +23,7 @@ async function waitUntilDistrusted(lab: Lab, master: string, device: string): Pr
 }
 
 async function letBmcSayOff(lab: Lab, master: string, host: string): Promise<void> {
-  await lab.bmc({ saysOff: [host] });
+  await lab.setBmcState({ saysOff: [host] });
   await waitUntilDistrusted(lab, master, `fence-${host}`);
 }
 
@@ -40,11 +40,11 @@ drill(
     assert.deepEqual(await qemuStates(lab, 'shop'), { [master]: 'running' });
     assert.match((await lab.exec(second, ['gnt-cluster', 'getmaster'])).stdout, new RegExp(`^${master}`));
 
-    await lab.bmc({ saysOff: [] });
+    await lab.setBmcState({ saysOff: [] });
     await lab.exec(second, ['gnt-ha', 'fence', '--yes', master], { timeoutMs: 240_000 });
     assert.ok(!(await lab.hostsOn()).includes(master));
     await client.waitUntilHeard('shop', { timeoutMs: 300_000 });
-    await bringBack(lab, master);
+    await bootAndReadmit(lab, master);
     return { fenced: [master], offlined: [master] };
   },
 );
@@ -55,7 +55,7 @@ drill(
   async ({ lab, client, master, third }) => {
     const strips = await addPowerStrips(lab);
     await lab.exec(master, 'echo strip-secret >/root/strip');
-    assert.match(await setUp(lab, strips, master), /^Done/m);
+    assert.match(await runSetupWithOptions(lab, strips, master), /^Done/m);
     await letBmcSayOff(lab, master, third);
 
     await lab.cut(third);
@@ -74,7 +74,7 @@ drill(
   { shop: 'third' },
   async ({ lab, client, master, third }) => {
     await addWatchdogs(lab);
-    assert.match(await setUp(lab, '--set fencing.watchdog=true', master), /^Done/m);
+    assert.match(await runSetupWithOptions(lab, '--set fencing.watchdog=true', master), /^Done/m);
     await waitForResources(lab);
     await lab.exec(third, 'echo SBD_WATCHDOG_DEV=/dev/null >>/etc/default/sbd');
     await letBmcSayOff(lab, master, third);

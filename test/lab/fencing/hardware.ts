@@ -71,12 +71,12 @@ export async function makeQuorumHost(lab: Lab, host: string): Promise<void> {
  * @returns False if the host was already off.
  */
 export async function pullPlug(lab: Lab, host: string): Promise<boolean> {
-  await lab.bmc({ dead: [host] });
+  await lab.setBmcState({ dead: [host] });
   return await lab.kill(host);
 }
 
 /** Runs `gnt-ha setup --yes` with only these options. Returns what it prints. */
-export async function setUp(lab: Lab, options: string, host = 'h1'): Promise<string> {
+export async function runSetupWithOptions(lab: Lab, options: string, host = 'h1'): Promise<string> {
   const { stdout, stderr } = await lab.exec(host, `gnt-ha setup --yes ${options}`, {
     check: false,
     timeoutMs: 600_000,

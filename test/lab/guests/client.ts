@@ -2,13 +2,13 @@
 
 import { closeSync, fstatSync, openSync } from 'node:fs';
 import type { Lab } from '../cluster.ts';
-import { readCopy, readDisks } from '../disks.ts';
+import { readDiskCopy, readDisks } from '../disks.ts';
 import { readBytes } from '../read-bytes.ts';
 import { NotYet } from '../wait.ts';
 import { type Report, reportsFile, SECTOR_BYTES } from './records.ts';
-import { decideVerdict, type Observation, type Verdict } from './verdict.ts';
+import { decideVerdict, type Verdict, type VerdictFacts } from './verdict.ts';
 
-export interface HearingOptions {
+export interface AcknowledgementOptions {
   /** The host that must have written the record. Default: any. */
   readonly on?: string;
   /** The time after which the wait fails. Default: 120 s. */
@@ -37,7 +37,7 @@ export class GuestClient {
   }
 
   /** Waits for a record that is written and acknowledged after this call. Returns the host that wrote it. */
-  async waitUntilHeard(name: string, options: HearingOptions = {}): Promise<string> {
+  async waitUntilHeard(name: string, options: AcknowledgementOptions = {}): Promise<string> {
     const { on, timeoutMs = 120_000 } = options;
     const known = this.#readReports().length;
 
@@ -70,13 +70,13 @@ export class GuestClient {
   /** Returns the verdict for one DRBD guest, judged by the copy of its disk on the given host. */
   verdictOnCopy(host: string, name: string): Verdict {
     const { length, ...heard } = this.#listHeard();
-    const disks = new Map([[name, readCopy(this.#lab, host, name, length) ?? Buffer.alloc(0)]]);
+    const disks = new Map([[name, readDiskCopy(this.#lab, host, name, length) ?? Buffer.alloc(0)]]);
     const reports = heard.reports.filter(({ record }) => record.guest === name);
     return decideVerdict({ ...heard, reports, disks });
   }
 
   /** Returns the reports so far, and in `length` the number of disk bytes that their records fill. */
-  #listHeard(): Omit<Observation, 'disks'> & { readonly length: number } {
+  #listHeard(): Omit<VerdictFacts, 'disks'> & { readonly length: number } {
     const untilSeconds = Date.now() / 1000;
     const reports = [...this.#readReports()];
     const sectors = reports.reduce((highest, { record }) => Math.max(highest, record.number + 1), 0);

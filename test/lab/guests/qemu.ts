@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Lab } from '../cluster.ts';
-import { hostInit } from '../holder/client.ts';
+import { findHostInitPid } from '../holder/client.ts';
 import { NotYet } from '../wait.ts';
 
 /** The part of QEMU's answers that is used here. */
@@ -56,7 +56,7 @@ export async function waitForTransfer(lab: Lab, sourceHost: string, timeoutMs = 
 
 /** Returns the paths of the sockets by the names of their guests. A socket may have outlived its process. */
 async function findSockets(lab: Lab, host: string): Promise<ReadonlyMap<string, string>> {
-  const init = await hostInit(lab.paths, host);
+  const init = await findHostInitPid(lab.paths, host);
   const folder = `/proc/${init}/root${SOCKET_DIR}`;
   const names = init !== undefined && existsSync(folder) ? readdirSync(folder) : [];
   return new Map(names.map((name) => [name, join(folder, name)]));

@@ -4,7 +4,7 @@
 import { type Report, SECTOR_BYTES } from './records.ts';
 
 /** The input of `decideVerdict`. All times are in seconds since the epoch. */
-export interface Observation {
+export interface VerdictFacts {
   readonly fromSeconds: number;
   readonly untilSeconds: number;
   /** The guests' reports, oldest first. */
@@ -58,14 +58,14 @@ type Written = Extract<Report, { kind: 'written' }>;
 const MIN_ABSENCE_SECONDS = 2;
 
 /** Computes each guest's lost records, time with two writers, and absences. */
-export function decideVerdict(facts: Observation): Verdict {
+export function decideVerdict(facts: VerdictFacts): Verdict {
   const { fromSeconds, reports, disks } = facts;
   const names = new Set([...disks.keys(), ...reports.map(({ record }) => record.guest)]);
   const guests = new Map([...names].sort().map((name) => [name, decideGuest(name, facts)]));
   return { fromSeconds, guests };
 }
 
-function decideGuest(name: string, facts: Observation): GuestVerdict {
+function decideGuest(name: string, facts: VerdictFacts): GuestVerdict {
   const reports = facts.reports.filter(({ record }) => record.guest === name);
   const acknowledged = reports.filter((report) => report.kind === 'acknowledged');
   const written = reports.filter((report) => report.kind === 'written');
@@ -137,7 +137,7 @@ function isOnlyReportedLate({ record }: Written, successors: readonly Run[]): bo
   return successors.length > 0 && successors.every(({ firstRecord }) => firstRecord > record.number);
 }
 
-function findAbsences(acknowledged: readonly Report[], facts: Observation): readonly Absence[] {
+function findAbsences(acknowledged: readonly Report[], facts: VerdictFacts): readonly Absence[] {
   const times = acknowledged.map(({ atSeconds }) => atSeconds);
   const gaps = [facts.fromSeconds, ...times].map((fromSeconds, index) => ({
     fromSeconds,

@@ -16,7 +16,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { bmcAddress, bmcControlPort, bmcLogin, bmcPort, hostNumber, shortName } from '../network.ts';
 import { labSourceDir } from '../paths.ts';
 import type { BmcState } from './messages.ts';
-import type { Power } from './power.ts';
+import type { HostBackend } from './power.ts';
 
 /**
  * The time after which a chassis command is answered, because ipmitool repeats it after a second. A slow
@@ -27,9 +27,9 @@ const CHASSIS_ANSWER_MS = 600;
 export class Bmc {
   state: BmcState = { fail: false, delaySeconds: 0, dead: [], saysOff: [] };
   readonly #simulators = new Map<string, ChildProcess>();
-  readonly #power: Power;
+  readonly #power: HostBackend;
 
-  constructor(power: Power) {
+  constructor(power: HostBackend) {
     this.#power = power;
   }
 

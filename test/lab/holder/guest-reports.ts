@@ -8,7 +8,7 @@ import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseRecord, type Report, reportsFile } from '../guests/records.ts';
-import { bmcAddress, guestNetwork, hostAddress, hostNames, mostHosts } from '../network.ts';
+import { bmcAddress, guestNetwork, hostAddress, hostNames, MAX_HOSTS } from '../network.ts';
 import type { LabPaths } from '../paths.ts';
 
 export class GuestReports {
@@ -40,7 +40,7 @@ export class GuestReports {
 
   /** Logs the console of one QEMU process. Each process connects once (see guests/image/lab-qemu). */
   #readConsole(socket: Socket): void {
-    const host = hostNames(mostHosts).find((name) => hostAddress(name) === socket.remoteAddress) ?? 'unknown';
+    const host = hostNames(MAX_HOSTS).find((name) => hostAddress(name) === socket.remoteAddress) ?? 'unknown';
     const copy = { id: randomUUID().slice(0, 8), host };
 
     socket.on('error', () => undefined);

@@ -19,7 +19,7 @@ import { runCommand, userEnvironment } from '../command.ts';
 import { bmcAddress, hostAddress } from '../network.ts';
 import { type LabPaths, vagrantDir } from '../paths.ts';
 import type { Link } from './messages.ts';
-import { Power } from './power.ts';
+import { HostBackend } from './power.ts';
 
 /**
  * The power commands of each provider, where ID stands for the machine. They bypass `vagrant`, which takes
@@ -102,7 +102,7 @@ const CUT = `table netdev lab {
 }
 `;
 
-export class Machines extends Power {
+export class Machines extends HostBackend {
   readonly bmcPrefix = [];
   readonly #off = new Set<string>();
   readonly #connections = new Map<string, ChildProcess>();

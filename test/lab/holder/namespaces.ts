@@ -9,7 +9,7 @@ import { bmcAddress, guestNetwork, hostNumber } from '../network.ts';
 import { baseRoot, type LabPaths, labSourceDir, mountPoint, overlayPath, projectDir } from '../paths.ts';
 import { removeCgroup } from './cgroups.ts';
 import type { Link } from './messages.ts';
-import { Power } from './power.ts';
+import { HostBackend } from './power.ts';
 import { childrenOf, startedAt } from './processes.ts';
 
 interface RunningHost {
@@ -40,7 +40,7 @@ const SERVICES = ['corosync', 'pacemaker', 'ganeti'];
  */
 const FIRMWARE_MS = 3_000;
 
-export class Namespaces extends Power {
+export class Namespaces extends HostBackend {
   readonly bmcPrefix = ['chroot', TOOLS_DIR, 'env', '-C', '/mnt'];
   readonly #running = new Map<string, RunningHost>();
   readonly #cgroup: string;

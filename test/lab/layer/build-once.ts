@@ -11,7 +11,7 @@ import { withLock } from '../lock.ts';
  *
  * @param maxAgeDays The time after which unused folders beside `dir` are removed.
  */
-export async function built(
+export async function buildOnce(
   dir: string,
   maxAgeDays: number,
   description: string,
@@ -36,7 +36,7 @@ export async function built(
 }
 
 /** Returns the proxy variables that are set in this process's environment. */
-export function proxies(): Record<string, string> {
+export function readProxyVariables(): Record<string, string> {
   const variables: Record<string, string> = {};
   for (const name of ['http_proxy', 'https_proxy', 'no_proxy']) {
     const value = process.env[name];

@@ -19,7 +19,10 @@ export interface InLayerOptions extends Omit<EnterOptions, 'lower' | 'keep'> {
  * Runs `argv` in a temporary overlay on the lab's layers, with the project read-only at /project. Written
  * files are lost. Throws CommandFailed for an exit code other than 0, unless `check` is false.
  */
-export async function inLayer(argv: readonly string[], options: InLayerOptions = {}): Promise<CommandResult> {
+export async function runInLayer(
+  argv: readonly string[],
+  options: InLayerOptions = {},
+): Promise<CommandResult> {
   const { agents, tools, binds = [], ...rest } = options;
   const deb = agents === false ? undefined : builtPackage();
   if (deb === undefined && agents === true) {

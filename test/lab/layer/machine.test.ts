@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { checkSystem, debianMirror, type MachineFacts, machineFacts, releaseFor } from './machine.ts';
+import { checkSystem, debianMirror, type MachineFacts, readMachineFacts, releaseFor } from './machine.ts';
 
 const DEBIAN_12 = `PRETTY_NAME="Debian GNU/Linux 12 (bookworm)"
 NAME="Debian GNU/Linux"
@@ -136,7 +136,7 @@ describe('the lab installs its own Debian', () => {
 });
 
 it('the system files of this machine can be parsed', () => {
-  const facts = machineFacts();
+  const facts = readMachineFacts();
   assert.match(facts.osRelease, /^ID=/m);
   assert.match(facts.dpkgStatus, /^Package: dpkg$/m);
   assert.notEqual(facts.aptSources.join(''), '');

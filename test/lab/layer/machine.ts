@@ -25,10 +25,12 @@ const DEFAULT_MIRROR = 'http://deb.debian.org/debian';
  * Whether the lab can use a system. `reason` says why its packages cannot be installed, or would not be
  * Debian's own.
  */
-export type Cleanness = { readonly kind: 'clean' } | { readonly kind: 'unclean'; readonly reason: string };
+export type SystemSuitability =
+  | { readonly kind: 'clean' }
+  | { readonly kind: 'unclean'; readonly reason: string };
 
 /** Checks that the system is a clean Debian 12 or 13 on which the `wanted` packages can be installed. */
-export function checkSystem(facts: MachineFacts, wanted: readonly string[]): Cleanness {
+export function checkSystem(facts: MachineFacts, wanted: readonly string[]): SystemSuitability {
   const os = parseVariables(facts.osRelease);
   if (os.get('ID') !== 'debian' || !['12', '13'].includes(os.get('VERSION_ID') ?? '')) {
     return { kind: 'unclean', reason: `it is ${os.get('PRETTY_NAME') ?? 'no Debian'}` };
@@ -59,7 +61,7 @@ export function debianMirror({ aptSources }: Pick<MachineFacts, 'aptSources'>): 
   return known?.uri ?? DEFAULT_MIRROR;
 }
 
-export function machineFacts(): MachineFacts {
+export function readMachineFacts(): MachineFacts {
   const read = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
   const list = (dir: string): readonly string[] => (existsSync(dir) ? readdirSync(dir) : []);
   // apt ignores files with other names.

@@ -3,11 +3,11 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { cacheDir, hashFiles, labSourceDir, newHash } from '../paths.ts';
-import { built, proxies } from './build-once.ts';
+import { buildOnce, readProxyVariables } from './build-once.ts';
 import { enterOverlay } from './enter.ts';
-import { checkSystem, debianMirror, machineFacts, releaseFor } from './machine.ts';
+import { checkSystem, debianMirror, readMachineFacts, releaseFor } from './machine.ts';
 
-export const RELEASES: Readonly<Record<string, string>> = { '12': 'bookworm', '13': 'trixie' };
+export const DEBIAN_RELEASES: Readonly<Record<string, string>> = { '12': 'bookworm', '13': 'trixie' };
 
 /**
  * Sets LAB_BASE for this process and its children, unless it is set already. Empty means the machine's own
@@ -16,7 +16,7 @@ export const RELEASES: Readonly<Record<string, string>> = { '12': 'bookworm', '1
 export async function chooseRoot(wanted: readonly string[]): Promise<void> {
   if (process.env.LAB_BASE !== undefined) return;
 
-  const machine = machineFacts();
+  const machine = readMachineFacts();
   const system = checkSystem(machine, wanted);
   const release = releaseFor(machine);
   if (system.kind === 'unclean') {
@@ -25,25 +25,30 @@ export async function chooseRoot(wanted: readonly string[]): Promise<void> {
     );
   }
 
-  process.env.LAB_BASE = system.kind === 'clean' ? '' : await ownRoot(release);
+  process.env.LAB_BASE = system.kind === 'clean' ? '' : await buildDebianRoot(release);
 }
 
 /** Makes a root of `release` (a code name, such as trixie) once. Returns its folder, a value for LAB_BASE. */
-export async function ownRoot(release: string): Promise<string> {
+export async function buildDebianRoot(release: string): Promise<string> {
   const key = hashFiles(newHash(), ['layer/debootstrap.sh']).digest('hex').slice(0, 16);
-  return await built(join(cacheDir, 'root', `${release}-${key}`), 30, `Debian ${release}`, async (folder) => {
-    mkdirSync(folder, { recursive: true });
-    const argv = ['/mnt/lab/layer/debootstrap.sh', release, '/mnt/root', debianMirror(machineFacts())];
-    await enterOverlay(argv, {
-      base: '',
-      lower: [],
-      binds: [
-        { source: labSourceDir, target: '/mnt/lab' },
-        { source: folder, target: '/mnt/root', readOnly: false },
-      ],
-      env: proxies(),
-      network: true,
-      timeoutMs: 900_000,
-    });
-  });
+  return await buildOnce(
+    join(cacheDir, 'root', `${release}-${key}`),
+    30,
+    `Debian ${release}`,
+    async (folder) => {
+      mkdirSync(folder, { recursive: true });
+      const argv = ['/mnt/lab/layer/debootstrap.sh', release, '/mnt/root', debianMirror(readMachineFacts())];
+      await enterOverlay(argv, {
+        base: '',
+        lower: [],
+        binds: [
+          { source: labSourceDir, target: '/mnt/lab' },
+          { source: folder, target: '/mnt/root', readOnly: false },
+        ],
+        env: readProxyVariables(),
+        network: true,
+        timeoutMs: 900_000,
+      });
+    },
+  );
 }

@@ -17,7 +17,11 @@ export async function readRecords(lab: Lab, host?: string): Promise<DrbdRecords>
 }
 
 /** Waits until exactly these hosts are recorded as having writes that their peers lack. */
-export async function waitForAhead(lab: Lab, hosts: readonly string[], askedHost?: string): Promise<void> {
+export async function waitForAheadRecords(
+  lab: Lab,
+  hosts: readonly string[],
+  askedHost?: string,
+): Promise<void> {
   const ask = async (): Promise<true | NotYet> => {
     const { ahead } = await readRecords(lab, askedHost);
     const found = [...new Set(ahead.map(({ node }) => shortName(node)))].sort().join(' ');

@@ -6,26 +6,26 @@ import { SCENARIO_START_MS } from '../world/process.ts';
 import type { SimHost } from '../world/world.ts';
 import {
   type Configuration,
-  candidateStats,
+  countCandidates,
+  findMasterEntry,
   findNode,
   type InstanceEntry,
-  masterOf,
   type NodeEntry,
   withNode,
 } from './config.ts';
 import { type ProgramResult, startDaemon, stopDaemon } from './daemons.ts';
-import { masterFailover } from './failover.ts';
+import { simulateMasterFailover } from './failover.ts';
 import { killGuest, shutDownFromInside, wakeGuest } from './guests.ts';
 import { listAbleNodes, listRealInstances, type RealInstance } from './instances.ts';
 import { answerLuxi } from './luxi.ts';
 import { failDisk, settleMirrors } from './mirrors.ts';
 import {
   bringUpMasterIp,
-  commit,
-  masterIpOf,
+  commitConfig,
   readConfig,
+  readMasterIp,
   removeAddress,
-  uuidOf,
+  toNodeUuid,
   writeConfigFiles,
 } from './network.ts';
 import { endDaemon, setDaemonState } from './processes.ts';
@@ -143,7 +143,7 @@ interface GanetiQueries {
 }
 
 /** Returns the interface through which scenarios and tests control the simulated Ganeti. */
-export function administrator(ganeti: Ganeti): SimGaneti {
+export function createGanetiAdministrator(ganeti: Ganeti): SimGaneti {
   return {
     faults: ganeti.faults,
     ...createCommands(ganeti),
@@ -213,7 +213,7 @@ function createCommands(ganeti: Ganeti): GanetiCommands {
     pauseWatcher: (ms) => pauseWatcher(ganeti, ms),
     readd: (name) => readd(ganeti, toGanetiName(name)),
     masterFailover: (name, { noVoting = false } = {}) =>
-      runInBackground(masterFailover(ganeti, createTask(ganeti, hostOf(ganeti, name)), noVoting)),
+      runInBackground(simulateMasterFailover(ganeti, createTask(ganeti, hostOf(ganeti, name)), noVoting)),
   };
 }
 
@@ -242,7 +242,7 @@ function createHostActions(ganeti: Ganeti): HostActions {
     },
     removeMasterIp: (name) => {
       const ganetiHost = hostOf(ganeti, name);
-      removeAddress(ganeti, ganetiHost, masterIpOf(ganetiHost) ?? '');
+      removeAddress(ganeti, ganetiHost, readMasterIp(ganetiHost) ?? '');
     },
     runWatcher: (name) => {
       const here = hostOf(ganeti, name);
@@ -294,7 +294,7 @@ function createGuestActions(ganeti: Ganeti): GuestActions {
 
 function createQueries(ganeti: Ganeti): GanetiQueries {
   const node = (name: string): NodeEntry | undefined =>
-    validConfig(ganeti).nodes[uuidOf(hostOf(ganeti, name))];
+    validConfig(ganeti).nodes[toNodeUuid(hostOf(ganeti, name))];
 
   return {
     configOf: (name) => readConfig(hostOf(ganeti, name)),
@@ -305,7 +305,7 @@ function createQueries(ganeti: Ganeti): GanetiQueries {
       Object.values(validConfig(ganeti).nodes)
         .filter(({ offline }) => offline)
         .map(({ name }) => name),
-    masterByConfig: () => masterOf(validConfig(ganeti))?.name ?? '',
+    masterByConfig: () => findMasterEntry(validConfig(ganeti))?.name ?? '',
     hostsWithLuxid: () =>
       ganeti.hosts.filter(({ daemons }) => daemons.has('ganeti-luxid')).map(({ host }) => host),
     daemonState: (name, daemon) => {
@@ -339,7 +339,7 @@ function isActingAsMaster(ganetiHost: GanetiHost): boolean {
   return (
     isWorking(ganetiHost, 'ganeti-luxid') &&
     config !== undefined &&
-    masterOf(config)?.name === ganetiHost.host.ganetiName
+    findMasterEntry(config)?.name === ganetiHost.host.ganetiName
   );
 }
 
@@ -425,7 +425,7 @@ async function readdFrom(ganeti: Ganeti, task: Task, target: GanetiHost): Promis
   await task.sleep(READD_MS);
   if (!world.connected(ganetiHost.host, target.host)) return { code: 1, text: 'ssh: no route to host' };
 
-  const { memory } = ganetiHost;
+  const { wconfdConfig: memory } = ganetiHost;
   const node = memory === undefined ? undefined : findNode(memory, target.host.ganetiName);
   if (memory === undefined || node === undefined) return { code: 1, text: 'wconfd does not answer' };
 
@@ -438,7 +438,7 @@ async function readdFrom(ganeti: Ganeti, task: Task, target: GanetiHost): Promis
     nowSeconds,
     ROLE_CHANGE_SAVES,
   );
-  const stats = candidateStats(reset);
+  const stats = countCandidates(reset);
   const isPromoted = node.master_candidate || stats.now < stats.desired;
   const next = withNode(reset, node, { master_candidate: isPromoted }, nowSeconds, 1);
 
@@ -449,7 +449,7 @@ async function readdFrom(ganeti: Ganeti, task: Task, target: GanetiHost): Promis
   });
   await task.sleep(0);
 
-  const saved = commit(ganeti, ganetiHost, next);
+  const saved = commitConfig(ganeti, ganetiHost, next);
   if (saved.kind === 'failed') return { code: 1, text: saved.message };
 
   await ganetiHost.distributing?.catch(() => {});

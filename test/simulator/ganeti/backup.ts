@@ -3,7 +3,13 @@
 import type { Configuration } from './config.ts';
 import { passGate } from './gate.ts';
 import { stopGuest } from './guests.ts';
-import { callOrFail, checkNotDrained, checkOnline, instanceOf, nodeEntryOf } from './instances.ts';
+import {
+  callNodeOrThrow,
+  checkNotDrained,
+  checkOnline,
+  getInstanceEntry,
+  getNodeEntry,
+} from './instances.ts';
 import { startOnPrimary } from './start-stop.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
@@ -16,9 +22,9 @@ const SILENCE_LIMIT_MS = 60_000;
 /** Executes OP_BACKUP_EXPORT. The opcode's `comment` holds the duration of the transfer in milliseconds. */
 export async function exportInstance(operation: Operation): Promise<null> {
   const { op, ganeti, task } = operation;
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   const { name, primary_node: source } = entry;
-  const target = nodeEntryOf(operation, String(op.target_node)).name;
+  const target = getNodeEntry(operation, String(op.target_node)).name;
 
   for (const node of [source, target]) checkOnline(operation, node);
   checkNotDrained(operation, target);
@@ -26,7 +32,7 @@ export async function exportInstance(operation: Operation): Promise<null> {
 
   const shouldStop = op.shutdown !== false;
   if (shouldStop) {
-    await callOrFail(operation, source, `Could not shutdown instance ${name}`, (to) =>
+    await callNodeOrThrow(operation, source, `Could not shutdown instance ${name}`, (to) =>
       stopGuest(ganeti, to, name),
     );
   }
@@ -43,7 +49,9 @@ export async function exportInstance(operation: Operation): Promise<null> {
   if (hasSnapshots) await startAgain();
 
   operation.log(`Exporting snapshot/0 from ${source} to ${target}`);
-  const backups = await callOrFail(operation, target, 'Failed to start import', (to) => to.backups.add(name));
+  const backups = await callNodeOrThrow(operation, target, 'Failed to start import', (to) =>
+    to.backups.add(name),
+  );
 
   const isSilent = (node: string): boolean => {
     const to = ganeti.findHost(node);
@@ -74,6 +82,6 @@ export async function exportInstance(operation: Operation): Promise<null> {
  * configuration, so an export starts its guest even from a node that is no longer the master.
  */
 function withCachedConfig(operation: Operation, cached: Configuration): Operation {
-  const hasWconfd = operation.task.ganetiHost.memory !== undefined;
+  const hasWconfd = operation.task.ganetiHost.wconfdConfig !== undefined;
   return hasWconfd ? operation : { ...operation, config: () => cached, save: async () => {} };
 }

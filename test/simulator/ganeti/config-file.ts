@@ -14,12 +14,12 @@ export function instanceOfDisk(uuid: string): string {
 export const VOLUME_GROUP = 'xenvg';
 
 export const BRIDGE = 'br-vlan';
-export const ISO = '/srv/install.iso';
+export const ISO_FILE = '/srv/install.iso';
 export const SHARED_DIR = '/srv/shared';
-export const PROVIDER = 'pool';
+export const EXT_STORAGE_PROVIDER = 'pool';
 
 /** Returns the name of an instance's only logical volume, which is also the uuid of its disk. */
-export function volumeOf(instance: string): string {
+export function toVolumeName(instance: string): string {
   return DISK_PREFIX + instance;
 }
 
@@ -67,8 +67,8 @@ function toFile(config: Configuration): ConfigFile {
       secondary === undefined
         ? identifyDisk(entry)
         : [...nodes, FIRST_DRBD_PORT + minor, minor, minor, 'secret'];
-    const volume = { dev_type: 'plain', logical_id: [VOLUME_GROUP, volumeOf(entry.name)] } as const;
-    const meta = { ...volume, logical_id: [VOLUME_GROUP, `${volumeOf(entry.name)}_meta`] };
+    const volume = { dev_type: 'plain', logical_id: [VOLUME_GROUP, toVolumeName(entry.name)] } as const;
+    const meta = { ...volume, logical_id: [VOLUME_GROUP, `${toVolumeName(entry.name)}_meta`] };
     const identity =
       entry.disk_template === 'plain' ? volume : { dev_type: entry.disk_template, logical_id: id };
     disks[disk] = { ...identity, size, nodes, children: secondary === undefined ? [] : [volume, meta] };
@@ -79,14 +79,14 @@ function toFile(config: Configuration): ConfigFile {
 
 function describeNeeds({ needs = [] }: InstanceEntry): Pick<StoredInstance, 'hvparams' | 'nics'> {
   return {
-    hvparams: needs.includes('iso') ? { cdrom_image_path: ISO } : {},
+    hvparams: needs.includes('iso') ? { cdrom_image_path: ISO_FILE } : {},
     nics: needs.includes('bridge') ? [{ nicparams: { mode: 'bridged', link: BRIDGE } }] : [],
   };
 }
 
 function identifyDisk({ name, disk_template: template }: InstanceEntry): readonly string[] {
   if (template === 'blockdev') return ['manual', `/dev/disk/by-id/${name}`];
-  return template === 'ext' ? [PROVIDER, name] : ['loop', `${SHARED_DIR}/${name}/disk0`];
+  return template === 'ext' ? [EXT_STORAGE_PROVIDER, name] : ['loop', `${SHARED_DIR}/${name}/disk0`];
 }
 
 function fromFile({ instances, disks, ...config }: ConfigFile): Configuration {
@@ -108,7 +108,7 @@ function fromFile({ instances, disks, ...config }: ConfigFile): Configuration {
 const configTextCache = new WeakMap<Configuration, string>();
 
 /** Returns the text of `config.data`. */
-export function configText(config: Configuration): string {
+export function formatConfig(config: Configuration): string {
   const cached = configTextCache.get(config);
   if (cached !== undefined) return cached;
 

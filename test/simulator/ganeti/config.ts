@@ -117,7 +117,7 @@ export type NodeFlags = Partial<
   >
 >;
 
-export function masterOf(config: Configuration): NodeEntry | undefined {
+export function findMasterEntry(config: Configuration): NodeEntry | undefined {
   return config.nodes[config.cluster.master_node];
 }
 
@@ -191,7 +191,7 @@ export function withGroup(config: Configuration, entry: GroupEntry, nowSeconds: 
  * Returns how many master candidates there are and how many there should be (lib/config, GetMasterCandidateStats).
  * The node `excluded` is not counted.
  */
-export function candidateStats(
+export function countCandidates(
   config: Configuration,
   excluded?: NodeEntry,
 ): { readonly now: number; readonly desired: number } {
@@ -239,12 +239,12 @@ function renderSsconf(config: Configuration): SsconfSet {
     instance_list: Object.values(config.instances).map(({ name }) => name),
     maintain_node_health: ['False'],
     master_candidates: names(candidates),
-    master_candidates_certs: candidates.map(({ uuid }) => `${uuid}=${certificateOf(uuid)}`),
+    master_candidates_certs: candidates.map(({ uuid }) => `${uuid}=${toCertificateDigest(uuid)}`),
     master_candidates_ips: candidates.map(({ primary_ip: address }) => address),
     master_ip: [cluster.master_ip],
     master_netdev: [cluster.master_netdev],
     master_netmask: ['32'],
-    master_node: [masterOf(config)?.name ?? 'NO MASTER'],
+    master_node: [findMasterEntry(config)?.name ?? 'NO MASTER'],
     networks: [],
     node_list: names(nodes),
     node_primary_ips: addresses,
@@ -263,7 +263,7 @@ function renderSsconf(config: Configuration): SsconfSet {
 }
 
 /** Returns a placeholder for the digest of a node's client certificate. */
-export function certificateOf(uuid: string): string {
+export function toCertificateDigest(uuid: string): string {
   return `digest-of-${uuid}`;
 }
 

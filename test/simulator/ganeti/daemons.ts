@@ -1,10 +1,17 @@
 // How Ganeti's daemons start and stop, and the vote on who is master.
 
-import { DAEMON_UTIL_HOOK, NO_VOTING } from '../../../src/env/paths.ts';
+import { DAEMON_UTIL_HOOK_PATH, NO_VOTING_FILE } from '../../../src/env/paths.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
-import { assessMode } from '../../../src/permissions/guard.ts';
+import { assessSituationFromTags } from '../../../src/permissions/guard.ts';
 import { endOwnJobs } from '../../../src/permissions/master-daemons.ts';
-import { bringUpMasterIp, callNode, LIMIT_MS, masterIpOf, readConfig, readSsconfMaster } from './network.ts';
+import {
+  bringUpMasterIp,
+  callNode,
+  RPC_TIMEOUT_MS,
+  readConfig,
+  readMasterIp,
+  readSsconfMaster,
+} from './network.ts';
 import { addDaemonProcess, addStartingProcess, endDaemon, removeStartingProcess } from './processes.ts';
 import { resumeQueue } from './queue.ts';
 import {
@@ -35,7 +42,9 @@ async function isVoteWon(ganeti: Ganeti, task: Task): Promise<boolean> {
   const names = Object.values(config.nodes).map(({ name }) => name);
   for (let asked = 1; ; asked++) {
     const answers = await Promise.all(
-      names.map((name) => callNode(ganeti, task, ganeti.findHost(name), readSsconfMaster, LIMIT_MS.slow)),
+      names.map((name) =>
+        callNode(ganeti, task, ganeti.findHost(name), readSsconfMaster, RPC_TIMEOUT_MS.slow),
+      ),
     );
     const votes = answers.filter((answer) => answer.kind === 'ok');
     const ownVotes = votes.filter(({ value }) => value === ownName).length;
@@ -126,7 +135,7 @@ const DAEMON_STOP_MS = 200;
 const KILL_AFTER_MS = 30_000;
 
 /** A marker file that binds the rapi of its host to the master IP. */
-export const RAPI_BOUND = '/etc/simulator/rapi-bound';
+export const RAPI_BOUND_FILE = '/etc/simulator/rapi-bound';
 
 /** Simulates `daemon-util start DAEMON`. Returns when the daemon answers or has failed to start. */
 export async function startDaemon(
@@ -175,8 +184,8 @@ function completeStart(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): 
   const { host } = ganetiHost;
   if (host.disk.fault === 'run-full') return { code: 1, text: 'No space left on device' };
 
-  if (daemon === 'ganeti-rapi' && host.disk.stat(RAPI_BOUND).kind === 'file') {
-    const hasAddress = host.addresses.has(masterIpOf(ganetiHost) ?? '');
+  if (daemon === 'ganeti-rapi' && host.disk.stat(RAPI_BOUND_FILE).kind === 'file') {
+    const hasAddress = host.addresses.has(readMasterIp(ganetiHost) ?? '');
     ganeti.world.log(host, hasAddress ? 'rapi up' : 'rapi not started: it lacks the master IP');
     if (!hasAddress) return { code: 1, text: 'Cannot assign requested address' };
   }
@@ -227,11 +236,11 @@ function isMasterDaemon(daemon: Daemon): boolean {
 }
 
 function loadWconfdState(ganetiHost: GanetiHost): void {
-  ganetiHost.memory = readConfig(ganetiHost);
+  ganetiHost.wconfdConfig = readConfig(ganetiHost);
   ganetiHost.distributedSsconf = undefined;
 
   for (const [lock, job] of ganetiHost.locks) {
-    if (!ganetiHost.running.has(job)) ganetiHost.locks.delete(lock);
+    if (!ganetiHost.jobProcesses.has(job)) ganetiHost.locks.delete(lock);
   }
 }
 
@@ -243,7 +252,7 @@ function isNoVotingConfigured({ host: { disk } }: GanetiHost): boolean {
   const defaults = disk.read('/etc/default/ganeti');
   if (defaults.kind !== 'ok') return false;
 
-  if (defaults.value.includes(NO_VOTING) && disk.stat(NO_VOTING).kind === 'file') return true;
+  if (defaults.value.includes(NO_VOTING_FILE) && disk.stat(NO_VOTING_FILE).kind === 'file') return true;
   return /^(LUXID|WCONFD)_ARGS=.*--no-voting/m.test(defaults.value);
 }
 
@@ -290,11 +299,11 @@ export async function stopMaster(ganeti: Ganeti, task: Task): Promise<ProgramRes
   }
 
   const { host } = task.ganetiHost;
-  if (host.disk.read('/etc/default/ganeti').value?.includes(DAEMON_UTIL_HOOK)) {
+  if (host.disk.read('/etc/default/ganeti').value?.includes(DAEMON_UTIL_HOOK_PATH)) {
     ganeti.world.start(host, {
       vars: {},
       timeoutMs: HOOK_TIMEOUT_MS,
-      run: (env) => endOwnJobs(env, assessMode(env)),
+      run: (env) => endOwnJobs(env, assessSituationFromTags(env)),
     });
   }
   return OK;

@@ -10,20 +10,20 @@ import type { DrbdDevice, DrbdLink, Ganeti, GanetiHost } from './state.ts';
 const NOTICE_MS = { Primary: 11_000, Secondary: 21_000 } as const;
 
 /** One end of a mirror. */
-export interface End {
+export interface MirrorEnd {
   readonly on: GanetiHost;
   readonly name: string;
   readonly device: DrbdDevice;
 }
 
 /** Returns a host's end of an instance's mirror, or undefined if the host has no such device. */
-export function findEnd(on: GanetiHost, name: string): End | undefined {
+export function findMirrorEnd(on: GanetiHost, name: string): MirrorEnd | undefined {
   const device = on.drbd.get(name);
   return device && { on, name, device };
 }
 
 /** Returns the host to which this end is configured to connect. */
-export function findPeerHost({ mirrors, findHost }: Ganeti, { on, name }: End): GanetiHost | undefined {
+export function findPeerHost({ mirrors, findHost }: Ganeti, { on, name }: MirrorEnd): GanetiHost | undefined {
   const nodes = mirrors.get(name) ?? [];
   const ownName = on.host.ganetiName;
   return nodes.includes(ownName) ? findHost(nodes.find((node) => node !== ownName) ?? '') : undefined;
@@ -38,8 +38,8 @@ function canReach({ world, faults }: Ganeti, from: GanetiHost, to: GanetiHost): 
  * Returns the other end, if packets really pass between the two. An end still reports a connection for some
  * time after they have stopped.
  */
-export function findLivePeer(ganeti: Ganeti, { on, name, device }: End): End | undefined {
-  const peer = device.link && findEnd(device.link.peer, name);
+export function findLivePeer(ganeti: Ganeti, { on, name, device }: MirrorEnd): MirrorEnd | undefined {
+  const peer = device.link && findMirrorEnd(device.link.peer, name);
   return peer?.device.link?.peerDevice === device && canReach(ganeti, on, peer.on) ? peer : undefined;
 }
 
@@ -86,12 +86,12 @@ export function activateDrbd(ganeti: Ganeti, on: GanetiHost, name: string): void
 
 /** Ends and makes the connections of one mirror, as the network and the devices now allow. */
 export function settleConnections(ganeti: Ganeti, name: string): void {
-  const ends = ganeti.hosts.map((on) => findEnd(on, name)).filter((end) => end !== undefined);
+  const ends = ganeti.hosts.map((on) => findMirrorEnd(on, name)).filter((end) => end !== undefined);
   for (const end of ends) checkLink(ganeti, end);
 
   for (const end of ends) {
     const host = findPeerHost(ganeti, end);
-    const peer = host && findEnd(host, name);
+    const peer = host && findMirrorEnd(host, name);
     if (peer && [end, peer].every(isConnecting) && canReach(ganeti, end.on, peer.on)) {
       connect(ganeti, end, peer);
     }
@@ -99,7 +99,7 @@ export function settleConnections(ganeti: Ganeti, name: string): void {
 }
 
 /** Ends a connection that is no longer valid: at once, or after a timeout if the peer is unreachable. */
-function checkLink(ganeti: Ganeti, end: End): void {
+function checkLink(ganeti: Ganeti, end: MirrorEnd): void {
   const { link, role } = end.device;
   if (link === undefined) return;
 
@@ -114,7 +114,7 @@ function checkLink(ganeti: Ganeti, end: End): void {
   }
 }
 
-function startTimeout(ganeti: Ganeti, end: End, ms: number): DrbdLink['timeout'] {
+function startTimeout(ganeti: Ganeti, end: MirrorEnd, ms: number): DrbdLink['timeout'] {
   const { clock } = ganeti.world;
   const timer = clock.after(ms, () => {
     if (!exists(end)) return;
@@ -124,18 +124,18 @@ function startTimeout(ganeti: Ganeti, end: End, ms: number): DrbdLink['timeout']
   return { timer, endMs: clock.now() + ms };
 }
 
-function exists({ on, name, device }: End): boolean {
+function exists({ on, name, device }: MirrorEnd): boolean {
   return on.drbd.get(name) === device;
 }
 
 /** Whether an end is ready for a handshake. A promotion holds the lock that the handshake needs. */
-function isConnecting({ on, name, device }: End): boolean {
+function isConnecting({ on, name, device }: MirrorEnd): boolean {
   return device.link === undefined && !device.isStandAlone && !device.isPromoting && on.copies.has(name);
 }
 
 /** Returns why the handshake fails (drbd_receiver.c, drbd_sync_handshake and receive_protocol). */
-function findRefusal(ends: readonly End[]): string | undefined {
-  const stateOf = ({ on, name }: End): string | undefined => on.copies.get(name)?.state;
+function findRefusal(ends: readonly MirrorEnd[]): string | undefined {
+  const stateOf = ({ on, name }: MirrorEnd): string | undefined => on.copies.get(name)?.state;
   const primaries = ends.filter(({ device }) => device.role === 'Primary');
   const allowingTwo = ends.filter(({ device }) => device.allowsTwoPrimaries);
 
@@ -149,7 +149,7 @@ function findRefusal(ends: readonly End[]): string | undefined {
     : undefined;
 }
 
-function connect(ganeti: Ganeti, first: End, second: End): void {
+function connect(ganeti: Ganeti, first: MirrorEnd, second: MirrorEnd): void {
   const ends = [first, second];
   const refusal = findRefusal(ends);
   if (refusal !== undefined) {
@@ -178,7 +178,7 @@ function connect(ganeti: Ganeti, first: End, second: End): void {
  * Drops the connection of one end. A primary with the fencing policy then suspends its I/O and calls the
  * handler, unless it knows that its peer cannot be promoted.
  */
-export function loseConnection(ganeti: Ganeti, end: End): void {
+export function loseConnection(ganeti: Ganeti, end: MirrorEnd): void {
   const { on, name, device } = end;
   const { link } = device;
   if (link === undefined) return;
@@ -202,13 +202,13 @@ export function loseConnection(ganeti: Ganeti, end: End): void {
   });
 }
 
-export function resumeIo({ world }: Ganeti, { on, name, device }: End): void {
+export function resumeIo({ world }: Ganeti, { on, name, device }: MirrorEnd): void {
   if (device.isSuspended) world.log(on.host, `${name}: DRBD resumes its I/O`);
   device.isSuspended = false;
 }
 
 /** Returns whether DRBD promotes this end, or that it has to ask its handler (drbd_nl.c, drbd_set_role). */
-function checkPromotion(ganeti: Ganeti, end: End): boolean | 'ask' {
+function checkPromotion(ganeti: Ganeti, end: MirrorEnd): boolean | 'ask' {
   const { on, name, device } = end;
   if (device.role === 'Primary') return true;
   if (device.link?.peerRole === 'Primary' && !device.allowsTwoPrimaries) return false;
@@ -228,7 +228,7 @@ function checkPromotion(ganeti: Ganeti, end: End): boolean | 'ask' {
  *
  * @param done Called at once, unless DRBD has to ask its handler. Never called if the host dies.
  */
-export function promote(ganeti: Ganeti, end: End, done: (isPromoted: boolean) => void): void {
+export function promote(ganeti: Ganeti, end: MirrorEnd, done: (isPromoted: boolean) => void): void {
   const { on, name, device } = end;
   const finish = (isPromoted: boolean): void => {
     if (isPromoted) {
@@ -260,7 +260,7 @@ export function promote(ganeti: Ganeti, end: End, done: (isPromoted: boolean) =>
  * @returns False if a process has the device open.
  */
 export function takeDown(ganeti: Ganeti, on: GanetiHost, name: string): boolean {
-  const end = findEnd(on, name);
+  const end = findMirrorEnd(on, name);
   if (end === undefined || on.guests.has(name)) return end === undefined;
 
   const peer = findLivePeer(ganeti, end);
@@ -275,6 +275,6 @@ export function takeDown(ganeti: Ganeti, on: GanetiHost, name: string): boolean 
 }
 
 /** Removes the device and clears its metadata, for volumes that are deleted or created anew. */
-export function forgetDrbd(on: GanetiHost, name: string): void {
+export function wipeDrbdDevice(on: GanetiHost, name: string): void {
   for (const byInstance of [on.drbd, on.failedDisks, on.outdated, on.peerOutdated]) byInstance.delete(name);
 }

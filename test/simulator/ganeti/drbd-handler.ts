@@ -2,7 +2,7 @@
 
 import { ANSWER_RETRY_MS, runDrbdTask } from '../../../src/drbd/program.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { DRBD_CALLS_DIR, DRBD_HELPER } from '../../../src/env/paths.ts';
+import { DRBD_CALLS_DIR, DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
 import type { Ganeti, GanetiHost } from './state.ts';
 
 /** A time limit that simulated time never reaches, because the kernel sets none for the handler. */
@@ -18,7 +18,7 @@ const POLL_MS = 200;
 const LOCK_FILE = `${DRBD_CALLS_DIR}/lock`;
 
 function hasHandler({ drbdHelper, host }: GanetiHost): boolean {
-  return drbdHelper === DRBD_HELPER && host.disk.stat(DRBD_HELPER).kind === 'file';
+  return drbdHelper === DRBD_HELPER_PATH && host.disk.stat(DRBD_HELPER_PATH).kind === 'file';
 }
 
 async function runRound(env: Env): Promise<void> {

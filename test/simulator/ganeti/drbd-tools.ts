@@ -1,20 +1,20 @@
 // DRBD as programs see it: /proc/drbd, the parameter of its module, `drbdsetup` and `drbdmeta`.
 
 import { FENCING_POLICY } from '../../../src/drbd/rules/device.ts';
-import type { Outcome } from '../../../src/env/env.ts';
+import type { CommandOutcome } from '../../../src/env/env.ts';
 import { exited } from '../pacemaker/crm-tools.ts';
-import { FIRST_DRBD_PORT, instanceOfDisk, VOLUME_GROUP, volumeOf } from './config-file.ts';
+import { FIRST_DRBD_PORT, instanceOfDisk, toVolumeName, VOLUME_GROUP } from './config-file.ts';
 import {
-  type End,
-  findEnd,
+  findMirrorEnd,
   findPeerHost,
   isPolicyEnforced,
   loseConnection,
+  type MirrorEnd,
   readDiskState,
   resumeIo,
   takeDown,
 } from './drbd-devices.ts';
-import { findResyncPercent, findUnnoticedMs, settleMirrors } from './mirrors.ts';
+import { findResyncPercent, getPeerTimeoutLeftMs, settleMirrors } from './mirrors.ts';
 import type { Ganeti, GanetiHost } from './state.ts';
 
 const HELPER_PARAMETER_FILE = '/sys/module/drbd/parameters/usermode_helper';
@@ -47,7 +47,7 @@ export function installDrbd(ganeti: Ganeti): void {
   });
 }
 
-function listEnds(on: GanetiHost): readonly End[] {
+function listEnds(on: GanetiHost): readonly MirrorEnd[] {
   return [...on.drbd].map(([name, device]) => ({ on, name, device }));
 }
 
@@ -69,7 +69,7 @@ export function formatDevices(ganeti: Ganeti, on: GanetiHost): readonly string[]
 }
 
 /** Returns the local and the remote address of an end, or none if it has no network configuration. */
-function findAddresses(ganeti: Ganeti, end: End): readonly string[] {
+function findAddresses(ganeti: Ganeti, end: MirrorEnd): readonly string[] {
   const peer = findPeerHost(ganeti, end);
   const port = FIRST_DRBD_PORT + (ganeti.drbd.minors.get(end.name) ?? 0);
   return peer === undefined || end.device.isStandAlone
@@ -78,7 +78,7 @@ function findAddresses(ganeti: Ganeti, end: End): readonly string[] {
 }
 
 /** Returns the output of `drbdsetup show` for one device. */
-function formatSettings(ganeti: Ganeti, end: End): string {
+function formatSettings(ganeti: Ganeti, end: MirrorEnd): string {
   const { on, name, device } = end;
   const [local, remote] = findAddresses(ganeti, end);
   const net = [
@@ -86,7 +86,7 @@ function formatSettings(ganeti: Ganeti, end: End): string {
     `after-sb-1pri consensus;\n}\n_remote_host {\naddress ipv4 ${remote};\n}`,
   ];
   const disk = [
-    `disk "/dev/${VOLUME_GROUP}/${volumeOf(name)}";`,
+    `disk "/dev/${VOLUME_GROUP}/${toVolumeName(name)}";`,
     ...(device.hasPolicy ? [`disk {\nfencing ${FENCING_POLICY};\n}`] : []),
   ];
 
@@ -99,7 +99,11 @@ function formatSettings(ganeti: Ganeti, end: End): string {
   ].join('\n');
 }
 
-async function runDrbdsetup(ganeti: Ganeti, on: GanetiHost, args: readonly string[]): Promise<Outcome> {
+async function runDrbdsetup(
+  ganeti: Ganeti,
+  on: GanetiHost,
+  args: readonly string[],
+): Promise<CommandOutcome> {
   const [command, object = '', option] = args;
   const ends = listEnds(on);
   if (command === 'show') return exited(0, ends.map((end) => formatSettings(ganeti, end)).join(''));
@@ -123,7 +127,7 @@ async function runDrbdsetup(ganeti: Ganeti, on: GanetiHost, args: readonly strin
     device.isStandAlone = true;
     loseConnection(ganeti, end);
   } else if (command === 'down') {
-    await ganeti.world.clock.sleep(findUnnoticedMs(ganeti, on, name));
+    await ganeti.world.clock.sleep(getPeerTimeoutLeftMs(ganeti, on, name));
     const isDown = takeDown(ganeti, on, name);
     if (!isDown) return exited(11, '', 'Device is held open by someone');
   } else {
@@ -146,10 +150,10 @@ function runDrbdmeta(
   ganeti: Ganeti,
   on: GanetiHost,
   [, , , path = '', , command]: readonly string[],
-): Outcome {
+): CommandOutcome {
   const name = instanceOfDisk(/([^/]*)_meta$/.exec(path)?.[1] ?? '');
   if (!on.copies.has(name)) return exited(20, '', `open(${path}) failed: No such file or directory`);
-  if (findEnd(on, name) !== undefined) return exited(20, '', 'Device is configured!');
+  if (findMirrorEnd(on, name) !== undefined) return exited(20, '', 'Device is configured!');
 
   if (command === 'outdate') outdate(ganeti, on, name);
   if (command === 'set-gi') on.outdated.delete(name);

@@ -1,19 +1,23 @@
 // Bridges, files and storage that a node can lack: how it reports them, and how opcodes fail without them.
 
-import type { Equipment } from '../../../src/ganeti/needs.ts';
+import type { RequirementsReport } from '../../../src/ganeti/requirements.ts';
 import type { InstanceEntry } from './config.ts';
-import { BRIDGE, ISO, PROVIDER, SHARED_DIR, VOLUME_GROUP } from './config-file.ts';
-import { type Ganeti, type GanetiHost, OpcodeError, type Part } from './state.ts';
+import { BRIDGE, EXT_STORAGE_PROVIDER, ISO_FILE, SHARED_DIR, VOLUME_GROUP } from './config-file.ts';
+import { type Ganeti, type GanetiHost, type NodePart, OpcodeError } from './state.ts';
 
-function lacks({ faults }: Ganeti, node: string, part: Part): boolean {
+function lacks({ faults }: Ganeti, node: string, part: NodePart): boolean {
   return faults.lacking?.get(node)?.has(part) === true;
 }
 
 /** Returns which of the paths are missing on a host, as ganeti-ha's check hook reports it. */
-export function answerEquipment(ganeti: Ganeti, { host }: GanetiHost, paths: readonly string[]): Equipment {
+export function answerEquipment(
+  ganeti: Ganeti,
+  { host }: GanetiHost,
+  paths: readonly string[],
+): RequirementsReport {
   const prefixes = [
     ['bridge', `/sys/class/net/${BRIDGE}/`],
-    ['iso', ISO],
+    ['iso', ISO_FILE],
     ['storage', SHARED_DIR],
   ] as const;
   const isMissing = (path: string): boolean =>
@@ -25,7 +29,9 @@ export function answerEquipment(ganeti: Ganeti, { host }: GanetiHost, paths: rea
 /** Returns noded's answer to `vg_list` or `extstorage_diagnose`. */
 export function listStorage(ganeti: Ganeti, { host }: GanetiHost, kind: 'groups' | 'providers'): unknown {
   if (kind === 'groups') return lacks(ganeti, host.ganetiName, 'volume-group') ? {} : { [VOLUME_GROUP]: 1 };
-  return lacks(ganeti, host.ganetiName, 'storage') ? [] : [[PROVIDER, '/usr/share/ganeti/extstorage', true]];
+  return lacks(ganeti, host.ganetiName, 'storage')
+    ? []
+    : [[EXT_STORAGE_PROVIDER, '/usr/share/ganeti/extstorage', true]];
 }
 
 /**

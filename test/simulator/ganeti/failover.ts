@@ -10,7 +10,14 @@ import {
   stopDaemon,
   stopMaster,
 } from './daemons.ts';
-import { callNode, commit, findAddressOwner, masterIpOf, readConfig, removeAddress } from './network.ts';
+import {
+  callNode,
+  commitConfig,
+  findAddressOwner,
+  readConfig,
+  readMasterIp,
+  removeAddress,
+} from './network.ts';
 import { isQueueDrained, setQueueDrained } from './queue.ts';
 import {
   createTask,
@@ -43,7 +50,7 @@ const STOP_MASTER_TIMEOUT_MS = 60_000;
 const START_MASTER_TIMEOUT_MS = 300_000;
 
 /** Simulates `gnt-cluster master-failover` on the task's host, with the steps of lib/bootstrap.py. */
-export async function masterFailover(
+export async function simulateMasterFailover(
   ganeti: Ganeti,
   task: Task,
   isNoVoting: boolean,
@@ -158,7 +165,7 @@ async function moveRole(
 ): Promise<ProgramResult | undefined> {
   const { ganetiHost } = task;
   const started = await startDaemon(ganeti, task, 'ganeti-wconfd', { noVoting: true, forceNode: true });
-  const config = ganetiHost.memory ?? readConfig(ganetiHost);
+  const config = ganetiHost.wconfdConfig ?? readConfig(ganetiHost);
   if (started.code !== 0 || config === undefined) {
     return failed(`Could not start the configuration daemon: ${started.text}`);
   }
@@ -168,14 +175,18 @@ async function moveRole(
   try {
     if (ownEntry === undefined) return failed('Could not find new master node in cluster configuration.');
     const nowSeconds = wallClockSeconds(ganetiHost.host, ganeti.world.clock.now(), SCENARIO_START_MS);
-    const saved = commit(ganeti, ganetiHost, withCluster(config, { master_node: ownEntry.uuid }, nowSeconds));
+    const saved = commitConfig(
+      ganeti,
+      ganetiHost,
+      withCluster(config, { master_node: ownEntry.uuid }, nowSeconds),
+    );
     if (saved.kind === 'failed') return failed(`Error while trying to set the new master: ${saved.message}`);
     ganeti.latestMaster = ganetiHost;
     await ganetiHost.distributing?.catch(() => {});
     await task.sleep(0);
 
     // The old master may be dead, so failures on it are only warnings.
-    const ip = masterIpOf(ganetiHost);
+    const ip = readMasterIp(ganetiHost);
     const dropped = await callNode(ganeti, task, old, (remoteHost) => {
       if (ip !== undefined) removeAddress(ganeti, remoteHost, ip);
     });
@@ -231,7 +242,7 @@ async function runThroughNoded(
 async function waitForMasterIp(ganeti: Ganeti, task: Task, shouldBeUp: boolean): Promise<boolean> {
   const { clock } = ganeti.world;
   const deadlineMs = clock.now() + MASTER_IP_TIMEOUT_MS;
-  const ip = masterIpOf(task.ganetiHost);
+  const ip = readMasterIp(task.ganetiHost);
 
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(pauseMs * 1.5, MAX_PAUSE_MS)) {
     const owner = ip === undefined ? undefined : findAddressOwner(ganeti, task.ganetiHost, ip);

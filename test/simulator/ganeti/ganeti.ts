@@ -1,10 +1,10 @@
 // Puts the simulated Ganeti together, and installs it on the hosts.
 
 import { POLL_MS, runMaintenanceDaemon } from '../../../src/daemon/daemon.ts';
-import type { Env, Outcome } from '../../../src/env/env.ts';
+import type { CommandOutcome, Env } from '../../../src/env/env.ts';
 import { GATE_HOOKS } from '../../../src/ganeti/conditions.ts';
 import type { SimHost, World } from '../world/world.ts';
-import { administrator, type SimGaneti } from './administrator.ts';
+import { createGanetiAdministrator, type SimGaneti } from './administrator.ts';
 import type { Configuration } from './config.ts';
 import { startAtBoot } from './daemons.ts';
 import { installDrbd } from './drbd-tools.ts';
@@ -17,7 +17,7 @@ import { writeConfigFiles } from './network.ts';
 import { openQmpSocket } from './noded-guests.ts';
 import { answerConfdPacket, answerTcp } from './ports.ts';
 import { addComputedProcFiles, endAllDaemons } from './processes.ts';
-import { ganetiPrograms } from './programs.ts';
+import { createGanetiPrograms } from './programs.ts';
 import { handleDaemonEnd } from './queue.ts';
 import {
   DATA_DIR,
@@ -87,13 +87,13 @@ export function addGaneti(world: World, options: GanetiOptions = {}): SimGaneti 
   installPrograms(ganeti);
 
   followPowerAndNetwork(ganeti, config);
-  return administrator(ganeti);
+  return createGanetiAdministrator(ganeti);
 }
 
 /** Makes Ganeti's programs, sockets and ports available in the simulated world. */
 function installPrograms(ganeti: Ganeti): void {
   const { world } = ganeti;
-  for (const [name, program] of ganetiPrograms(ganeti)) world.programs.set(name, program);
+  for (const [name, program] of createGanetiPrograms(ganeti)) world.programs.set(name, program);
   world.programs.set('ganeti-maintd', (host) => startMaintenanceDaemon(world, host));
 
   world.services.push({
@@ -121,7 +121,7 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
       endAllDaemons(ganetiHost);
       endGuests(ganeti, ganetiHost);
 
-      ganetiHost.running.clear();
+      ganetiHost.jobProcesses.clear();
       ganetiHost.locks.clear();
       ganetiHost.pendingLocks.clear();
       ganetiHost.blocked.clear();
@@ -136,11 +136,11 @@ function followPowerAndNetwork(ganeti: Ganeti, config: Configuration): void {
 const FOREVER_MS = 1e12;
 
 /** A marker file that makes the maintenance daemon of its host crash at each start. */
-export const BROKEN_MAINTD = '/etc/simulator/broken-maintd';
+export const BROKEN_MAINTD_FILE = '/etc/simulator/broken-maintd';
 
 /** Runs the real daemon in the background. */
-function startMaintenanceDaemon(world: World, host: SimHost): Outcome {
-  if (host.disk.stat(BROKEN_MAINTD).kind === 'file' || host.disk.fault === 'run-full') {
+function startMaintenanceDaemon(world: World, host: SimHost): CommandOutcome {
+  if (host.disk.stat(BROKEN_MAINTD_FILE).kind === 'file' || host.disk.fault === 'run-full') {
     return { kind: 'exited', code: 1, stdout: '', stderr: 'it ended with code 1', durationMs: 0 };
   }
 
@@ -158,7 +158,7 @@ function makeHost(host: SimHost): GanetiHost {
     starting: new Map(),
     startingCount: 0,
     staleSockets: new Set(),
-    memory: undefined,
+    wconfdConfig: undefined,
     distributedSsconf: undefined,
     distributing: undefined,
     locks: new Map(),
@@ -166,7 +166,7 @@ function makeHost(host: SimHost): GanetiHost {
     jobs: new Map(),
     lastJob: 0,
     inheritedJobs: [],
-    running: new Map(),
+    jobProcesses: new Map(),
     guests: new Map(),
     runtimes: new Set(),
     userDown: new Set(),

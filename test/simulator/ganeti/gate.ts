@@ -6,7 +6,7 @@ import { readInstanceHookFacts } from '../../../src/instances/instance-hook.ts';
 import { decideHook, type InstanceHookFacts } from '../../../src/instances/rules/instance-hook.ts';
 import type { SimHost } from '../world/world.ts';
 import type { InstanceEntry } from './config.ts';
-import { type HookCall, toVariables } from './hook-variables.ts';
+import { buildHookVariables, type HookCall } from './hook-variables.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
 /** The time limit that agents/hooks/instance-hook sets on the binary. */
@@ -44,7 +44,7 @@ async function runHook({ ganeti, task }: Operation, host: SimHost, call: HookCal
 
   let answer: GateAnswer | undefined;
   ganeti.world.start(host, {
-    vars: toVariables(call),
+    vars: buildHookVariables(call),
     timeoutMs: TIMEOUT_MS,
     run: async (env) => {
       answer = await runGate(env, call.name, decision === 'ask-in-doubt');
@@ -61,7 +61,7 @@ async function runHook({ ganeti, task }: Operation, host: SimHost, call: HookCal
 function readFacts(host: SimHost, call: HookCall): InstanceHookFacts {
   const processStart = (pid: number): string | undefined => (host.pids.has(pid) ? '0' : undefined);
   return readInstanceHookFacts(
-    { files: host.disk, vars: toVariables(call), host: { processStart } },
+    { files: host.disk, vars: buildHookVariables(call), host: { processStart } },
     call.name,
   );
 }

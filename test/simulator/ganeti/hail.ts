@@ -16,7 +16,7 @@ const HAIL_MS = 20;
  * Chooses new nodes for instances. Like the real hail, it evens out mainly the number of instances and then
  * the memory, and takes the last of several equal nodes.
  */
-export async function hail(
+export async function simulateHail(
   { faults }: Ganeti,
   task: Task,
   { input = '', timeoutMs }: Command,

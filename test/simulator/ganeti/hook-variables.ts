@@ -14,7 +14,7 @@ export interface HookCall {
 }
 
 /** Returns the hook's variables, as BuildHooksEnv does in lib/cmdlib/instance_migration.py and instance.py. */
-export function toVariables({
+export function buildHookVariables({
   op,
   name,
   primary,

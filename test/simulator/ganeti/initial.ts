@@ -5,7 +5,7 @@ import { SCENARIO_START_MS } from '../world/process.ts';
 import type { SimHost, World } from '../world/world.ts';
 import { type Configuration, DISK_TEMPLATES, type InstanceEntry, type NodeEntry } from './config.ts';
 import { MIGRATION_PORT } from './config-file.ts';
-import { uuidOf } from './network.ts';
+import { toNodeUuid } from './network.ts';
 import { mustExist } from './state.ts';
 
 /** The settings of a simulated Ganeti cluster. Hosts can be given by their Pacemaker or their Ganeti name. */
@@ -88,7 +88,7 @@ export function createInitialConfiguration(world: World, options: GanetiOptions)
     cluster: {
       serial_no: 1 + nodes.length,
       cluster_name: 'gcluster.lab.test',
-      master_node: uuidOf({ host: master }),
+      master_node: toNodeUuid({ host: master }),
       master_ip: options.masterIp ?? MASTER_IP,
       master_netdev: 'eth0',
       master_netmask: 32,
@@ -135,7 +135,7 @@ function createNodeEntries(
 
   const nodes = world.hosts.map((host): NodeEntry => {
     return {
-      uuid: uuidOf({ host }),
+      uuid: toNodeUuid({ host }),
       name: host.ganetiName,
       primary_ip: host.address,
       secondary_ip: host.address,

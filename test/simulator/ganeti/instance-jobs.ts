@@ -2,26 +2,26 @@
 
 import { exportInstance } from './backup.ts';
 import { type InstanceEntry, withInstance } from './config.ts';
-import { activateDrbd, forgetDrbd, takeDown } from './drbd-devices.ts';
+import { activateDrbd, takeDown, wipeDrbdDevice } from './drbd-devices.ts';
 import { checkVolumes } from './equipment.ts';
 import { passGate } from './gate.ts';
 import { stopGuest } from './guests.ts';
 import {
-  allocate,
-  allocatorOf,
+  allocateNodes,
   callInstanceNode,
-  callOrFail,
+  callNodeOrThrow,
   checkDown,
   checkMemory,
   checkNotDrained,
   checkOnline,
   checkVmCapable,
-  copyOf,
+  findDiskCopy,
+  getInstanceEntry,
+  getNodeEntry,
   hasLocalDisks,
-  instanceOf,
   listNodeNames,
-  nodeEntryOf,
   prerequisiteError,
+  resolveAllocator,
 } from './instances.ts';
 import { failover, migrate, withPrimary } from './migration-jobs.ts';
 import { readDrbdStatus, removeCopy, setMirror, settleMirrors } from './mirrors.ts';
@@ -37,7 +37,7 @@ const COPY_MS = 8_000;
  */
 async function moveInstance(operation: Operation): Promise<null> {
   const { op, task, ganeti, config, now } = operation;
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   const { name, primary_node: source } = entry;
   if (!['plain', 'file', 'diskless'].includes(entry.disk_template)) {
     throw prerequisiteError(
@@ -46,7 +46,7 @@ async function moveInstance(operation: Operation): Promise<null> {
     );
   }
 
-  const target = nodeEntryOf(operation, String(op.target_node)).name;
+  const target = getNodeEntry(operation, String(op.target_node)).name;
   if (target === source) {
     throw prerequisiteError(`Instance ${name} is already on the node ${target}`, 'wrong_state');
   }
@@ -57,12 +57,15 @@ async function moveInstance(operation: Operation): Promise<null> {
   if (isUp) await checkMemory(operation, target, entry, 'failing over instance');
   await passGate(operation, entry, target);
 
-  await callOrFail(operation, source, `Could not shutdown instance ${name} on node ${source}`, (ganetiHost) =>
-    stopGuest(ganeti, ganetiHost, name),
+  await callNodeOrThrow(
+    operation,
+    source,
+    `Could not shutdown instance ${name} on node ${source}`,
+    (ganetiHost) => stopGuest(ganeti, ganetiHost, name),
   );
 
   checkVolumes(ganeti, target);
-  await callOrFail(operation, target, "Can't create block device", (ganetiHost) =>
+  await callNodeOrThrow(operation, target, "Can't create block device", (ganetiHost) =>
     ganetiHost.copies.set(name, { installation: 0, state: 'blank', disk: entry.disk }),
   );
   await task.sleep(COPY_MS);
@@ -87,11 +90,11 @@ async function moveInstance(operation: Operation): Promise<null> {
 
 /** Reduces the memory of a running guest (OP_INSTANCE_SET_PARAMS with `runtime_mem`). */
 async function balloon(operation: Operation): Promise<null> {
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   const memory = Number(operation.op.runtime_mem);
   await passGate(operation, entry);
 
-  await callOrFail(
+  await callNodeOrThrow(
     operation,
     entry.primary_node,
     'Cannot modify instance runtime memory',
@@ -111,9 +114,9 @@ async function balloon(operation: Operation): Promise<null> {
  */
 async function setPrimaryNode(operation: Operation): Promise<null> {
   const { op, config, now } = operation;
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   const { name, primary_node: source } = entry;
-  const target = nodeEntryOf(operation, String(op.pnode)).name;
+  const target = getNodeEntry(operation, String(op.pnode)).name;
 
   const found = await callInstanceNode(operation, source, ({ guests }) => guests.has(name));
   if (target !== source && found.kind === 'ok' && found.value) {
@@ -128,7 +131,7 @@ async function setPrimaryNode(operation: Operation): Promise<null> {
 /** Moves a DRBD mirror to a new secondary node. Only the mode `replace_new_secondary` is simulated. */
 async function replaceDisks(operation: Operation): Promise<null> {
   const { op, ganeti, config, now } = operation;
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   const { name, primary_node: primary, secondary_node: old } = entry;
   if (entry.disk_template !== 'drbd' || old === undefined) {
     throw prerequisiteError('Can only run replace disks for DRBD8-based instances', 'wrong_input');
@@ -143,9 +146,9 @@ async function replaceDisks(operation: Operation): Promise<null> {
   const fresh = await chooseNewSecondary(operation, entry, old);
   checkNewSecondary(operation, entry, fresh);
   checkOnline(operation, primary);
-  const isEarlyRelease = op.early_release === true || nodeEntryOf(operation, old).offline;
+  const isEarlyRelease = op.early_release === true || getNodeEntry(operation, old).offline;
 
-  const primaryCopy = await callOrFail(
+  const primaryCopy = await callNodeOrThrow(
     operation,
     primary,
     `Error checking disk/0 on node ${primary}`,
@@ -163,8 +166,8 @@ async function replaceDisks(operation: Operation): Promise<null> {
   }
 
   checkVolumes(ganeti, fresh);
-  await callOrFail(operation, fresh, "Can't create block device", (ganetiHost) => {
-    forgetDrbd(ganetiHost, name);
+  await callNodeOrThrow(operation, fresh, "Can't create block device", (ganetiHost) => {
+    wipeDrbdDevice(ganetiHost, name);
     ganetiHost.copies.set(name, { ...primaryCopy, state: 'incomplete' });
     activateDrbd(ganeti, ganetiHost, name);
   });
@@ -234,11 +237,11 @@ async function chooseNewSecondary(operation: Operation, entry: InstanceEntry, ol
     );
   }
 
-  const allocator = allocatorOf(operation, 'remote_node');
+  const allocator = resolveAllocator(operation, 'remote_node');
   const [chosen] =
     allocator === undefined
-      ? [nodeEntryOf(operation, String(op.remote_node)).name]
-      : await allocate(operation, allocator, entry, { count: 1, without: [entry.primary_node, old] });
+      ? [getNodeEntry(operation, String(op.remote_node)).name]
+      : await allocateNodes(operation, allocator, entry, { count: 1, without: [entry.primary_node, old] });
   return chosen ?? entry.primary_node;
 }
 
@@ -293,7 +296,7 @@ async function waitForSync(
 /** Creates empty disks, on new nodes if the opcode names nodes or an iallocator. The old nodes keep their data. */
 async function recreateDisks(operation: Operation): Promise<null> {
   const { op, ganeti, config, now } = operation;
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   const given = Array.isArray(op.nodes) ? op.nodes.map(String) : [];
   const allocator = typeof op.iallocator === 'string' && op.iallocator !== '' ? op.iallocator : undefined;
@@ -310,15 +313,15 @@ async function recreateDisks(operation: Operation): Promise<null> {
     throw prerequisiteError(`Instance '${name}' has no disks`, 'wrong_input');
   }
   const isMoving = allocator !== undefined || given.length > 0;
-  const isLeavingOfflineNode = isMoving && nodeEntryOf(operation, primary).offline;
+  const isLeavingOfflineNode = isMoving && getNodeEntry(operation, primary).offline;
   if (!isLeavingOfflineNode) {
     await checkDown(operation, entry, ['down', 'offline'], 'cannot recreate disks');
   }
 
   const nodes =
     allocator === undefined
-      ? given.map((node) => nodeEntryOf(operation, node).name)
-      : await allocate(operation, allocator, entry, { count, without: [] });
+      ? given.map((node) => getNodeEntry(operation, node).name)
+      : await allocateNodes(operation, allocator, entry, { count, without: [] });
   if (op.dry_run === true) return null;
 
   const [first = primary, second = secondary] = nodes;
@@ -329,7 +332,7 @@ async function recreateDisks(operation: Operation): Promise<null> {
   setMirror(ganeti, name, newNodes);
   for (const node of newNodes) {
     checkVolumes(ganeti, node);
-    await callOrFail(operation, node, `Can't create block device on node ${node}`, (ganetiHost) =>
+    await callNodeOrThrow(operation, node, `Can't create block device on node ${node}`, (ganetiHost) =>
       createBlankDisk(ganeti, ganetiHost, entry),
     );
   }
@@ -337,7 +340,7 @@ async function recreateDisks(operation: Operation): Promise<null> {
 }
 
 function createBlankDisk(ganeti: Ganeti, ganetiHost: GanetiHost, entry: InstanceEntry): void {
-  forgetDrbd(ganetiHost, entry.name);
+  wipeDrbdDevice(ganetiHost, entry.name);
 
   const copies = hasLocalDisks(entry) ? ganetiHost.copies : ganeti.shared;
   copies.set(entry.name, { installation: 0, state: 'blank', disk: entry.disk });
@@ -346,7 +349,7 @@ function createBlankDisk(ganeti: Ganeti, ganetiHost: GanetiHost, entry: Instance
 
 /** Reconnects the DRBD mirror. DRBD then brings an outdated copy up to date. */
 async function activateDisks(operation: Operation): Promise<null> {
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   checkOnline(operation, entry.primary_node);
 
   const isAssembled = await assembleDisks(operation, entry, { needsSecondary: true });
@@ -360,12 +363,12 @@ async function activateDisks(operation: Operation): Promise<null> {
 }
 
 async function reboot(operation: Operation): Promise<null> {
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   const { name, primary_node: primary } = entry;
   checkOnline(operation, primary);
   await passGate(operation, entry);
 
-  await callOrFail(operation, primary, 'Could not reboot instance', (to) =>
+  await callNodeOrThrow(operation, primary, 'Could not reboot instance', (to) =>
     stopGuest(operation.ganeti, to, name),
   );
   return await startInstance(operation);
@@ -376,7 +379,7 @@ const INSTALL_MS = 500;
 /** Runs the operating system's create script on the existing disks. The old data is lost. */
 async function reinstall(operation: Operation): Promise<null> {
   const { ganeti, task } = operation;
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   const { name, primary_node: primary, secondary_node: secondary } = entry;
   checkOnline(operation, primary, 'Instance primary node offline, cannot reinstall');
   if (entry.disk_template === 'diskless') {
@@ -386,8 +389,8 @@ async function reinstall(operation: Operation): Promise<null> {
 
   await task.sleep(INSTALL_MS);
   const errorText = `Could not install OS for instance ${name} on node ${primary}`;
-  await callOrFail(operation, primary, errorText, (ganetiHost) => {
-    const old = copyOf(ganeti, ganetiHost, entry);
+  await callNodeOrThrow(operation, primary, errorText, (ganetiHost) => {
+    const old = findDiskCopy(ganeti, ganetiHost, entry);
     if (old === undefined) throw new OpcodeError('OpExecError', `${errorText}: no disk`);
 
     const fresh: DiskCopy = {
@@ -416,7 +419,7 @@ function newestInstallation({ ganeti }: Operation, name: string): number {
 }
 
 /** Returns the function that executes an instance opcode, or undefined for any other opcode. */
-export function instanceOpcode(opId: string): ((operation: Operation) => Promise<unknown>) | undefined {
+export function findInstanceOpcode(opId: string): ((operation: Operation) => Promise<unknown>) | undefined {
   return Object.hasOwn(OPCODES, opId) ? OPCODES[opId] : undefined;
 }
 

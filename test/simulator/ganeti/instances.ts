@@ -9,7 +9,7 @@ import {
 } from './config.ts';
 import { canRun, checkBridges } from './equipment.ts';
 import { findConnectedEnds } from './mirrors.ts';
-import { callNode, LIMIT_MS, type NodedAnswer } from './network.ts';
+import { callNode, type NodedAnswer, RPC_TIMEOUT_MS } from './network.ts';
 import {
   type Damage,
   type DiskCopy,
@@ -117,7 +117,7 @@ function listHosts(ganeti: Ganeti, entry: InstanceEntry): readonly GanetiHost[] 
 }
 
 /** Returns the data that the instance uses when it runs on this host. */
-export function copyOf(
+export function findDiskCopy(
   { shared }: Ganeti,
   ganetiHost: GanetiHost,
   entry: InstanceEntry,
@@ -136,15 +136,15 @@ export function listAbleNodes(
     (ganetiHost) =>
       ganetiHost.host.on &&
       findNode(config, ganetiHost.host.ganetiName)?.offline === false &&
-      copyOf(ganeti, ganetiHost, entry)?.state === 'good' &&
+      findDiskCopy(ganeti, ganetiHost, entry)?.state === 'good' &&
       canRun(ganeti, ganetiHost, entry) &&
-      freeMemory(ganeti, config, ganetiHost) >= (entry.min_memory ?? entry.memory),
+      getFreeMemory(ganeti, config, ganetiHost) >= (entry.min_memory ?? entry.memory),
   );
   return able.map(({ host }) => host.name);
 }
 
 /** Returns the memory that is free at this moment, in MiB. */
-export function freeMemory({ nodeMemory }: Ganeti, config: Configuration, ganetiHost: GanetiHost): number {
+export function getFreeMemory({ nodeMemory }: Ganeti, config: Configuration, ganetiHost: GanetiHost): number {
   const taken = [...ganetiHost.guests].map(
     ([name, { memory }]) => memory ?? config.instances[name]?.memory ?? 0,
   );
@@ -166,7 +166,7 @@ function reservedMemory(config: Configuration, ganetiHost: GanetiHost): number {
 }
 
 /** Returns the free disk space in MiB. */
-export function freeDisk({ nodeDisk }: Ganeti, ganetiHost: GanetiHost): number {
+export function getFreeDisk({ nodeDisk }: Ganeti, ganetiHost: GanetiHost): number {
   return [...ganetiHost.copies.values()].reduce((rest, { disk }) => rest - disk, nodeDisk);
 }
 
@@ -178,14 +178,14 @@ export function prerequisiteError(
 }
 
 /** Returns an instance's entry in the configuration. Throws OpcodeError if it does not exist. */
-export function instanceOf({ op, config }: Operation, name: unknown = op.instance_name): InstanceEntry {
+export function getInstanceEntry({ op, config }: Operation, name: unknown = op.instance_name): InstanceEntry {
   const found = config().instances[String(name)];
   if (found !== undefined) return found;
   throw new OpcodeError('OpPrereqError', `Instance '${String(name)}' not known`, 'unknown_entity');
 }
 
 /** Returns a node's entry in the configuration. Throws OpcodeError if it does not exist. */
-export function nodeEntryOf({ config }: Operation, name: string): NodeEntry {
+export function getNodeEntry({ config }: Operation, name: string): NodeEntry {
   const node = findNode(config(), name);
   if (node === undefined) {
     throw new OpcodeError('OpPrereqError', `Node '${name}' not known`, 'unknown_entity');
@@ -195,19 +195,19 @@ export function nodeEntryOf({ config }: Operation, name: string): NodeEntry {
 
 /** Throws OpcodeError if the node is marked offline. */
 export function checkOnline(operation: Operation, name: string, detail = "Can't use offline node"): void {
-  if (nodeEntryOf(operation, name).offline) throw prerequisiteError(`${detail}: ${name}`, 'wrong_state');
+  if (getNodeEntry(operation, name).offline) throw prerequisiteError(`${detail}: ${name}`, 'wrong_state');
 }
 
 /** Throws OpcodeError if the node is drained. */
 export function checkNotDrained(operation: Operation, name: string): void {
-  if (nodeEntryOf(operation, name).drained) {
+  if (getNodeEntry(operation, name).drained) {
     throw prerequisiteError(`Can't use drained node ${name}`, 'wrong_state');
   }
 }
 
 /** Throws OpcodeError if the node may not have instances. */
 export function checkVmCapable(operation: Operation, name: string): void {
-  if (!nodeEntryOf(operation, name).vm_capable) {
+  if (!getNodeEntry(operation, name).vm_capable) {
     throw prerequisiteError(`Can't use non-vm_capable node ${name}`, 'wrong_state');
   }
 }
@@ -228,7 +228,7 @@ export async function checkDown(
       'wrong_state',
     );
   }
-  if (nodeEntryOf(operation, entry.primary_node).offline) return;
+  if (getNodeEntry(operation, entry.primary_node).offline) return;
 
   const nodeAnswer = await callInstanceNode(operation, entry.primary_node, (ganetiHost) =>
     ganetiHost.guests.has(entry.name),
@@ -253,7 +253,7 @@ export async function checkMemory(
 ): Promise<void> {
   const { name, min_memory: memory = entry.memory } = entry;
   const nodeAnswer = await callInstanceNode(operation, nodeName, (ganetiHost) =>
-    freeMemory(operation.ganeti, operation.config(), ganetiHost),
+    getFreeMemory(operation.ganeti, operation.config(), ganetiHost),
   );
   if (nodeAnswer.kind === 'failed') {
     throw prerequisiteError(
@@ -277,12 +277,12 @@ export async function callInstanceNode<T>(
   act: (ganetiHost: GanetiHost) => T,
 ): Promise<NodedAnswer<T>> {
   const { ganeti, task } = operation;
-  if (nodeEntryOf(operation, name).offline) return { kind: 'failed', message: 'Node is marked offline' };
-  return await callNode(ganeti, task, ganeti.findHost(name), act, LIMIT_MS.normal);
+  if (getNodeEntry(operation, name).offline) return { kind: 'failed', message: 'Node is marked offline' };
+  return await callNode(ganeti, task, ganeti.findHost(name), act, RPC_TIMEOUT_MS.normal);
 }
 
 /** Calls noded and returns its result. If the call fails, throws an OpcodeError that begins with `detail`. */
-export async function callOrFail<T>(
+export async function callNodeOrThrow<T>(
   operation: Operation,
   name: string,
   detail: string,
@@ -297,7 +297,7 @@ export async function callOrFail<T>(
  * Returns the opcode's iallocator or the cluster's default. Returns undefined if the opcode names a node. Throws
  * OpcodeError if it names both, or if there is neither.
  */
-export function allocatorOf(
+export function resolveAllocator(
   operation: Operation,
   nodeSlot: 'target_node' | 'remote_node',
 ): string | undefined {
@@ -321,7 +321,7 @@ export function allocatorOf(
  * Chooses `count` nodes as hail does. Ganeti first asks all nodes that are neither offline nor drained. If one of
  * them does not answer, the request fails (lib/masterd/iallocator.py:732). Throws OpcodeError.
  */
-export async function allocate(
+export async function allocateNodes(
   operation: Operation,
   allocator: string,
   entry: InstanceEntry,
@@ -334,7 +334,7 @@ export async function allocate(
     const nodeAnswer = await callInstanceNode(operation, node.name, (ganetiHost) => ({
       node,
       memory: ganeti.nodeMemory(ganetiHost.host) - reservedMemory(config(), ganetiHost),
-      disk: freeDisk(ganeti, ganetiHost),
+      disk: getFreeDisk(ganeti, ganetiHost),
     }));
     if (nodeAnswer.kind === 'failed') {
       throw new OpcodeError('OpExecError', `Can't get data for node ${node.name}: ${nodeAnswer.message}`);
@@ -359,6 +359,6 @@ export async function allocate(
 }
 
 /** Returns the only node group of the simulated cluster. */
-export function groupOf({ nodegroups }: Configuration): GroupEntry {
+export function getOnlyGroup({ nodegroups }: Configuration): GroupEntry {
   return mustExist(Object.values(nodegroups)[0], 'node group');
 }

@@ -6,7 +6,7 @@ import { hasLocalDisks } from './instances.ts';
 import type { Ganeti, GanetiHost, Task } from './state.ts';
 
 /** The prefix that turns an instance name into the name of its lock. */
-export const INSTANCE_LOCK = 'instance/';
+export const INSTANCE_LOCK_PREFIX = 'instance/';
 
 /** Returns the locks that an opcode needs: node names and `instance/NAME`. All locks are exclusive. */
 function listNeededLocks(op: Opcode, config: Configuration): readonly string[] {
@@ -38,7 +38,7 @@ function listNeededLocks(op: Opcode, config: Configuration): readonly string[] {
 }
 
 function instanceLock(name: unknown): string {
-  return `${INSTANCE_LOCK}${String(name)}`;
+  return `${INSTANCE_LOCK_PREFIX}${String(name)}`;
 }
 
 /** Returns the nodes to lock. Undefined means all nodes, because the iallocator may choose any of them. */
@@ -89,7 +89,7 @@ const ATTEMPTS_MS = { first: [5_000, 8_000, 14_000, 29_000, 72_000], later: 75_0
  */
 export async function acquireLocks(ganeti: Ganeti, task: Task, id: number, op: Opcode): Promise<boolean> {
   const { ganetiHost, sleep } = task;
-  for (let attempt = 0; ganetiHost.running.get(id)?.isCancelAsked !== true; attempt++) {
+  for (let attempt = 0; ganetiHost.jobProcesses.get(id)?.isCancelAsked !== true; attempt++) {
     const attemptMs = ATTEMPTS_MS.first[attempt] ?? ATTEMPTS_MS.later;
     for (let waitedMs = 0; waitedMs < attemptMs; waitedMs += LOCK_POLL_MS) {
       const hasLocks = tryLevel(ganetiHost, id, op, 'instance') && tryLevel(ganetiHost, id, op, 'node');
@@ -107,11 +107,11 @@ export async function acquireLocks(ganeti: Ganeti, task: Task, id: number, op: O
  * holds one, the job is recorded as waiting.
  */
 function tryLevel(ganetiHost: GanetiHost, id: number, op: Opcode, level: 'instance' | 'node'): boolean {
-  const { daemons, memory, locks, pendingLocks } = ganetiHost;
+  const { daemons, wconfdConfig: memory, locks, pendingLocks } = ganetiHost;
   if (daemons.get('ganeti-wconfd')?.state !== 'working' || memory === undefined) return false;
 
   const wanted = listNeededLocks(op, memory).filter(
-    (name) => name.startsWith(INSTANCE_LOCK) === (level === 'instance'),
+    (name) => name.startsWith(INSTANCE_LOCK_PREFIX) === (level === 'instance'),
   );
   const missing = wanted.filter((name) => locks.get(name) !== id);
   if (missing.length === 0 && level === 'instance') return true;
@@ -137,7 +137,7 @@ export function releaseLocks({ locks, pendingLocks, jobs }: GanetiHost, id: numb
   for (const [name, owner] of [...locks]) {
     if (owner !== id) continue;
     locks.delete(name);
-    if (!name.startsWith(INSTANCE_LOCK)) continue;
+    if (!name.startsWith(INSTANCE_LOCK_PREFIX)) continue;
 
     const [next] = [...pendingLocks]
       .filter(([, names]) => names.includes(name))
@@ -152,6 +152,6 @@ export function releaseLocks({ locks, pendingLocks, jobs }: GanetiHost, id: numb
 /** Releases a job's node locks, except for those of `nodes`. */
 export function keepNodeLocks({ locks }: GanetiHost, id: number, nodes: readonly string[]): void {
   for (const [name, owner] of locks) {
-    if (owner === id && !name.startsWith(INSTANCE_LOCK) && !nodes.includes(name)) locks.delete(name);
+    if (owner === id && !name.startsWith(INSTANCE_LOCK_PREFIX) && !nodes.includes(name)) locks.delete(name);
   }
 }

@@ -1,11 +1,17 @@
 // The Unix sockets of Ganeti's daemons, and luxid's answer to each request.
 
-import type { NetResult, Stream } from '../../../src/env/env.ts';
+import type { NetResult, SocketStream } from '../../../src/env/env.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
-import { type Configuration, masterOf } from './config.ts';
-import { CONNECT_MS, isBlocked, readConfig } from './network.ts';
-import { liveDelayMs, liveNode, lockRows, plainRows, queryRows } from './queries.ts';
+import { type Configuration, findMasterEntry } from './config.ts';
+import { CONNECT_TIMEOUT_MS, isBlocked, readConfig } from './network.ts';
+import {
+  createLiveFieldReader,
+  getLiveQueryDelayMs,
+  listLockRows,
+  queryRows,
+  toPlainRows,
+} from './queries.ts';
 import { addJob, cancelJob, isQueueDrained, setFilter, setQueueDrained } from './queue.ts';
 import {
   DATA_DIR,
@@ -79,8 +85,8 @@ function executeRequest(
       return {
         fields: fields.map((name) => ({ name, title: name, kind: 'unknown', doc: '' })),
         data: queryRows(first, fields, third, config, ganetiHost.jobs.values(), {
-          locks: lockRows(config, ganetiHost),
-          live: liveNode(ganeti, ganetiHost, config),
+          locks: listLockRows(config, ganetiHost),
+          live: createLiveFieldReader(ganeti, ganetiHost, config),
         }),
       };
     }
@@ -94,7 +100,7 @@ function executeRequest(
         ids.length === 0
           ? [...ganetiHost.jobs.values()]
           : ids.map((id) => ganetiHost.jobs.get(id)).filter((job) => job !== undefined);
-      return plainRows(queryRows('job', names(second), null, config, jobs));
+      return toPlainRows(queryRows('job', names(second), null, config, jobs));
     }
     case 'QueryClusterInfo':
       return clusterInfo(config);
@@ -155,14 +161,14 @@ function queryPlain(
   ganetiHost: GanetiHost,
 ): readonly unknown[] {
   const filter = names.length === 0 ? null : ['|', ...names.map((name) => ['==', 'name', name])];
-  return plainRows(queryRows(kind, fields, filter, config, ganetiHost.jobs.values()));
+  return toPlainRows(queryRows(kind, fields, filter, config, ganetiHost.jobs.values()));
 }
 
 function clusterInfo(config: Configuration): unknown {
   const { cluster } = config;
   return {
     name: cluster.cluster_name,
-    master: masterOf(config)?.name ?? '',
+    master: findMasterEntry(config)?.name ?? '',
     tags: cluster.tags,
     candidate_pool_size: cluster.candidate_pool_size,
     default_iallocator: cluster.default_iallocator,
@@ -217,7 +223,7 @@ function configValue(ganetiHost: GanetiHost, config: Configuration, field: strin
     case 'cluster_name':
       return config.cluster.cluster_name;
     case 'master_node':
-      return masterOf(config)?.name ?? null;
+      return findMasterEntry(config)?.name ?? null;
     case 'drain_flag':
       return isQueueDrained(ganetiHost);
     default:
@@ -271,7 +277,7 @@ export function openSocket(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
   path: string,
-): NetResult<Stream> | undefined {
+): NetResult<SocketStream> | undefined {
   const realPath = path.startsWith('/var/run/') ? path.slice('/var'.length) : path;
   const daemon = SOCKETS[realPath];
   if (daemon === undefined) return undefined;
@@ -288,7 +294,7 @@ export function openSocket(
  * The kernel accepts connections even for a stuck or suspended daemon. When the daemon works again, it
  * handles the waiting requests, even if the client no longer waits for the answer.
  */
-class DaemonStream implements Stream {
+class DaemonStream implements SocketStream {
   readonly #ganeti: Ganeti;
   readonly #ganetiHost: GanetiHost;
   readonly #process: DaemonProcess;
@@ -396,7 +402,7 @@ function answerDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon, f
   if (daemon !== 'ganeti-luxid') return SOCKET_ANSWER_MS;
 
   const config = readConfig(ganetiHost);
-  const nodesMs = config === undefined ? 0 : liveDelayMs(ganeti, ganetiHost, config, frame);
+  const nodesMs = config === undefined ? 0 : getLiveQueryDelayMs(ganeti, ganetiHost, config, frame);
   const waitsMs = nodesMs + locksDelayMs(ganetiHost, frame);
   return SOCKET_ANSWER_MS + waitsMs + replicationDelayMs(ganeti, ganetiHost, daemon, frame);
 }
@@ -418,7 +424,7 @@ function replicationDelayMs(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daem
       name !== ganetiHost.host.ganetiName &&
       isUnreachable(ganeti, ganetiHost, ganeti.findHost(name)),
   );
-  return mustWait ? CONNECT_MS : 0;
+  return mustWait ? CONNECT_TIMEOUT_MS : 0;
 }
 
 function isSubmission(daemon: Daemon, frame: string): boolean {

@@ -1,6 +1,12 @@
 // DRBD: which copies get the writes of an instance, when they catch up, and what each end reports.
 
-import { findEnd, findLivePeer, forgetDrbd, readDiskState, settleConnections } from './drbd-devices.ts';
+import {
+  findLivePeer,
+  findMirrorEnd,
+  readDiskState,
+  settleConnections,
+  wipeDrbdDevice,
+} from './drbd-devices.ts';
 import { callUnfencePeer } from './drbd-handler.ts';
 import type { DiskCopy, Ganeti, GanetiHost } from './state.ts';
 
@@ -19,7 +25,7 @@ export function setMirror(ganeti: Ganeti, name: string, nodes: readonly string[]
 /** Returns both ends of a mirror if they are connected and packets pass between them, and otherwise none. */
 export function findConnectedEnds(ganeti: Ganeti, name: string): readonly GanetiHost[] {
   const first = ganeti.findHost(ganeti.mirrors.get(name)?.[0] ?? '');
-  const end = first && findEnd(first, name);
+  const end = first && findMirrorEnd(first, name);
   const peer = end && findLivePeer(ganeti, end);
   return end && peer ? [end.on, peer.on] : [];
 }
@@ -65,7 +71,7 @@ function exchangeStates(ganeti: Ganeti, name: string): void {
 
 /** Whether DRBD holds writes back, as it does while it waits for a silent peer or is suspended. */
 function isWriteBlocked(ganeti: Ganeti, on: GanetiHost, name: string): boolean {
-  const end = findEnd(on, name);
+  const end = findMirrorEnd(on, name);
   if (end === undefined) return false;
   return end.device.isSuspended || (end.device.link !== undefined && !findLivePeer(ganeti, end));
 }
@@ -170,13 +176,13 @@ export function adoptOldCopy({ world, hosts }: Ganeti, ganetiHost: GanetiHost, n
 
 /** Deletes an instance's data and its DRBD device on a host. */
 export function removeCopy(ganeti: Ganeti, ganetiHost: GanetiHost, name: string): void {
-  forgetDrbd(ganetiHost, name);
+  wipeDrbdDevice(ganetiHost, name);
   const wasPresent = ganetiHost.copies.delete(name);
   if (wasPresent) ganeti.world.log(ganetiHost.host, `${name}: the copy here is removed`);
 }
 
 /** Returns the time until an end notices that its peer is silent. A shutdown of the device waits as long. */
-export function findUnnoticedMs({ world }: Ganeti, { drbd }: GanetiHost, name: string): number {
+export function getPeerTimeoutLeftMs({ world }: Ganeti, { drbd }: GanetiHost, name: string): number {
   return Math.max(0, (drbd.get(name)?.link?.timeout?.endMs ?? 0) - world.clock.now());
 }
 

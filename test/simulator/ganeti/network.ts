@@ -1,8 +1,14 @@
 // What goes between Ganeti's nodes: calls of noded, copies of the configuration, and the master IP.
 
 import { type Attempt, DONE, failure } from '../../../src/env/attempt.ts';
-import { type Configuration, certificateOf, getSsconf, masterOf, type NodeEntry } from './config.ts';
-import { configText, parseConfig } from './config-file.ts';
+import {
+  type Configuration,
+  findMasterEntry,
+  getSsconf,
+  type NodeEntry,
+  toCertificateDigest,
+} from './config.ts';
+import { formatConfig, parseConfig } from './config-file.ts';
 import {
   createTask,
   DATA_DIR,
@@ -18,10 +24,10 @@ import {
 const CALL_MS = 30;
 
 /** Ganeti's time limit for opening a connection (Constants.hs). Each call to a dead node takes this long. */
-export const CONNECT_MS = 5_000;
+export const CONNECT_TIMEOUT_MS = 5_000;
 
 /** Ganeti's time limits for an answer when the connection is open (Constants.hs:1416). */
-export const LIMIT_MS = { urgent: 60_000, fast: 300_000, normal: 900_000, slow: 3_600_000 } as const;
+export const RPC_TIMEOUT_MS = { urgent: 60_000, fast: 300_000, normal: 900_000, slow: 3_600_000 } as const;
 
 /** The result of a call to noded. */
 export type NodedAnswer<T> =
@@ -56,12 +62,13 @@ export async function callNode<T>(
   task: Task,
   to: GanetiHost | undefined,
   act: (to: GanetiHost) => T,
-  limitMs: number = LIMIT_MS.urgent,
+  limitMs: number = RPC_TIMEOUT_MS.urgent,
 ): Promise<NodedAnswer<T>> {
   const from = task.ganetiHost;
-  if (to === undefined) return await waitForConnectTimeout(task, CONNECT_MS);
+  if (to === undefined) return await waitForConnectTimeout(task, CONNECT_TIMEOUT_MS);
   if (to !== from && isBlocked(ganeti, from, to)) return connectionRefused(to);
-  if (!ganeti.world.connected(from.host, to.host)) return await waitForConnectTimeout(task, CONNECT_MS);
+  if (!ganeti.world.connected(from.host, to.host))
+    return await waitForConnectTimeout(task, CONNECT_TIMEOUT_MS);
   const noded = to.daemons.get('ganeti-noded');
   if (noded === undefined) return connectionRefused(to);
 
@@ -88,11 +95,13 @@ export async function callNode<T>(
 /** Whether the ssconf of `to` lists the certificate of `from` as that of a master candidate. */
 export function acceptsCallsFrom(to: GanetiHost, from: GanetiHost): boolean {
   const certificates = to.host.disk.read(`${DATA_DIR}/ssconf_master_candidates_certs`);
-  return certificates.kind === 'ok' && certificates.value.includes(`=${certificateOf(uuidOf(from))}\n`);
+  return (
+    certificates.kind === 'ok' && certificates.value.includes(`=${toCertificateDigest(toNodeUuid(from))}\n`)
+  );
 }
 
 /** Returns a node's uuid, which is made from its name so that logs are readable. */
-export function uuidOf({ host }: Pick<GanetiHost, 'host'>): string {
+export function toNodeUuid({ host }: Pick<GanetiHost, 'host'>): string {
   return `uuid-${host.ganetiName}`;
 }
 
@@ -172,7 +181,7 @@ export function readSsconfMaster({ host }: GanetiHost): string | undefined {
 export function writeConfigFiles(ganetiHost: GanetiHost, config: Configuration): void {
   writeSsconf(ganetiHost, config);
   if (config.nodes[`uuid-${ganetiHost.host.ganetiName}`]?.master_candidate === true) {
-    ganetiHost.host.disk.put(`${DATA_DIR}/config.data`, configText(config), { mode: 0o640 });
+    ganetiHost.host.disk.put(`${DATA_DIR}/config.data`, formatConfig(config), { mode: 0o640 });
   }
 }
 
@@ -187,16 +196,16 @@ function writeSsconf({ host: { disk } }: GanetiHost, config: Configuration): voi
  *
  * @returns A failure if the local disk fails, in which case nothing has changed.
  */
-export function commit(
+export function commitConfig(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
   config: Configuration,
 ): { readonly kind: 'done' } | { readonly kind: 'failed'; readonly message: string } {
-  const written = ganetiHost.host.disk.write(`${DATA_DIR}/config.data`, configText(config), 0o640);
+  const written = ganetiHost.host.disk.write(`${DATA_DIR}/config.data`, formatConfig(config), 0o640);
   if (written.kind === 'failed') return written;
 
-  const before = ganetiHost.memory;
-  ganetiHost.memory = config;
+  const before = ganetiHost.wconfdConfig;
+  ganetiHost.wconfdConfig = config;
   logChanges(ganeti, ganetiHost, before, config);
   distribute(ganeti, ganetiHost);
   return written;
@@ -208,7 +217,7 @@ export function commit(
 function distribute(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   if (ganetiHost.distributing !== undefined) return;
 
-  const task = createTask(ganeti, ganetiHost, () => ganetiHost.memory !== undefined);
+  const task = createTask(ganeti, ganetiHost, () => ganetiHost.wconfdConfig !== undefined);
   ganetiHost.distributing = distributeUntilCurrent(ganeti, task).finally(() => {
     ganetiHost.distributing = undefined;
   });
@@ -217,17 +226,17 @@ function distribute(ganeti: Ganeti, ganetiHost: GanetiHost): void {
 
 async function distributeUntilCurrent(ganeti: Ganeti, task: Task): Promise<void> {
   for (;;) {
-    const config = task.ganetiHost.memory;
+    const config = task.ganetiHost.wconfdConfig;
     if (config === undefined) return;
     await sendConfig(ganeti, task, config);
     await sendSsconf(ganeti, task, config);
-    if (task.ganetiHost.memory === config) return;
+    if (task.ganetiHost.wconfdConfig === config) return;
   }
 }
 
 /** Sends `config.data` to the other master candidates (src/Ganeti/WConfd/ConfigWriter.hs:181). */
 async function sendConfig(ganeti: Ganeti, task: Task, config: Configuration): Promise<void> {
-  const text = configText(config);
+  const text = formatConfig(config);
   const others = Object.values(config.nodes).filter(
     (node) => node.master_candidate && !node.offline && node.name !== task.ganetiHost.host.ganetiName,
   );
@@ -239,7 +248,7 @@ async function sendConfig(ganeti: Ganeti, task: Task, config: Configuration): Pr
         task,
         ganeti.findHost(node.name),
         ({ host }) => host.disk.write(`${DATA_DIR}/config.data`, text, 0o640),
-        LIMIT_MS.normal,
+        RPC_TIMEOUT_MS.normal,
       ),
     ),
   );
@@ -268,7 +277,7 @@ async function sendSsconf(ganeti: Ganeti, task: Task, config: Configuration): Pr
             if (old.kind === 'ok' && old.value === content) return true;
             return host.disk.write(path, content, 0o444).kind === 'done';
           }),
-        LIMIT_MS.fast,
+        RPC_TIMEOUT_MS.fast,
       ),
     ),
   );
@@ -285,8 +294,8 @@ function logChanges(
 ): void {
   if (before === undefined) return;
 
-  const master = masterOf(after)?.name;
-  if (masterOf(before)?.name !== master) world.log(host, `master by configuration: ${master}`);
+  const master = findMasterEntry(after)?.name;
+  if (findMasterEntry(before)?.name !== master) world.log(host, `master by configuration: ${master}`);
 
   for (const node of Object.values(after.nodes)) {
     const old = before.nodes[node.uuid];
@@ -319,10 +328,10 @@ const ADDRESS_CHECK_MS = 2_500;
 const TAKE_DOWN_MS = 100;
 
 /** Returns the master IP from a host's configuration, or from its ssconf if it has none. */
-export function masterIpOf(ganetiHost: GanetiHost): string | undefined {
+export function readMasterIp(ganetiHost: GanetiHost): string | undefined {
   const read = ganetiHost.host.disk.read(`${DATA_DIR}/ssconf_master_ip`);
   const ip =
-    (ganetiHost.memory ?? readConfig(ganetiHost))?.cluster.master_ip ??
+    (ganetiHost.wconfdConfig ?? readConfig(ganetiHost))?.cluster.master_ip ??
     (read.kind === 'ok' ? read.value.trim() : '');
   return ip === '' ? undefined : ip;
 }
@@ -340,7 +349,7 @@ export function findAddressOwner(
 export async function bringUpMasterIp(ganeti: Ganeti, task: Task): Promise<Attempt> {
   const { ganetiHost } = task;
   if (!isWorking(ganetiHost, 'ganeti-noded')) return failure('noded does not answer');
-  const ip = masterIpOf(ganetiHost);
+  const ip = readMasterIp(ganetiHost);
   if (ip === undefined || ganetiHost.host.addresses.has(ip)) return DONE;
 
   await task.sleep(ADDRESS_CHECK_MS);
@@ -357,7 +366,7 @@ export async function bringUpMasterIp(ganeti: Ganeti, task: Task): Promise<Attem
 }
 
 export async function takeDownMasterIp(ganeti: Ganeti, task: Task): Promise<void> {
-  const ip = masterIpOf(task.ganetiHost);
+  const ip = readMasterIp(task.ganetiHost);
   await task.sleep(TAKE_DOWN_MS);
   if (ip !== undefined) removeAddress(ganeti, task.ganetiHost, ip);
 }

@@ -1,10 +1,10 @@
 // What noded and our hook answer when ganeti-ha asks about guests and mirrors, or ends what a migration left.
 
-import type { NetResult, Stream } from '../../../src/env/env.ts';
-import { DRBD_STATE, DRBD_WITNESS } from '../../../src/env/paths.ts';
-import type { GuestsAnswer, GuestsRequest, ScriptRequest } from '../../../src/ganeti/guests-hook.ts';
-import { instanceOfDisk, MIGRATION_PORT, VOLUME_GROUP, volumeOf } from './config-file.ts';
-import { forgetDrbd } from './drbd-devices.ts';
+import type { NetResult, SocketStream } from '../../../src/env/env.ts';
+import { DRBD_CONNECTION_HISTORY_FILE, DRBD_STATE_FILE } from '../../../src/env/paths.ts';
+import type { GuestsAnswer, GuestsRequest, HookScriptRequest } from '../../../src/ganeti/guests-hook.ts';
+import { instanceOfDisk, MIGRATION_PORT, toVolumeName, VOLUME_GROUP } from './config-file.ts';
+import { wipeDrbdDevice } from './drbd-devices.ts';
 import { formatDevices } from './drbd-tools.ts';
 import { listStorage } from './equipment.ts';
 import { failTransfer, stopGuest, wakeGuest } from './guests.ts';
@@ -35,13 +35,13 @@ export function executeGuestCall(
       return schedulePowerCycle(ganeti, to);
     case '/lv_list':
       return Object.fromEntries(
-        [...to.copies.keys()].map((copy) => [`${VOLUME_GROUP}/${volumeOf(copy)}`, []]),
+        [...to.copies.keys()].map((copy) => [`${VOLUME_GROUP}/${toVolumeName(copy)}`, []]),
       );
     case '/blockdev_remove': {
       const instance = instanceOfDisk(String(Object(argument).logical_id[1]));
       // LVM removes no volume that is in use.
       if (to.drbd.has(instance) || to.guests.has(instance)) return undefined;
-      forgetDrbd(to, instance);
+      wipeDrbdDevice(to, instance);
       to.copies.delete(instance);
       return null;
     }
@@ -87,7 +87,7 @@ export function powerCycleHost({ world, rebootMs }: Ganeti, { host }: GanetiHost
 export function answerGuestsHook(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
-  request: GuestsRequest | ScriptRequest,
+  request: GuestsRequest | HookScriptRequest,
 ): string | undefined {
   switch (request.kind) {
     case 'take-fingerprint':
@@ -155,16 +155,18 @@ function takeFingerprint(ganeti: Ganeti, ganetiHost: GanetiHost): string {
 }
 
 function reportMirrors(ganeti: Ganeti, ganetiHost: GanetiHost): string {
-  const files = [DRBD_WITNESS, DRBD_STATE].map((path) => ganetiHost.host.disk.read(path));
+  const files = [DRBD_CONNECTION_HISTORY_FILE, DRBD_STATE_FILE].map((path) =>
+    ganetiHost.host.disk.read(path),
+  );
   const contents = files.filter((read) => read.kind === 'ok').map(({ value: text }) => text.trim());
   return [...formatDevices(ganeti, ganetiHost), ...contents, 'complete'].join('\\n');
 }
 
 /**
- * Opens a guest's QMP socket, which answers the three commands of `askQemu`. Returns undefined for other
+ * Opens a guest's QMP socket, which answers the three commands of `queryQemuState`. Returns undefined for other
  * paths.
  */
-export function openQmpSocket({ guests }: GanetiHost, path: string): NetResult<Stream> | undefined {
+export function openQmpSocket({ guests }: GanetiHost, path: string): NetResult<SocketStream> | undefined {
   const qemu = guests.get(/\/ctrl\/(.+)\.qmp$/.exec(path)?.[1] ?? '');
   if (qemu === undefined) return undefined;
 

@@ -4,9 +4,9 @@ import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import {
   type Configuration,
-  candidateStats,
+  countCandidates,
+  findMasterEntry,
   findNode,
-  masterOf,
   type NodeEntry,
   type NodeFlags,
   withCluster,
@@ -14,9 +14,16 @@ import {
   withInstance,
   withNode,
 } from './config.ts';
-import { instanceOpcode } from './instance-jobs.ts';
-import { instanceOf } from './instances.ts';
-import { bringUpMasterIp, callNode, commit, LIMIT_MS, takeDownMasterIp, waitForAnswer } from './network.ts';
+import { findInstanceOpcode } from './instance-jobs.ts';
+import { getInstanceEntry } from './instances.ts';
+import {
+  bringUpMasterIp,
+  callNode,
+  commitConfig,
+  RPC_TIMEOUT_MS,
+  takeDownMasterIp,
+  waitForAnswer,
+} from './network.ts';
 import { powerCycleHost } from './noded-guests.ts';
 import { runSiteHook } from './site-hooks.ts';
 import {
@@ -44,7 +51,7 @@ async function setNodeParams(operation: Operation): Promise<readonly (readonly [
 
   // Hooks also run on the node itself. If the node does not answer, the job continues after the time limit. Offline
   // nodes are not called.
-  if (!node.offline) await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
+  if (!node.offline) await callNode(ganeti, task, target, () => {}, RPC_TIMEOUT_MS.normal);
   await runSiteHook(operation, 'node-modify', 'pre', node.name);
 
   const changes = Object.entries(wanted).filter(([flag, value]) => Reflect.get(node, flag) !== value);
@@ -58,10 +65,10 @@ async function setNodeParams(operation: Operation): Promise<readonly (readonly [
       await callNode(ganeti, task, target, ({ host }) => host.disk.remove(`${DATA_DIR}/config.data`));
     }
     // Ganeti removes the node's ssh keys or adds them again.
-    await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
+    await callNode(ganeti, task, target, () => {}, RPC_TIMEOUT_MS.normal);
   }
 
-  if (!node.offline) await callNode(ganeti, task, target, () => {}, LIMIT_MS.normal);
+  if (!node.offline) await callNode(ganeti, task, target, () => {}, RPC_TIMEOUT_MS.normal);
   await runSiteHook(operation, 'node-modify', 'post', node.name);
   return changes.map(([flag, value]) => [flag, value === true ? 'True' : 'False']);
 }
@@ -77,7 +84,7 @@ function checkRequest({ op, config }: Operation, node: NodeEntry): void {
     );
   }
 
-  if (roles.length > 0 && node.uuid === masterOf(config())?.uuid) {
+  if (roles.length > 0 && node.uuid === findMasterEntry(config())?.uuid) {
     throw new OpcodeError(
       'OpPrereqError',
       'The master role can be changed only via master-failover',
@@ -96,7 +103,7 @@ function checkRequest({ op, config }: Operation, node: NodeEntry): void {
   const isLeavingPool =
     node.master_candidate && (op.offline === true || op.drained === true || op.master_candidate === false);
   if (!isLeavingPool || op.auto_promote === true) return;
-  const { now, desired } = candidateStats(config(), node);
+  const { now, desired } = countCandidates(config(), node);
   if (now < desired) {
     throw new OpcodeError(
       'OpPrereqError',
@@ -152,7 +159,7 @@ async function resolveFlags({ ganeti, task, op, config }: Operation, node: NodeE
 
   // Ganeti promotes the node even if it is not master capable (Ganeti issue 1682).
   const isReturning = isComingOnline || (node.drained && flags.drained === false);
-  const { now, desired } = candidateStats({
+  const { now, desired } = countCandidates({
     ...config(),
     nodes: { ...config().nodes, [node.uuid]: { ...node, ...flags } },
   });
@@ -163,7 +170,7 @@ async function resolveFlags({ ganeti, task, op, config }: Operation, node: NodeE
 function promoteCandidates(config: Configuration, nowSeconds: number): Configuration {
   let next = config;
   for (const node of Object.values(config.nodes)) {
-    const stats = candidateStats(next);
+    const stats = countCandidates(next);
     if (stats.now >= stats.desired) break;
     if (node.master_candidate || node.offline || node.drained || !node.master_capable) continue;
     next = withNode(next, node, { master_candidate: true }, nowSeconds);
@@ -213,7 +220,7 @@ function findTagged(operation: Operation): Tagged {
       return { tags: node.tags, with: (tags) => withNode(config(), node, { tags }, now()) };
     }
     case 'instance': {
-      const entry = instanceOf(operation, op.name);
+      const entry = getInstanceEntry(operation, op.name);
       return { tags: entry.tags, with: (tags) => withInstance(config(), { ...entry, tags }, now()) };
     }
     case 'nodegroup': {
@@ -248,7 +255,7 @@ export async function runOpcode(
   callbacks: JobCallbacks,
 ): Promise<unknown> {
   const fault = ganeti.faults.job?.(op, job);
-  if (fault !== undefined && 'stuck' in fault) await task.sleep(LIMIT_MS.slow);
+  if (fault !== undefined && 'stuck' in fault) await task.sleep(RPC_TIMEOUT_MS.slow);
   if (fault !== undefined && 'slowMs' in fault) await task.sleep(fault.slowMs);
 
   await task.sleep(OPCODE_MS / 2);
@@ -269,8 +276,8 @@ function createOperation(ganeti: Ganeti, task: Task, op: Opcode): Omit<Operation
     now: () => wallClockSeconds(ganetiHost.host, ganeti.world.clock.now(), SCENARIO_START_MS),
     config: () => configOfWconfd(ganetiHost),
     save: async (config) => {
-      if (config === ganetiHost.memory) return;
-      const saved = commit(ganeti, ganetiHost, config);
+      if (config === ganetiHost.wconfdConfig) return;
+      const saved = commitConfig(ganeti, ganetiHost, config);
       if (saved.kind === 'failed') throw new OpcodeError('ConfigurationError', saved.message);
       await ganetiHost.distributing?.catch(() => {});
       // The sleep throws if wconfd or the host has gone down in the meantime.
@@ -279,7 +286,7 @@ function createOperation(ganeti: Ganeti, task: Task, op: Opcode): Omit<Operation
   };
 }
 
-function configOfWconfd({ memory, host }: GanetiHost): Configuration {
+function configOfWconfd({ wconfdConfig: memory, host }: GanetiHost): Configuration {
   if (memory === undefined) throw new OpcodeError('OpExecError', `wconfd on ${host.ganetiName} is gone`);
   return memory;
 }
@@ -313,7 +320,7 @@ async function executeOpcode(operation: Operation): Promise<unknown> {
       return await runTestDelay(operation);
     default:
       // Other opcodes take some time and succeed without any effect.
-      return (await instanceOpcode(op.OP_ID)?.(operation)) ?? null;
+      return (await findInstanceOpcode(op.OP_ID)?.(operation)) ?? null;
   }
 }
 
@@ -330,7 +337,7 @@ function nodeOf(config: Configuration, name: unknown): NodeEntry {
 function checkOobCommand({ op, config }: Operation, nodes: readonly NodeEntry[]): void {
   const isPoweringDown = op.command === 'power-off' || op.command === 'power-cycle';
   for (const node of nodes) {
-    if (isPoweringDown && node.uuid === masterOf(config())?.uuid) {
+    if (isPoweringDown && node.uuid === findMasterEntry(config())?.uuid) {
       throw new OpcodeError(
         'OpPrereqError',
         `${String(op.command)} is not allowed on the master node`,
@@ -413,7 +420,7 @@ async function runTestDelay({ ganeti, task, op, config }: Operation): Promise<nu
       const { host } = target;
       const { boot } = host;
       const given = (): boolean => host.boot === boot && ganeti.world.connected(task.ganetiHost.host, host);
-      return waitForAnswer(ganeti, task, target, LIMIT_MS.slow, { afterMs, given });
+      return waitForAnswer(ganeti, task, target, RPC_TIMEOUT_MS.slow, { afterMs, given });
     }),
   );
 

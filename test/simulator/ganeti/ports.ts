@@ -2,21 +2,21 @@
 
 import { answerCheckRequest } from '../../../src/check/node-hook.ts';
 import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
-import { uptimeMs } from '../../../src/env/process.ts';
+import { readUptimeMs } from '../../../src/env/process.ts';
 import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import { GUESTS_HOOK } from '../../../src/ganeti/guests-hook.ts';
-import { CHECK_HOOK } from '../../../src/ganeti/needs.ts';
+import { CHECK_HOOK } from '../../../src/ganeti/requirements.ts';
 import { PROBLEMS_HOOK } from '../../../src/health/ask-nodes.ts';
-import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/kept-reports.ts';
+import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/report-store.ts';
 import { answerGuestsRequest } from '../../../src/instances/node-hook.ts';
-import { FENCED_HOOK } from '../../../src/report/fencing-reason.ts';
-import { answerWithLogbook, LOGBOOK_HOOK } from '../../../src/report/logbook.ts';
-import { readPublications } from '../../../src/state/problems.ts';
+import { FENCING_REASON_HOOK } from '../../../src/report/fencing-reason.ts';
+import { answerLogbookExchange, LOGBOOK_HOOK } from '../../../src/report/logbook.ts';
+import { readPublishedProblems } from '../../../src/state/problems.ts';
 import { FENCING_REASONS_DIR } from '../world/disk.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
 import type { HttpAnswer, SimHost, TcpAnswer, World } from '../world/world.ts';
-import { type Configuration, certificateOf, masterOf } from './config.ts';
+import { type Configuration, findMasterEntry, toCertificateDigest } from './config.ts';
 import { stopMaster } from './daemons.ts';
 import { answerEquipment } from './equipment.ts';
 import { acceptsCallsFrom, readConfig, readSsconfMaster, takeDownMasterIp } from './network.ts';
@@ -190,9 +190,9 @@ function executeNodedCall(ganeti: Ganeti, path: string, to: GanetiHost, args: re
         'client-cert': [null, ''],
       };
     case '/hooks_runner': {
-      if (argument === FENCED_HOOK) {
+      if (argument === FENCING_REASON_HOOK) {
         const read = to.host.disk.read(`${FENCING_REASONS_DIR}/${Object(vars).GANETI_MAINTD_REQUEST}`);
-        return [[`${FENCED_HOOK}-post.d/ganeti-ha`, 2, read.kind === 'ok' ? read.value : '']];
+        return [[`${FENCING_REASON_HOOK}-post.d/ganeti-ha`, 2, read.kind === 'ok' ? read.value : '']];
       }
       return toHookResults(String(argument), runHook(ganeti, to, String(argument), vars));
     }
@@ -212,10 +212,10 @@ const REPAIR_COMMAND_MS = 30_000;
 function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: unknown): unknown {
   const { disk } = host;
   if (name === 'maintd-diagnose') return runDiagnoseHook(host);
-  if (name === LOGBOOK_HOOK) return answerWithLogbook({ files: disk, vars: Object(vars) });
+  if (name === LOGBOOK_HOOK) return answerLogbookExchange({ files: disk, vars: Object(vars) });
   if (name === PROBLEMS_HOOK) {
-    const own = readPublications({ files: disk }).filter(({ source }) => source.startsWith('own-'));
-    return [(uptimeMs({ files: disk }) ?? 0) / 1_000, ...own];
+    const own = readPublishedProblems({ files: disk }).filter(({ source }) => source.startsWith('own-'));
+    return [(readUptimeMs({ files: disk }) ?? 0) / 1_000, ...own];
   }
   if (name === REPORTS_HOOK) return answerWithReports({ files: disk, vars: Object(vars) });
   return runRepairHook(world, host, vars);
@@ -299,7 +299,7 @@ function answerConfdQuery(config: Configuration | undefined, type: number, query
     case CONFD_REQUEST.nodeRoleByName:
       return roleNumber(config, query);
     case CONFD_REQUEST.clusterMaster:
-      return masterOf(config)?.name;
+      return findMasterEntry(config)?.name;
     case CONFD_REQUEST.configQuery:
       return query === '/cluster/candidate_certs' ? listCertificates(config) : valueAt(config, query ?? '');
     default:
@@ -309,7 +309,7 @@ function answerConfdQuery(config: Configuration | undefined, type: number, query
 
 function listCertificates({ nodes }: Configuration): Record<string, string> {
   const candidates = Object.values(nodes).filter((node) => node.master_candidate);
-  return Object.fromEntries(candidates.map(({ uuid }) => [uuid, certificateOf(uuid)]));
+  return Object.fromEntries(candidates.map(({ uuid }) => [uuid, toCertificateDigest(uuid)]));
 }
 
 /** Returns ConfD's number for a role: 0 master, 1 candidate, 2 offline, 3 drained, 4 regular. */
@@ -317,7 +317,7 @@ function roleNumber(config: Configuration, name: string | null): number | undefi
   const node = Object.values(config.nodes).find((entry) => entry.name === name);
   if (node === undefined) return undefined;
 
-  if (masterOf(config)?.uuid === node.uuid) return 0;
+  if (findMasterEntry(config)?.uuid === node.uuid) return 0;
   if (node.master_candidate) return 1;
   if (node.offline) return 2;
   return node.drained ? 3 : 4;

@@ -119,7 +119,7 @@ export function endDaemon(
   }
 
   if (daemon === 'ganeti-wconfd') {
-    ganetiHost.memory = undefined;
+    ganetiHost.wconfdConfig = undefined;
     ganetiHost.distributedSsconf = undefined;
   }
   if (daemon === 'ganeti-luxid') ganeti.world.log(host, 'luxid down');
@@ -150,7 +150,7 @@ export function endAllDaemons(ganetiHost: GanetiHost): void {
   const daemons = [...ganetiHost.daemons.values()];
   ganetiHost.daemons.clear();
   ganetiHost.staleSockets.clear();
-  ganetiHost.memory = undefined;
+  ganetiHost.wconfdConfig = undefined;
   ganetiHost.distributedSsconf = undefined;
   ganetiHost.distributing = undefined;
 

@@ -1,15 +1,15 @@
 // The programs that the agents run on a Ganeti node.
 
-import type { Command, Outcome } from '../../../src/env/env.ts';
+import type { Command, CommandOutcome } from '../../../src/env/env.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
 import type { Program, SimHost } from '../world/world.ts';
 import { type ProgramResult, startDaemon, startMaster, stopDaemon, stopMaster } from './daemons.ts';
-import { masterFailover } from './failover.ts';
-import { hail } from './hail.ts';
+import { simulateMasterFailover } from './failover.ts';
+import { simulateHail } from './hail.ts';
 import { answerLuxi } from './luxi.ts';
 import { removeAddress } from './network.ts';
 import { addJob, isUnfinished } from './queue.ts';
-import { rollingSsh } from './ssh.ts';
+import { createSshProgram } from './ssh.ts';
 import { createTask, type Ganeti, isWorking, type Task, TaskEndedError } from './state.ts';
 
 /** The time that a `gnt-*` command needs to start Python. */
@@ -29,10 +29,10 @@ type Run = (
 ) => Promise<ProgramResult & { readonly out?: string }>;
 
 /** Returns the programs that the agents run on a Ganeti node. They support only what the agents use. */
-export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
+export function createGanetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
   const program =
     (run: Run): Program =>
-    async (host: SimHost, command: Command): Promise<Outcome> => {
+    async (host: SimHost, command: Command): Promise<CommandOutcome> => {
       const beganMs = ganeti.world.clock.now();
       // At its time limit the program is killed with all its child processes.
       const isInTime = (): boolean => ganeti.world.clock.now() < beganMs + command.timeoutMs;
@@ -53,12 +53,12 @@ export function ganetiPrograms(ganeti: Ganeti): ReadonlyMap<string, Program> {
   return new Map([
     ['gnt-cluster', program(gntCluster)],
     ['daemon-util', program(daemonUtil)],
-    ['hail', program(hail)],
+    ['hail', program(simulateHail)],
     ['hbal', program(hbal)],
     ['ip', program(ip)],
     ['nft', program(nft)],
     ['ss', program(ss)],
-    ['ssh', rollingSsh(ganeti.world)],
+    ['ssh', createSshProgram(ganeti.world)],
     [
       'hostname',
       program(async (_, { ganetiHost }) => ({ code: 0, text: '', out: ganetiHost.host.ganetiName })),
@@ -77,7 +77,7 @@ async function gntCluster(ganeti: Ganeti, task: Task, { args }: Command): Promis
       const isNoVoting = args.includes('--no-voting');
       // The command asks for confirmation. Without a terminal the answer is no, and nothing is printed.
       if (isNoVoting && !args.includes('--yes-do-it')) return { code: 1, text: '' };
-      return await masterFailover(ganeti, task, isNoVoting);
+      return await simulateMasterFailover(ganeti, task, isNoVoting);
     }
     case '--version':
       return { code: 0, text: '' };
@@ -209,7 +209,7 @@ async function hbal(
   { args }: Command,
 ): Promise<ProgramResult & { readonly out?: string }> {
   await sleep(500);
-  const config = ganetiHost.memory;
+  const config = ganetiHost.wconfdConfig;
   if (config === undefined) return { code: 1, text: 'Error: luxid does not answer' };
 
   const excluded = args[args.indexOf('--exclude-instances') + 1]?.split(',') ?? [];

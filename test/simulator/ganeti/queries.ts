@@ -2,16 +2,16 @@
 
 import {
   type Configuration,
+  findMasterEntry,
   findNode,
   INSTANCE_POLICY,
   type InstanceEntry,
-  masterOf,
   type NodeEntry,
 } from './config.ts';
-import { freeDisk, freeMemory, groupOf } from './instances.ts';
-import { INSTANCE_LOCK } from './locks.ts';
-import { CONNECT_MS } from './network.ts';
-import { summaryOf } from './queue.ts';
+import { getFreeDisk, getFreeMemory, getOnlyGroup } from './instances.ts';
+import { INSTANCE_LOCK_PREFIX } from './locks.ts';
+import { CONNECT_TIMEOUT_MS } from './network.ts';
+import { summarizeOpcode } from './queue.ts';
 import { type Ganeti, type GanetiHost, isWorking, type SimJob } from './state.ts';
 
 /** Fields for which luxid must ask the nodes. */
@@ -31,7 +31,7 @@ type LiveNode = (node: string, field: LiveField) => 'offline' | 'no-data' | numb
 const NODED_TIMEOUT_MS = 60_000;
 
 /** Returns a function that reads the live fields of a node, as the luxid on `from` would get them. */
-export function liveNode(ganeti: Ganeti, from: GanetiHost, config: Configuration): LiveNode {
+export function createLiveFieldReader(ganeti: Ganeti, from: GanetiHost, config: Configuration): LiveNode {
   return (name, field) => {
     if (findNode(config, name)?.offline === true) return 'offline';
     const ganetiHost = ganeti.findHost(name);
@@ -47,11 +47,11 @@ export function liveNode(ganeti: Ganeti, from: GanetiHost, config: Configuration
       case 'cnos':
         return 1;
       case 'mfree':
-        return freeMemory(ganeti, config, ganetiHost);
+        return getFreeMemory(ganeti, config, ganetiHost);
       case 'dtotal':
         return ganeti.nodeDisk;
       case 'dfree':
-        return freeDisk(ganeti, ganetiHost);
+        return getFreeDisk(ganeti, ganetiHost);
     }
   };
 }
@@ -60,7 +60,12 @@ export function liveNode(ganeti: Ganeti, from: GanetiHost, config: Configuration
  * Returns how long luxid waits for nodes before it can answer this request, in milliseconds. It asks only nodes that
  * match the filter. Simplified: only node names in the filter are considered.
  */
-export function liveDelayMs(ganeti: Ganeti, from: GanetiHost, config: Configuration, frame: string): number {
+export function getLiveQueryDelayMs(
+  ganeti: Ganeti,
+  from: GanetiHost,
+  config: Configuration,
+  frame: string,
+): number {
   if (!LIVE_FIELDS.some((field) => frame.includes(`"${field}"`))) return 0;
 
   const asked = Object.values(config.nodes).filter(
@@ -68,7 +73,8 @@ export function liveDelayMs(ganeti: Ganeti, from: GanetiHost, config: Configurat
   );
   const waits = asked.map(({ name }) => {
     const ganetiHost = ganeti.findHost(name);
-    if (ganetiHost === undefined || !ganeti.world.connected(from.host, ganetiHost.host)) return CONNECT_MS;
+    if (ganetiHost === undefined || !ganeti.world.connected(from.host, ganetiHost.host))
+      return CONNECT_TIMEOUT_MS;
 
     const isNodedHung = ganetiHost.daemons.has('ganeti-noded') && !isWorking(ganetiHost, 'ganeti-noded');
     return isNodedHung ? NODED_TIMEOUT_MS : 0;
@@ -91,12 +97,12 @@ type LockRow = {
 };
 
 /** Returns the rows of the lock table. Node locks are named by uuid, instance locks by instance name. */
-export function lockRows(
+export function listLockRows(
   config: Configuration,
   { locks, pendingLocks }: Pick<GanetiHost, 'locks' | 'pendingLocks'>,
 ): readonly LockRow[] {
   const nodes = Object.values(config.nodes).map(({ uuid, name }) => ({ key: name, name: `node/${uuid}` }));
-  const instances = Object.keys(config.instances).map((name) => `${INSTANCE_LOCK}${name}`);
+  const instances = Object.keys(config.instances).map((name) => `${INSTANCE_LOCK_PREFIX}${name}`);
   const all = [...nodes, ...instances.map((name) => ({ key: name, name }))];
 
   // A job that needs all nodes owns only the lock of the set.
@@ -166,7 +172,7 @@ function readCell(row: Fields, field: string, live: LiveNode | undefined): [stat
 }
 
 /** Returns rows for the older requests such as QueryNodes and QueryJobs: only the values, without status. */
-export function plainRows(rows: readonly unknown[]): readonly unknown[] {
+export function toPlainRows(rows: readonly unknown[]): readonly unknown[] {
   return rows.map((row) =>
     Array.isArray(row) ? row.map((cell: unknown) => (Array.isArray(cell) ? cell[1] : null)) : row,
   );
@@ -196,7 +202,7 @@ function toRoleLetter(node: NodeEntry, isMaster: boolean): string {
 
 function nodeRow(config: Configuration, node: NodeEntry): Fields {
   const { uuid, name, offline, drained, serial_no: serial, mtime, tags, powered } = node;
-  const isMaster = masterOf(config)?.uuid === uuid;
+  const isMaster = findMasterEntry(config)?.uuid === uuid;
   const role = toRoleLetter(node, isMaster);
 
   return {
@@ -215,8 +221,8 @@ function nodeRow(config: Configuration, node: NodeEntry): Fields {
     master_capable: node.master_capable,
     vm_capable: node.vm_capable,
     powered: node.oob_program === '' ? undefined : powered,
-    group: groupOf(config).name,
-    'group.uuid': groupOf(config).uuid,
+    group: getOnlyGroup(config).name,
+    'group.uuid': getOnlyGroup(config).uuid,
   };
 }
 
@@ -236,7 +242,7 @@ function jobRow(job: SimJob): Fields {
     opexec: ops.map((_, index) => (begunMs[index] === undefined ? null : timestamp(begunMs[index]))),
     archived: false,
     priority: -10,
-    summary: ops.map(summaryOf),
+    summary: ops.map(summarizeOpcode),
     received_ts: timestamp(receivedMs),
     end_ts: endedMs === undefined ? null : timestamp(endedMs),
   };
@@ -297,7 +303,7 @@ function groupRows(config: Configuration): readonly Fields[] {
 
 /** Returns the static fields of Query/Instance.hs. */
 function instanceRows(config: Configuration): readonly Fields[] {
-  const group = groupOf(config);
+  const group = getOnlyGroup(config);
   return Object.values(config.instances).map((entry) => {
     const snodes = entry.secondary_node === undefined ? [] : [entry.secondary_node];
     return {

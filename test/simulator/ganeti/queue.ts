@@ -5,7 +5,7 @@ import { describeException } from '../../../src/ganeti/luxi.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { acquireLocks, keepNodeLocks, LOCK_POLL_MS, releaseLocks } from './locks.ts';
-import { commit, readConfig } from './network.ts';
+import { commitConfig, readConfig } from './network.ts';
 import { runOpcode } from './opcodes.ts';
 import {
   createTask,
@@ -70,12 +70,12 @@ export function setFilter(
   uuid: string,
   opId: string | undefined,
 ): string {
-  const { memory } = ganetiHost;
+  const { wconfdConfig: memory } = ganetiHost;
   if (memory === undefined) throw new OpcodeError('GenericError', 'wconfd does not answer');
 
   const { [uuid]: _, ...others } = memory.filters ?? {};
   const filters = opId === undefined ? others : { ...others, [uuid]: opId };
-  commit(ganeti, ganetiHost, { ...memory, serial_no: memory.serial_no + 1, filters });
+  commitConfig(ganeti, ganetiHost, { ...memory, serial_no: memory.serial_no + 1, filters });
 
   ganeti.world.log(
     ganetiHost.host,
@@ -107,7 +107,7 @@ export function addJob(ganeti: Ganeti, ganetiHost: GanetiHost, ops: readonly Opc
 }
 
 /** Returns Ganeti's one-line summary of an opcode. */
-export function summaryOf({ OP_ID: opId, ...op }: Opcode): string {
+export function summarizeOpcode({ OP_ID: opId, ...op }: Opcode): string {
   const { node_name: node, node_names: nodes, instance_name: instance, name } = op;
   const subject = [node, nodes, instance, name].find((value) => value !== undefined && value !== null);
   const title = opId.replace('OP_', '');
@@ -120,7 +120,7 @@ export function summaryOf({ OP_ID: opId, ...op }: Opcode): string {
 /** Describes an opcode for the log: Ganeti's summary, followed by what the opcode changes. */
 function describeOpcode(op: Opcode): string {
   const { tags, command, on_nodes: onNodes } = op;
-  let text = summaryOf(op);
+  let text = summarizeOpcode(op);
   if (Array.isArray(onNodes)) text += `(${onNodes.join(',')})`;
 
   for (const flag of ['offline', 'drained', 'master_candidate']) {
@@ -147,7 +147,7 @@ export function cancelJob(
   const job = ganetiHost.jobs.get(id);
   if (job === undefined) return [false, `Job ${id} not found`];
 
-  const process = ganetiHost.running.get(id);
+  const process = ganetiHost.jobProcesses.get(id);
   if (shouldKill && isUnfinished(job) && (process === undefined || job.status !== 'queued')) {
     if (process !== undefined) process.cancelled = true;
     releaseLocks(ganetiHost, id);
@@ -192,7 +192,7 @@ const DEAD_JOBS_POLL_MS = 307_000;
 export function resumeQueue(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   const luxid = ganetiHost.daemons.get('ganeti-luxid');
   for (const job of ganetiHost.jobs.values()) {
-    if (job.status === 'queued' && !ganetiHost.running.has(job.id)) startJob(ganeti, ganetiHost, job.id);
+    if (job.status === 'queued' && !ganetiHost.jobProcesses.has(job.id)) startJob(ganeti, ganetiHost, job.id);
   }
 
   ganetiHost.inheritedJobs = listBegunJobs(ganetiHost);
@@ -214,7 +214,7 @@ function listBegunJobs({ jobs }: GanetiHost): readonly number[] {
  */
 function rereadJobs(ganeti: Ganeti, ganetiHost: GanetiHost): void {
   for (const job of ganetiHost.jobs.values()) {
-    if (isUnfinished(job) && !ganetiHost.running.has(job.id)) failDeadJob(ganeti, ganetiHost, job);
+    if (isUnfinished(job) && !ganetiHost.jobProcesses.has(job.id)) failDeadJob(ganeti, ganetiHost, job);
   }
   ganetiHost.inheritedJobs = listBegunJobs(ganetiHost).filter((id) => ganetiHost.inheritedJobs.includes(id));
 }
@@ -224,7 +224,7 @@ function rereadJobs(ganeti: Ganeti, ganetiHost: GanetiHost): void {
  * Without wconfd the running jobs fail, except for an export, which needs only noded until it has started its guest again.
  */
 export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: Daemon): void {
-  for (const [id, process] of [...ganetiHost.running]) {
+  for (const [id, process] of [...ganetiHost.jobProcesses]) {
     const job = ganetiHost.jobs.get(id);
     const isQueued = job?.status === 'queued';
     if (daemon !== (isQueued ? 'ganeti-luxid' : 'ganeti-wconfd')) continue;
@@ -233,7 +233,7 @@ export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: 
     if (isExporting) continue;
 
     process.cancelled = true;
-    ganetiHost.running.delete(id);
+    ganetiHost.jobProcesses.delete(id);
     releaseLocks(ganetiHost, id);
     if (job !== undefined && !isQueued) {
       finishJob(ganeti, ganetiHost, job, 'error', 'wconfd does not answer any more');
@@ -245,7 +245,7 @@ export function handleDaemonEnd(ganeti: Ganeti, ganetiHost: GanetiHost, daemon: 
 const KILLED_PID = 4_000_000;
 
 /** Kills the processes of all jobs. Each leaves its file, and luxid goes on showing it as running. */
-export function killJobs({ running, jobs, host }: GanetiHost): void {
+export function killJobs({ jobProcesses: running, jobs, host }: GanetiHost): void {
   for (const [id, process] of running) {
     const ops = jobs.get(id)?.opstatus.map((status) => ({ status }));
     const text = JSON.stringify({ id, ops, livelock: livelockOf(id), process_id: KILLED_PID });
@@ -266,14 +266,14 @@ function livelockOf(id: number): string {
 
 function startJob(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
   const process = { cancelled: false, isKilled: false };
-  ganetiHost.running.set(id, process);
+  ganetiHost.jobProcesses.set(id, process);
   ganetiHost.host.disk.write(livelockOf(id), '');
 
   const { pids, disk } = ganetiHost.host;
   const owner = {
     signal: (): void => {
       Object.assign(process, { cancelled: true, isKilled: true });
-      ganetiHost.running.delete(id);
+      ganetiHost.jobProcesses.delete(id);
       pids.delete(pidOf(id));
     },
   };
@@ -283,7 +283,7 @@ function startJob(ganeti: Ganeti, ganetiHost: GanetiHost, id: number): void {
   const task = createTask(ganeti, ganetiHost, () => !process.cancelled);
   const jobEnded = runJob(ganeti, task, id).finally(() => {
     if (pids.get(pidOf(id)) === owner) pids.delete(pidOf(id));
-    if (ganetiHost.running.get(id) === process) ganetiHost.running.delete(id);
+    if (ganetiHost.jobProcesses.get(id) === process) ganetiHost.jobProcesses.delete(id);
     if (!process.isKilled) ganetiHost.host.disk.remove(livelockOf(id));
     releaseLocks(ganetiHost, id);
   });
@@ -298,7 +298,7 @@ async function runJob(ganeti: Ganeti, task: Task, id: number): Promise<void> {
 
   const ops = ganetiHost.jobs.get(id)?.ops ?? [];
   const isPaused = ({ OP_ID: opId }: Opcode): boolean =>
-    Object.values(ganetiHost.memory?.filters ?? {}).includes(opId);
+    Object.values(ganetiHost.wconfdConfig?.filters ?? {}).includes(opId);
   while (ops.some(isPaused)) await task.sleep(LOCK_POLL_MS);
 
   for (const [index, op] of ops.entries()) {
@@ -449,7 +449,7 @@ function storeJob(ganeti: Ganeti, ganetiHost: GanetiHost, job: SimJob): void {
 
 /** Returns the other master candidates that are online and whose noded answers this host. */
 function listReachableCandidates(ganeti: Ganeti, ganetiHost: GanetiHost): readonly GanetiHost[] {
-  const config = ganetiHost.memory ?? readConfig(ganetiHost);
+  const config = ganetiHost.wconfdConfig ?? readConfig(ganetiHost);
   const peers: GanetiHost[] = [];
 
   for (const node of Object.values(config?.nodes ?? {})) {

@@ -10,7 +10,7 @@ function answer({ name, boot }: SimHost, line: string): readonly [code: number, 
 }
 
 /** Returns an ssh for the commands of a rolling maintenance. For any other command, ssh is not found. */
-export function rollingSsh(world: World): Program {
+export function createSshProgram(world: World): Program {
   return (from, { program, args }) => {
     const to = world.hosts.find(({ ganetiName }) => args.includes(`root@${ganetiName}`));
     const answered = to && answer(to, args.at(-1) ?? '');

@@ -1,34 +1,34 @@
 // The opcodes that start and stop an instance, and how they activate and deactivate its disks.
 
 import { type InstanceEntry, withInstance } from './config.ts';
-import { activateDrbd, findEnd, promote, takeDown } from './drbd-devices.ts';
+import { activateDrbd, findMirrorEnd, promote, takeDown } from './drbd-devices.ts';
 import { canAttach, canRun } from './equipment.ts';
 import { passGate } from './gate.ts';
 import { startGuest, stopGuest } from './guests.ts';
 import {
   callInstanceNode,
-  callOrFail,
+  callNodeOrThrow,
   checkMemory,
   checkOnline,
-  freeMemory,
-  instanceOf,
-  nodeEntryOf,
+  getFreeMemory,
+  getInstanceEntry,
+  getNodeEntry,
   prerequisiteError,
 } from './instances.ts';
-import { findUnnoticedMs, settleMirrors } from './mirrors.ts';
+import { getPeerTimeoutLeftMs, settleMirrors } from './mirrors.ts';
 import { OpcodeError, type Operation } from './state.ts';
 
 /** Executes OP_INSTANCE_STARTUP. */
 export async function startInstance(operation: Operation): Promise<null> {
   const { op, config, now } = operation;
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   if (entry.admin_state === 'offline') throw markedOfflineError(entry.name);
 
-  const isPrimaryOffline = nodeEntryOf(operation, entry.primary_node).offline;
+  const isPrimaryOffline = getNodeEntry(operation, entry.primary_node).offline;
   const started = { ...entry, admin_state: 'up' as const };
   if (!isPrimaryOffline || op.ignore_offline_nodes !== true) {
     checkOnline(operation, entry.primary_node);
-    const isRunning = await callOrFail(
+    const isRunning = await callNodeOrThrow(
       operation,
       entry.primary_node,
       `Error checking node ${entry.primary_node}`,
@@ -55,15 +55,15 @@ function markedOfflineError(name: string): OpcodeError {
 /** Executes OP_INSTANCE_SHUTDOWN. */
 export async function stopInstance(operation: Operation): Promise<null> {
   const { op, ganeti, config, now } = operation;
-  const entry = instanceOf(operation);
+  const entry = getInstanceEntry(operation);
   const { name, primary_node: on } = entry;
   if (entry.admin_state === 'offline') throw markedOfflineError(name);
 
-  const isPrimaryOffline = nodeEntryOf(operation, on).offline;
+  const isPrimaryOffline = getNodeEntry(operation, on).offline;
   if (!isPrimaryOffline || op.ignore_offline_nodes !== true) checkOnline(operation, on);
   if (op.admin_state_source === 'user') {
     const errorText = `Error checking instance '${name}'`;
-    const isUserDown = await callOrFail(operation, on, errorText, ({ userDown }) => userDown.has(name));
+    const isUserDown = await callNodeOrThrow(operation, on, errorText, ({ userDown }) => userDown.has(name));
     if (!isUserDown) {
       throw prerequisiteError(`Instance '${name}' was not shutdown by the user`, 'wrong_state');
     }
@@ -73,7 +73,7 @@ export async function stopInstance(operation: Operation): Promise<null> {
     await operation.save(withInstance(config(), { ...entry, admin_state: 'down' }, now()));
   }
   if (!isPrimaryOffline) {
-    await callOrFail(operation, on, `Could not shutdown instance '${name}'`, (ganetiHost) =>
+    await callNodeOrThrow(operation, on, `Could not shutdown instance '${name}'`, (ganetiHost) =>
       stopGuest(ganeti, ganetiHost, name),
     );
     await shutDownDisks(operation, entry);
@@ -105,7 +105,7 @@ export async function assembleDisks(
   await markDisks(operation, name, true);
 
   if (secondary === undefined) {
-    return await callOrFail(
+    return await callNodeOrThrow(
       operation,
       primary,
       NOT_ACTIVATED,
@@ -121,7 +121,7 @@ export async function assembleDisks(
     return answer.kind === 'ok';
   };
 
-  const isOffline = nodeEntryOf(operation, secondary).offline;
+  const isOffline = getNodeEntry(operation, secondary).offline;
   const isSecondaryActive = isOffline ? false : await activate(secondary);
   const isPrimaryActive = await activate(primary);
 
@@ -161,7 +161,7 @@ const DRBD_POLL_MS = 50;
 async function promoteOn(operation: Operation, node: string, name: string): Promise<boolean> {
   const results: boolean[] = [];
   const asked = await callInstanceNode(operation, node, (ganetiHost) => {
-    const end = findEnd(ganetiHost, name);
+    const end = findMirrorEnd(ganetiHost, name);
     if (end === undefined) {
       results.push(false);
     } else {
@@ -183,7 +183,7 @@ async function promoteOn(operation: Operation, node: string, name: string): Prom
  * (lib/cmdlib/instance_storage.py).
  */
 async function markDisks(operation: Operation, name: string, isActive: boolean): Promise<void> {
-  const entry = instanceOf(operation, name);
+  const entry = getInstanceEntry(operation, name);
   const isTracked =
     entry.secondary_node !== undefined || isActive || operation.op.OP_ID === 'OP_INSTANCE_SHUTDOWN';
   if (!isTracked || entry.disks_active === isActive) return;
@@ -203,7 +203,7 @@ export async function shutDownDisks(operation: Operation, entry: InstanceEntry):
   const hasSwapped = ganeti.mirrors.get(name)?.[0] === secondary;
   for (const node of hasSwapped ? [secondary, primary] : [primary, secondary]) {
     const answer = await callInstanceNode(operation, node, (ganetiHost) => {
-      const unnoticedMs = ganetiHost.guests.has(name) ? 0 : findUnnoticedMs(ganeti, ganetiHost, name);
+      const unnoticedMs = ganetiHost.guests.has(name) ? 0 : getPeerTimeoutLeftMs(ganeti, ganetiHost, name);
       if (unnoticedMs === 0) takeDown(ganeti, ganetiHost, name);
       settleMirrors(ganeti);
       return unnoticedMs > 0 ? ganetiHost : undefined;
@@ -211,7 +211,7 @@ export async function shutDownDisks(operation: Operation, entry: InstanceEntry):
     if (answer.kind === 'failed' || answer.value === undefined) continue;
 
     // The shutdown of a device waits until it has noticed that its peer is silent.
-    while (findUnnoticedMs(ganeti, answer.value, name) > 0) await task.sleep(DRBD_POLL_MS);
+    while (getPeerTimeoutLeftMs(ganeti, answer.value, name) > 0) await task.sleep(DRBD_POLL_MS);
     takeDown(ganeti, answer.value, name);
     settleMirrors(ganeti);
   }
@@ -236,7 +236,7 @@ export async function startOnPrimary(
   if (startMs !== undefined) await operation.task.sleep(startMs);
 
   const errorText = `Could not start instance ${name} on node ${on}`;
-  const hasFailed = await callOrFail(operation, on, errorText, (ganetiHost) => {
+  const hasFailed = await callNodeOrThrow(operation, on, errorText, (ganetiHost) => {
     const isNew = !ganetiHost.guests.has(name);
     if (isNew && !canRun(ganeti, ganetiHost, entry)) return true;
 
@@ -245,7 +245,7 @@ export async function startOnPrimary(
     const how = isHalf ? 'half' : requested;
 
     // The guest gets the free memory, between its minimum and maximum (hv_base.py, _InstanceStartupMemory).
-    const free = Math.min(entry.memory, freeMemory(ganeti, operation.config(), ganetiHost));
+    const free = Math.min(entry.memory, getFreeMemory(ganeti, operation.config(), ganetiHost));
     startGuest(ganeti, ganetiHost, name, Math.max(entry.min_memory ?? entry.memory, free), how);
     return isHalf;
   });

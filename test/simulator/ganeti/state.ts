@@ -130,7 +130,7 @@ export interface GanetiHost {
   /** Sockets that killed daemons left behind. Connections to them are refused. */
   readonly staleSockets: Set<Daemon>;
   /** The configuration in wconfd's memory, or undefined if wconfd does not run. */
-  memory: Configuration | undefined;
+  wconfdConfig: Configuration | undefined;
   /** The ssconf files that last reached all nodes. If undefined, wconfd sends them with the next change. */
   distributedSsconf: string | undefined;
   /** Settles when wconfd has finished the current distribution of the configuration. */
@@ -148,7 +148,7 @@ export interface GanetiHost {
   /** Jobs that had begun before luxid started, and whose end it has not noticed. Their dependents stay queued. */
   inheritedJobs: readonly number[];
   /** Jobs that have a running process on this host. */
-  readonly running: Map<number, { cancelled: boolean; isCancelAsked?: boolean }>;
+  readonly jobProcesses: Map<number, { cancelled: boolean; isCancelAsked?: boolean }>;
   /** The processes of instances, by instance name. */
   readonly guests: Map<string, Qemu>;
   /** Instances that have a runtime file here. The target of a migration gets it only at the very end. */
@@ -219,7 +219,7 @@ export interface GanetiFaults {
   /** Whether the current start fails and leaves a process in `prelaunch`. */
   startHalfFails?: (host: SimHost) => boolean;
   /** The parts that each node lacks, by its Ganeti name. */
-  lacking?: Map<string, Set<Part>>;
+  lacking?: Map<string, Set<NodePart>>;
   hail?: 'works' | 'hangs' | 'refuses';
   /** The duration of the memory transfer in new live migrations. */
   transferMs?: number;
@@ -386,6 +386,6 @@ export interface Operation {
  * The parts that a node can lack. No query detects the lack of the last two. Without `ext-volumes`, the
  * storage provider does not reach the volumes.
  */
-export const PARTS = ['bridge', 'iso', 'storage', 'volume-group', 'ext-volumes', 'working-lvm'] as const;
+export const NODE_PARTS = ['bridge', 'iso', 'storage', 'volume-group', 'ext-volumes', 'working-lvm'] as const;
 
-export type Part = (typeof PARTS)[number];
+export type NodePart = (typeof NODE_PARTS)[number];

@@ -65,7 +65,7 @@ export async function runWatcher(
  * Returns the opcodes that start instances that are down, record shutdowns by users and reconnect mirrors.
  */
 function planInstanceJobs(ganeti: Ganeti, ganetiHost: GanetiHost): readonly Opcode[] {
-  const config = ganetiHost.memory;
+  const config = ganetiHost.wconfdConfig;
   if (config === undefined) return [];
 
   const isAnswering = (to: GanetiHost | undefined): to is GanetiHost =>

@@ -3,7 +3,7 @@
 import type { SimHost } from '../world/world.ts';
 import { setProperty, writeCib } from './cib.ts';
 import { resetFailures } from './controller.ts';
-import { crmMonText } from './crm-tools.ts';
+import { getCrmMonOutput } from './crm-tools.ts';
 import { updateMonitors } from './executor.ts';
 import { confirmFenced, fence } from './fencer.ts';
 import type { Daemons } from './membership.ts';
@@ -11,13 +11,13 @@ import {
   type Cluster,
   type Configuration,
   type Faults,
-  getRecord,
+  getResourceRecord,
   listPartitions,
+  listRunningMembers,
   type Member,
   markChanged,
   type Partition,
   type ResourceId,
-  runningMembers,
 } from './model.ts';
 
 /** Controls the simulated Pacemaker and shows its state. Node names are Pacemaker's. */
@@ -131,7 +131,7 @@ function createConfigurationCommands(
     setPermanentAttribute: setPermanent,
     editCib: (node, count) => {
       const { partition } = findMember(cluster, node);
-      const sharing = partition === undefined ? [] : runningMembers(partition, cluster.members);
+      const sharing = partition === undefined ? [] : listRunningMembers(partition, cluster.members);
       for (let change = 1; change <= count; change++) setProperty(sharing, 'site', 'changes', String(change));
     },
     setMaintenanceMode: (maintenanceMode) => set({ maintenanceMode }),
@@ -155,7 +155,7 @@ function publishConfiguration(cluster: Cluster, changed: (partition: Partition) 
   for (const partition of listPartitions(cluster.members)) {
     markChanged(partition);
     // If resources become managed or unmanaged, their monitors start or end at once.
-    for (const member of runningMembers(partition, members)) updateMonitors(cluster, member, changed);
+    for (const member of listRunningMembers(partition, members)) updateMonitors(cluster, member, changed);
   }
 
   for (const partition of listPartitions(cluster.members)) changed(partition);
@@ -237,7 +237,7 @@ function createQueries(cluster: Cluster): PacemakerQueries {
   const activeOn = (resource: ResourceId): readonly string[] =>
     members
       .filter(({ host, history, pacemaker }) => {
-        const { active, promoted } = getRecord(history, resource);
+        const { active, promoted } = getResourceRecord(history, resource);
         const isCounted =
           resource === 'ganeti-master' && configuration.masterForm === 'promotable' ? promoted : active;
         return host.on && pacemaker === 'running' && isCounted;
@@ -258,7 +258,7 @@ function createQueries(cluster: Cluster): PacemakerQueries {
       const { partition, pacemaker } = member;
       if (partition === undefined || pacemaker !== 'running') return undefined;
 
-      return crmMonText(cluster, partition, member);
+      return getCrmMonOutput(cluster, partition, member);
     },
   };
 }

@@ -2,7 +2,7 @@
 
 import { PROPERTY_SET_ID } from '../../../src/pacemaker/cib.ts';
 import { CONSTRAINT_SET, setProperty, writeCib } from './cib.ts';
-import { type Cluster, type Member, type Partition, runningMembers } from './model.ts';
+import { type Cluster, listRunningMembers, type Member, type Partition } from './model.ts';
 
 const POLL_MS = 50;
 
@@ -28,7 +28,7 @@ export async function changeCib(
   while (member.run === run && !isSettled(cluster, member)) await cluster.world.clock.sleep(POLL_MS);
   if (member.run !== run || member.partition === undefined) return false;
 
-  const sharing = runningMembers(member.partition, cluster.members);
+  const sharing = listRunningMembers(member.partition, cluster.members);
   const before = member.properties;
   for (const [, name = '', value] of request.matchAll(/name=['"]([^'"]+)['"](?: value="([^"]*)")?/g)) {
     if (before.sets.get(PROPERTY_SET_ID)?.get(name) === value) continue;

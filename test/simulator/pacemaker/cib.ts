@@ -1,7 +1,7 @@
 // Pacemaker's configuration, as its file and cibadmin show it.
 
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
-import { MAX_ATTEMPTS } from '../../../src/pacemaker/holds.ts';
+import { MAX_ATTEMPTS_SETTING } from '../../../src/pacemaker/holds.ts';
 import type { Cluster, Configuration, Member } from './model.ts';
 
 /** Writes the configuration to a member's disk, as Pacemaker does after each change. */
@@ -10,7 +10,7 @@ export function writeCib(cluster: Cluster, member: Member): void {
 
   const { disk } = member.host;
   const before = disk.read(CIB_FILE);
-  const text = cibXml(cluster, member);
+  const text = formatCib(cluster, member);
   if (before.kind === 'ok' && before.value === text) return;
 
   if (disk.checkWritable('/var/lib/pacemaker').kind === 'failed') {
@@ -21,14 +21,14 @@ export function writeCib(cluster: Cluster, member: Member): void {
 }
 
 /** Returns the member's copy of the CIB as XML, without the status section. */
-export function cibXml({ configuration, members }: Cluster, member: Member): string {
+export function formatCib({ configuration, members }: Cluster, member: Member): string {
   const nodes = members.map(({ name, id }) => {
     const pairs = [...(configuration.permanent.get(name) ?? [])];
     const attributes = formatNvpairs(`nodes-${id}`, pairs);
     return `<node id="${id}" uname="${name}"><instance_attributes id="nodes-${id}">${attributes}</instance_attributes></node>`;
   });
   const sections = [
-    crmConfigXml(configuration, member),
+    formatCrmConfig(configuration, member),
     `<nodes>${nodes.join('')}</nodes>`,
     formatResources(configuration, members),
     configuration.fencingWaits ? formatFencingLevels(members) : '',
@@ -55,7 +55,7 @@ function listAddedConstraints({ properties }: Member): readonly string[] {
 }
 
 /** Whether an added constraint keeps the fencer of this member from using the device. */
-export function isBanned(member: Member, device: string): boolean {
+export function isFenceDeviceBanned(member: Member, device: string): boolean {
   return listAddedConstraints(member).some((xml) => {
     const pattern = /rsc-pattern="(.*?)".* score="-INFINITY"/.exec(xml)?.[1];
     return pattern !== undefined && new RegExp(pattern).test(device);
@@ -97,13 +97,15 @@ function formatResources(
 }
 
 /** Returns the `crm_config` section: the cluster options and the property sets of other programs. */
-export function crmConfigXml(configuration: Configuration, { properties }: Member): string {
+export function formatCrmConfig(configuration: Configuration, { properties }: Member): string {
   const options = {
     'stonith-enabled': String(configuration.stonithEnabled),
     'stonith-action': configuration.stonithAction,
     'no-quorum-policy': 'stop',
     'maintenance-mode': String(configuration.maintenanceMode),
-    ...(configuration.fencingWaits && { [MAX_ATTEMPTS.property]: String(MAX_ATTEMPTS.value) }),
+    ...(configuration.fencingWaits && {
+      [MAX_ATTEMPTS_SETTING.property]: String(MAX_ATTEMPTS_SETTING.value),
+    }),
     ...(configuration.watchdogMs && { 'stonith-watchdog-timeout': `${configuration.watchdogMs / 1_000}s` }),
   };
 

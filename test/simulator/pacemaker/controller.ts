@@ -1,20 +1,20 @@
 // The controller on the DC, which decides when a new transition begins.
 
-import { MAX_ATTEMPTS } from '../../../src/pacemaker/holds.ts';
+import { MAX_ATTEMPTS_SETTING } from '../../../src/pacemaker/holds.ts';
 import { update } from '../world/world.ts';
 import { updateMonitors } from './executor.ts';
 import {
   type Cluster,
-  getRecord,
+  getResourceRecord,
   hasLivingDc,
+  listRunningMembers,
   markChanged,
   type Partition,
   RESOURCES,
   type ResourceId,
   type ResourceRecord,
-  runningMembers,
 } from './model.ts';
-import { computePlan, FAILURE_TIMEOUT_MS, isEmpty } from './scheduler.ts';
+import { computePlan, FAILURE_TIMEOUT_MS, isPlanEmpty } from './scheduler.ts';
 import { LOSS_CHECK_MS, Transition, type TransitionWatcher } from './transition.ts';
 
 /** Time from a change to the first action of the new transition. */
@@ -44,10 +44,10 @@ export class Controller {
 
   /** Schedules a new transition. Must be called after each change of a partition. */
   readonly changed = (partition: Partition): void => {
-    if (partition.over) return;
+    if (partition.hasEnded) return;
     markChanged(partition);
-    partition.stale = true;
-    if (!partition.planning) this.#scheduleTransition(partition, SCHEDULE_MS);
+    partition.isPlanStale = true;
+    if (!partition.isPlanning) this.#scheduleTransition(partition, SCHEDULE_MS);
   };
 
   #scheduleTransition(partition: Partition, ms: number): void {
@@ -57,12 +57,12 @@ export class Controller {
     // With a dead BMC, the retries of the fencing never end.
     const timers = ms === RETRY_MS ? polling : clock;
     partition.timer = timers.after(ms, () => {
-      if (partition.planning || partition.over) return;
+      if (partition.isPlanning || partition.hasEnded) return;
 
-      partition.planning = true;
+      partition.isPlanning = true;
       void this.#runTransition(partition).then((nextMs) => {
-        partition.planning = false;
-        if (nextMs !== undefined && !partition.over) this.#scheduleTransition(partition, nextMs);
+        partition.isPlanning = false;
+        if (nextMs !== undefined && !partition.hasEnded) this.#scheduleTransition(partition, nextMs);
       });
     });
   }
@@ -72,31 +72,33 @@ export class Controller {
     const changed = this.changed;
     if (!hasLivingDc(partition) || isJoining(partition)) return undefined;
     await this.#waitForRunningActions(partition);
-    if (partition.over || !hasLivingDc(partition) || isJoining(partition)) return undefined;
+    if (partition.hasEnded || !hasLivingDc(partition) || isJoining(partition)) return undefined;
 
-    partition.stale = false;
+    partition.isPlanStale = false;
     this.#forgetOldFailures(partition);
     const attempts = new Map(partition.attempts);
     const plan = computePlan(partition, this.#cluster.configuration);
     partition.devices = plan.devices;
-    if (isEmpty(plan)) {
+    if (isPlanEmpty(plan)) {
       this.#startMonitoring(partition);
       return undefined;
     }
 
     await new Transition(this.#cluster, partition, plan, { changed, ...this.#daemons }).execute();
-    if (partition.over) return undefined;
+    if (partition.hasEnded) return undefined;
     this.#startMonitoring(partition);
 
     const failed = [...partition.attempts].filter(([name, count]) => count > (attempts.get(name) ?? 0));
     if (failed.length === 0) return SCHEDULE_MS;
-    const maxAttempts = this.#cluster.configuration.fencingWaits ? MAX_ATTEMPTS.value : MAX_FENCING_ATTEMPTS;
+    const maxAttempts = this.#cluster.configuration.fencingWaits
+      ? MAX_ATTEMPTS_SETTING.value
+      : MAX_FENCING_ATTEMPTS;
     const givenUp = failed.filter(([, count]) => count >= maxAttempts);
     for (const [name, count] of givenUp) {
       this.#cluster.world.log(partition.dc?.host, `fencing: ${name} given up after ${count} attempts`);
     }
 
-    if (givenUp.length < failed.length || partition.stale) return RETRY_MS;
+    if (givenUp.length < failed.length || partition.isPlanStale) return RETRY_MS;
     // The next change starts a new attempt, or the periodic recheck if nothing changes.
     this.#scheduleRecheck(partition, RECHECK_MS);
     return undefined;
@@ -105,9 +107,11 @@ export class Controller {
   /** Waits until the actions of earlier transitions have ended. */
   async #waitForRunningActions(partition: Partition): Promise<void> {
     for (;;) {
-      const calls = runningMembers(partition, this.#cluster.members).flatMap((member) => [...member.calls]);
-      const waits = [...calls, ...partition.fencingNow.values()];
-      if (waits.length === 0 || partition.over) return;
+      const calls = listRunningMembers(partition, this.#cluster.members).flatMap((member) => [
+        ...member.calls,
+      ]);
+      const waits = [...calls, ...partition.pendingFencings.values()];
+      if (waits.length === 0 || partition.hasEnded) return;
 
       // Actions on a node that has left meanwhile are not waited for.
       const left = new Promise<void>((resolve) => this.#cluster.world.clock.after(LOSS_CHECK_MS, resolve));
@@ -116,7 +120,7 @@ export class Controller {
   }
 
   #startMonitoring(partition: Partition): void {
-    for (const member of runningMembers(partition, this.#cluster.members)) {
+    for (const member of listRunningMembers(partition, this.#cluster.members)) {
       updateMonitors(this.#cluster, member, this.changed);
     }
     this.#scheduleRecheck(partition);
@@ -148,7 +152,7 @@ export class Controller {
 /** Returns the records with a fail count. Both resources have a `failure-timeout`. */
 function listFailed({ nodes }: Partition): readonly ResourceRecord[] {
   return [...nodes.values()]
-    .flatMap(({ history }) => RESOURCES.map((resource) => getRecord(history, resource)))
+    .flatMap(({ history }) => RESOURCES.map((resource) => getResourceRecord(history, resource)))
     .filter(({ failCount }) => failCount > 0);
 }
 
@@ -163,7 +167,7 @@ export function resetFailures(
 ): void {
   for (const { history } of partition.nodes.values()) {
     for (const resource of selected === undefined ? RESOURCES : [selected]) {
-      const recorded = getRecord(history, resource);
+      const recorded = getResourceRecord(history, resource);
       const { failed, failCount, banned, fatal, stopFailed } = recorded;
       const hasFailure = failed || failCount !== 0 || banned || fatal || stopFailed;
       if (!isRefresh && !hasFailure) continue;

@@ -1,6 +1,6 @@
 // The simulated corosync: memberships, their timeouts, and quorum.
 
-import { COROSYNC_CONF } from '../../../src/pacemaker/corosync-conf.ts';
+import { COROSYNC_CONF_FILE } from '../../../src/pacemaker/corosync-conf.ts';
 import type { Timer } from '../world/time.ts';
 import { type SimHost, update, type World } from '../world/world.ts';
 
@@ -86,7 +86,7 @@ interface MembershipListener {
  * Returns the default token timeout of corosync.conf(5): 3000 ms, plus 650 ms (`token_coefficient`) for each
  * node beyond two.
  */
-export function defaultTokenMs(hosts: number): number {
+export function getDefaultTokenMs(hosts: number): number {
   return 3_000 + 650 * Math.max(0, hosts - 2);
 }
 
@@ -136,7 +136,7 @@ export class SimCorosync implements Corosync {
       options.tokenMs,
       listed.map(({ name }) => name),
     );
-    for (const { disk } of listed) disk.write(COROSYNC_CONF, conf);
+    for (const { disk } of listed) disk.write(COROSYNC_CONF_FILE, conf);
 
     world.hooks.push({
       poweredOff: (host) => this.#stopDaemon(host),

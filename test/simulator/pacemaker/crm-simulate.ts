@@ -1,6 +1,13 @@
 // crm_simulate: what the simulated scheduler would do after the failure of some nodes.
 
-import { agentName, type Cluster, copyHistory, getRecord, type Partition, type ResourceId } from './model.ts';
+import {
+  type Cluster,
+  copyHistory,
+  getAgentName,
+  getResourceRecord,
+  type Partition,
+  type ResourceId,
+} from './model.ts';
 import { computePlan } from './scheduler.ts';
 
 /**
@@ -32,7 +39,7 @@ export function simulateFailure(
     nodes
       .filter(([name, { history }]) => {
         const isGone = plan.fence.includes(name) || (failed.includes(name) && !configuration.stonithEnabled);
-        return getRecord(history, resource)[field] && !isGone && !ended.includes(name);
+        return getResourceRecord(history, resource)[field] && !isGone && !ended.includes(name);
       })
       .map(([name]) => name);
   const promotions = plan.masterPromote === undefined ? [] : [plan.masterPromote];
@@ -42,7 +49,7 @@ export function simulateFailure(
   const stopped = plan.cloneStops.map(({ node }) => node);
   const clones = [...listKept('ganeti-node', 'active', stopped), ...plan.cloneStarts];
 
-  const master = `ganeti-master (ocf:ganeti:${agentName('ganeti-master', configuration.masterForm)})`;
+  const master = `ganeti-master (ocf:ganeti:${getAgentName('ganeti-master', configuration.masterForm)})`;
   return [
     ...plan.fence.map((name) => `  * Fence (${configuration.stonithAction}) ${name}`),
     'Revised Cluster Status:',

@@ -1,26 +1,26 @@
 // Pacemaker's command line programs, as the agents see them.
 
-import type { Outcome } from '../../../src/env/env.ts';
+import type { CommandOutcome } from '../../../src/env/env.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import type { SimHost } from '../world/world.ts';
-import { cibXml, crmConfigXml, escapeXml, setProperty, writeCib } from './cib.ts';
+import { escapeXml, formatCib, formatCrmConfig, setProperty, writeCib } from './cib.ts';
 import { changeCib } from './cib-changes.ts';
 import { simulateFailure } from './crm-simulate.ts';
 import {
   type Cluster,
   type Configuration,
+  computeNodeFlags,
   type FencingEvent,
-  flagsOf,
-  getRecord,
+  getResourceRecord,
+  listRunningMembers,
   type Member,
   type NodeStatus,
   type Partition,
   RESOURCES,
   type ResourceId,
-  runningMembers,
 } from './model.ts';
 import { formatQuorumStatus, formatTimeouts } from './quorumtool.ts';
-import { nodeStatesXml } from './remote.ts';
+import { formatNodeStates } from './remote.ts';
 import { countDevices } from './scheduler.ts';
 
 /** Returns the output of `crm_mon --exclude=all --include=resources,bans,failcounts` (Pacemaker 2.1.5). */
@@ -30,12 +30,12 @@ function formatResourceStatus({ nodes }: Partition, configuration: Configuration
     // Without fencing, Pacemaker takes the resources of a lost node for stopped (unpack.c, unpack_node_history).
     [...nodes.values()].filter(
       (status) =>
-        getRecord(status.history, resource).active &&
-        (configuration.stonithEnabled || flagsOf(status, configuration).counts),
+        getResourceRecord(status.history, resource).active &&
+        (configuration.stonithEnabled || computeNodeFlags(status, configuration).counts),
     );
   const roleOf = ({ history }: NodeStatus): string => {
     if (!isPromotable) return 'Started';
-    return getRecord(history, 'ganeti-master').promoted ? 'Promoted' : 'Unpromoted';
+    return getResourceRecord(history, 'ganeti-master').promoted ? 'Promoted' : 'Unpromoted';
   };
 
   const clones = active('ganeti-node').map((nodeStatus) =>
@@ -78,13 +78,13 @@ function formatBans(nodes: readonly NodeStatus[], { rules }: Configuration): str
 
 function formatFailures(nodes: readonly NodeStatus[], { migrationThreshold }: Configuration): string {
   const lines = nodes.map(({ member, history }) => {
-    const { failCount } = getRecord(history, 'ganeti-master');
+    const { failCount } = getResourceRecord(history, 'ganeti-master');
     const failed = `<resource_history id="ganeti-master" migration-threshold="${migrationThreshold}" fail-count="${failCount}"/>`;
     return failCount === 0 ? '' : `    <node name="${member.name}">${failed}</node>\n`;
   });
 
   const reasons = nodes.map(({ member, history }) => {
-    const { failCount, lastFailure } = getRecord(history, 'ganeti-master');
+    const { failCount, lastFailure } = getResourceRecord(history, 'ganeti-master');
     if (failCount === 0 || lastFailure === undefined) return '';
     return `    <failure op_key="ganeti-master_${lastFailure.action}_0" node="${member.name}" exitreason="${escapeXml(lastFailure.reason)}"/>\n`;
   });
@@ -105,8 +105,8 @@ function formatInstance(
   location: NodeStatus | undefined,
 ): string {
   const head = `<resource id="${id}" resource_agent="ocf:ganeti:${agent}" role="${role}" active="${location !== undefined}"`;
-  const isBlocked = location !== undefined && getRecord(location.history, id).stopFailed;
-  const hasFailed = isBlocked || (location !== undefined && getRecord(location.history, id).failed);
+  const isBlocked = location !== undefined && getResourceRecord(location.history, id).stopFailed;
+  const hasFailed = isBlocked || (location !== undefined && getResourceRecord(location.history, id).failed);
   const flags = `orphaned="false" blocked="${isBlocked}" managed="true" failed="${hasFailed}" failure_ignored="false" nodes_running_on`;
   if (location === undefined) return `    ${head} ${flags}="0"/>`;
 
@@ -164,8 +164,8 @@ ${formatAttributes(nodes, configuration)}${formatFencingHistory(member.fencings)
 
 function formatNode(status: NodeStatus, configuration: Configuration, { dc, devices }: Partition): string {
   const { member, history, crmd, inCcm } = status;
-  const flags = flagsOf(status, configuration);
-  const agents = RESOURCES.filter((resource) => getRecord(history, resource).active).length;
+  const flags = computeNodeFlags(status, configuration);
+  const agents = RESOURCES.filter((resource) => getResourceRecord(history, resource).active).length;
   const active = flags.counts ? agents + countDevices(devices, member.name) : 0;
   const version = crmd ? '3.16.1' : '&lt;3.15.1';
   const featureSet = crmd || inCcm ? ` feature_set="${version}"` : '';
@@ -180,7 +180,7 @@ function formatNode(status: NodeStatus, configuration: Configuration, { dc, devi
 function formatAttributes(nodes: readonly NodeStatus[], configuration: Configuration): string {
   const shown: string[] = [];
   for (const status of nodes) {
-    if (!flagsOf(status, configuration).online || !status.crmd) continue;
+    if (!computeNodeFlags(status, configuration).online || !status.crmd) continue;
 
     const { member } = status;
     const permanent = configuration.permanent.get(member.name) ?? new Map<string, string>();
@@ -249,7 +249,7 @@ export function addCrmPrograms(
   const addProgram = (
     name: string,
     takesMs: number,
-    answer: (call: ProgramCall) => Outcome | Promise<Outcome>,
+    answer: (call: ProgramCall) => CommandOutcome | Promise<CommandOutcome>,
     disconnected = '',
   ): void => {
     world.programs.set(name, async (host, { args, input }) => {
@@ -301,13 +301,13 @@ interface ProgramCall {
   setPermanent(node: string, name: string, value: string | undefined): void;
 }
 
-function runCrmMon({ cluster, member, partition, args }: ProgramCall): Outcome {
+function runCrmMon({ cluster, member, partition, args }: ProgramCall): CommandOutcome {
   return args.some((word) => /^--include=.*\bresources/.test(word))
     ? exited(0, formatResourceStatus(partition, cluster.configuration))
-    : exited(0, crmMonText(cluster, partition, member));
+    : exited(0, getCrmMonOutput(cluster, partition, member));
 }
 
-function runCrmNode({ cluster, member, partition, args }: ProgramCall): Outcome {
+function runCrmNode({ cluster, member, partition, args }: ProgramCall): CommandOutcome {
   switch (args[0]) {
     case '--list':
     case '-l':
@@ -326,7 +326,7 @@ function runCrmNode({ cluster, member, partition, args }: ProgramCall): Outcome 
   }
 }
 
-function runAttrdUpdater(call: ProgramCall): Outcome {
+function runAttrdUpdater(call: ProgramCall): CommandOutcome {
   const { member, args } = call;
   const options = parseOptions(args);
   const name = options.get('--name') ?? options.get('-n');
@@ -339,7 +339,7 @@ function runAttrdUpdater(call: ProgramCall): Outcome {
   return exited(0, '');
 }
 
-function runCrmAttribute(call: ProgramCall): Outcome {
+function runCrmAttribute(call: ProgramCall): CommandOutcome {
   const { cluster, member, partition, args, changed, setPermanent } = call;
   const options = parseOptions(args);
   const promotion = options.get('--promotion');
@@ -351,7 +351,7 @@ function runCrmAttribute(call: ProgramCall): Outcome {
   if (options.get('--type') === 'crm_config') {
     const set = options.get('--set-name') ?? 'cib-bootstrap-options';
     const currentPartition = member.partition ?? partition;
-    const sharing = runningMembers(currentPartition, cluster.members);
+    const sharing = listRunningMembers(currentPartition, cluster.members);
     setProperty(sharing, set, name, value);
     for (const peer of sharing) writeCib(cluster, peer);
     changed(currentPartition);
@@ -363,18 +363,18 @@ function runCrmAttribute(call: ProgramCall): Outcome {
   return exited(0, '');
 }
 
-function runCrmadmin({ partition: { dc, planning }, args }: ProgramCall): Outcome {
+function runCrmadmin({ partition: { dc, isPlanning: planning }, args }: ProgramCall): CommandOutcome {
   if (dc === undefined) return exited(1, '', 'no DC');
   if (args.includes('--dc_lookup')) return exited(0, dc.name);
   return exited(0, planning ? 'S_TRANSITION_ENGINE' : 'S_IDLE');
 }
 
-async function runChange({ cluster, member, args, input, changed }: ProgramCall): Promise<Outcome> {
+async function runChange({ cluster, member, args, input, changed }: ProgramCall): Promise<CommandOutcome> {
   const isApplied = await changeCib(cluster, member, [...args, input].join(' '), changed);
   return isApplied ? exited(0, '') : exited(EXIT_DISCONNECTED, '', 'error: cibadmin: Not connected');
 }
 
-function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
+function runCibadmin(call: ProgramCall): CommandOutcome | Promise<CommandOutcome> {
   const { cluster, member, partition, args } = call;
   if (['--modify', '--delete', '--delete-all'].some((option) => args.includes(option))) {
     return runChange(call);
@@ -384,12 +384,12 @@ function runCibadmin(call: ProgramCall): Outcome | Promise<Outcome> {
   if (args.join() === '--query,--no-children') {
     return exited(0, `<cib admin_epoch="${member.properties.adminEpoch}"/>`);
   }
-  if (args.join() === '--query' && !member.isRemote) return exited(0, cibXml(cluster, member));
-  if (args.includes('--xpath')) return exited(0, nodeStatesXml(partition));
-  return exited(0, crmConfigXml(cluster.configuration, member));
+  if (args.join() === '--query' && !member.isRemote) return exited(0, formatCib(cluster, member));
+  if (args.includes('--xpath')) return exited(0, formatNodeStates(partition));
+  return exited(0, formatCrmConfig(cluster.configuration, member));
 }
 
-function runCrmResource({ args }: ProgramCall, cleanUp: (resource: ResourceId) => void): Outcome {
+function runCrmResource({ args }: ProgramCall, cleanUp: (resource: ResourceId) => void): CommandOutcome {
   const resource = RESOURCES.find((id) => id === parseOptions(args).get('--resource'));
   if (args.includes('--cleanup') && resource !== undefined) {
     cleanUp(resource);
@@ -417,7 +417,7 @@ function setAttribute(
 }
 
 /** Returns the output of crm_mon on this member. It is computed only once for each state of the cluster. */
-export function crmMonText(cluster: Cluster, partition: Partition, member: Member): string {
+export function getCrmMonOutput(cluster: Cluster, partition: Partition, member: Member): string {
   const { configuration, world } = cluster;
   const newest = member.fencings.at(-1);
   const key = `${partition.version} ${configuration.epoch} ${member.fencings.length} ${newest?.status} ${newest?.completedMs}`;
@@ -449,6 +449,6 @@ function parseOptions(args: readonly string[]): ReadonlyMap<string, string> {
 }
 
 /** Returns the outcome of a program that exited with this code and output. */
-export function exited(code: number, stdout: string, stderr = ''): Outcome {
+export function exited(code: number, stdout: string, stderr = ''): CommandOutcome {
   return { kind: 'exited', code, stdout, stderr, durationMs: 0 };
 }

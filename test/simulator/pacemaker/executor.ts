@@ -4,25 +4,25 @@ import { runAgent } from '../../../src/ocf/run-agent.ts';
 import { masterActions, nodeActions, promotableActions } from '../../../src/ocf-actions/actions.ts';
 import { type SimProcess, update } from '../world/world.ts';
 import {
-  agentName,
-  type CallFacts,
+  type AgentInvocation,
   type CallResult,
   type Cluster,
   type Configuration,
-  getRecord,
+  getAgentName,
+  getResourceRecord,
   isAttributeOn,
+  listRunningMembers,
   type Member,
   type NotifyLists,
   type Partition,
   RESOURCES,
   type RecurringMonitor,
   type ResourceId,
-  runningMembers,
 } from './model.ts';
 import { isAsExpected, recordResult } from './results.ts';
 
 /** Returns the actions of ganeti-ha's real agents, by resource. */
-export function realAgents(masterForm: Cluster['configuration']['masterForm']): Cluster['agents'] {
+export function getRealAgents(masterForm: Cluster['configuration']['masterForm']): Cluster['agents'] {
   return {
     'ganeti-node': nodeActions,
     'ganeti-master': masterForm === 'promotable' ? promotableActions : masterActions,
@@ -71,9 +71,9 @@ export async function callAgent(
   const { masterForm } = configuration;
   const timeouts: Timeouts = resource === 'ganeti-node' ? NODE_TIMEOUTS_MS : MASTER_TIMEOUTS_MS[masterForm];
   const timeoutMs = timeouts[action] ?? DEFAULT_TIMEOUT_MS;
-  const facts: CallFacts = { node: member.name, resource, action, intervalMs };
+  const facts: AgentInvocation = { node: member.name, resource, action, intervalMs };
   const dieAtStep = faults.dieAtStep?.(facts);
-  const name = agentName(resource, masterForm);
+  const name = getAgentName(resource, masterForm);
 
   let result: CallResult | undefined;
   const beganMs = world.clock.now();
@@ -124,11 +124,11 @@ export async function notifyAll(
   partition: Partition,
   batch: NotificationBatch,
 ): Promise<void> {
-  const running = runningMembers(partition, cluster.members);
+  const running = listRunningMembers(partition, cluster.members);
   const { to, ...lists } = batch;
   const all = [...partition.nodes.values()].map(({ member }) => member.name);
   const inactive = [...partition.nodes.values()]
-    .filter(({ history }) => !getRecord(history, 'ganeti-node').active)
+    .filter(({ history }) => !getResourceRecord(history, 'ganeti-node').active)
     .map(({ member }) => member.name);
   const available = running.map(({ name }) => name);
   const allLists: NotifyLists = { ...lists, inactive, available, all };
@@ -170,7 +170,7 @@ export function updateMonitors(cluster: Cluster, member: Member, changed: Change
     configuration.maintenanceMode || isAttributeOn(configuration, member.name, 'maintenance');
 
   for (const resource of RESOURCES) {
-    const { active, failed: broken } = getRecord(member.history, resource);
+    const { active, failed: broken } = getResourceRecord(member.history, resource);
     const isWanted = active && !broken && !isUnmanaged && configuration.configured;
     if (!isWanted) {
       stopMonitor(member, resource);
@@ -216,7 +216,7 @@ function scheduleMonitor(
     // The monitor was cancelled meanwhile, so its result is ignored.
     if (!isCurrent()) return;
 
-    if (isAsExpected(result, getRecord(history, resource))) {
+    if (isAsExpected(result, getResourceRecord(history, resource))) {
       logDegraded(cluster, member, resource, result.reason);
       scheduleMonitor(cluster, member, resource, changed);
       return;
@@ -237,7 +237,9 @@ function requestTransition({ partition }: Member, changed: ChangeCallback): void
 function getMonitorIntervalMs({ configuration }: Cluster, { history }: Member, resource: ResourceId): number {
   const { monitorMs, masterForm } = configuration;
   const isUnpromoted =
-    resource === 'ganeti-master' && masterForm === 'promotable' && !getRecord(history, resource).promoted;
+    resource === 'ganeti-master' &&
+    masterForm === 'promotable' &&
+    !getResourceRecord(history, resource).promoted;
   return isUnpromoted ? monitorMs * 1.25 : monitorMs;
 }
 
@@ -292,7 +294,7 @@ function buildCallVariables(
     OCF_RA_VERSION_MAJOR: '1',
     OCF_RA_VERSION_MINOR: '1',
     OCF_RESOURCE_INSTANCE: resource,
-    OCF_RESOURCE_TYPE: agentName(resource, configuration.masterForm),
+    OCF_RESOURCE_TYPE: getAgentName(resource, configuration.masterForm),
     OCF_RESOURCE_PROVIDER: 'ganeti',
     OCF_RESKEY_crm_feature_set: '3.16.1',
     HA_LOGFACILITY: 'daemon',

@@ -4,21 +4,21 @@ import { holdFencing } from '../../../src/cluster/hold-fencing.ts';
 import { isSameNode } from '../../../src/ganeti/names.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { update } from '../world/world.ts';
-import { isBanned } from './cib.ts';
+import { isFenceDeviceBanned } from './cib.ts';
 import { exited } from './crm-tools.ts';
 import {
   type Cluster,
-  downStatus,
+  createDownStatus,
   type FencingEvent,
-  fullMembers,
-  getRecord,
+  getResourceRecord,
+  listFullMembers,
   listPartitions,
+  listRunningMembers,
   type Member,
   markChanged,
   type NodeStatus,
   type Partition,
   RESOURCES,
-  runningMembers,
 } from './model.ts';
 
 /** The maximum number of events in the history of pacemaker-fenced. */
@@ -101,7 +101,7 @@ export async function fence(
 /** Adds an event to the history of all members in the partition of `origin`, and returns these members. */
 function announceEvent({ members }: Cluster, origin: Member, event: FencingEvent): readonly Member[] {
   const { partition } = origin;
-  const observers = partition === undefined ? [origin] : runningMembers(partition, members);
+  const observers = partition === undefined ? [origin] : listRunningMembers(partition, members);
   for (const member of observers) addEvent(member, event);
   return observers;
 }
@@ -115,7 +115,7 @@ export function findFencingReason(status: NodeStatus | undefined): string {
       : 'peer is no longer part of the cluster';
   }
 
-  const failed = RESOURCES.find((resource) => getRecord(status.history, resource).stopFailed);
+  const failed = RESOURCES.find((resource) => getResourceRecord(status.history, resource).stopFailed);
   return failed === undefined ? 'peer process is no longer available' : `${failed} failed there`;
 }
 
@@ -143,7 +143,7 @@ async function askLevels(
   { origin, target, action }: FencingOrder,
   attempt: number,
 ): Promise<{ readonly ok: boolean; readonly effect?: boolean }> {
-  const outcome = isBanned(origin, 'bmc')
+  const outcome = isFenceDeviceBanned(origin, 'bmc')
     ? { ok: false }
     : (faults.fence?.(target.name, attempt) ?? { ok: true });
   await world.clock.sleep(outcome.ms ?? (outcome.ok ? fenceMs : Math.max(fenceMs, 1_000)));
@@ -188,7 +188,7 @@ export function addStonithAdmin(cluster: Cluster, watcher: FencingWatcher): void
   cluster.world.programs.set('stonith_admin', async (host, { args: [option = '', node, , tag] }) => {
     const origin = cluster.members.find((member) => member.host === host);
     if (option === '--list') {
-      const usable = devices().filter((id) => origin === undefined || !isBanned(origin, id));
+      const usable = devices().filter((id) => origin === undefined || !isFenceDeviceBanned(origin, id));
       return exited(0, usable.map((id) => `<item name="device">${id}</item>`).join(''));
     }
 
@@ -245,7 +245,7 @@ export function shareHistory(members: readonly Member[]): void {
 function markFenced(partition: Partition, target: Member): void {
   const status = partition.nodes.get(target.name);
   if (status === undefined) return;
-  update(status, { seen: true, fenced: true, ...downStatus() });
+  update(status, { seen: true, fenced: true, ...createDownStatus() });
   partition.attempts.delete(target.name);
   markChanged(partition);
 }
@@ -290,7 +290,7 @@ function switchPower(cluster: Cluster, target: Member, action: string): void {
 /** Chooses the member that does the fencing. The member that asked does it only if nobody else can. */
 function selectDelegate(cluster: Cluster, { origin, target }: FencingOrder): Member {
   const { partition } = origin;
-  const others = partition === undefined ? [] : fullMembers(partition, cluster.members);
+  const others = partition === undefined ? [] : listFullMembers(partition, cluster.members);
   const bystander = others.find((member) => member !== target && member !== origin);
   if (bystander !== undefined) return bystander;
 

@@ -1,7 +1,7 @@
 // How hosts join and leave Pacemaker's partitions, and which of them is the DC.
 
 import { runDrbdTask } from '../../../src/drbd/program.ts';
-import { DRBD_HELPER, PACEMAKER_STOPPING } from '../../../src/env/paths.ts';
+import { DRBD_HELPER_PATH, PACEMAKER_STOPPING_FILE } from '../../../src/env/paths.ts';
 import { update } from '../world/world.ts';
 import { shareProperties, writeCib } from './cib.ts';
 import type { Corosync, CorosyncMembership } from './corosync.ts';
@@ -10,16 +10,16 @@ import { shareHistory, startWatchdog } from './fencer.ts';
 import {
   type Cluster,
   copyHistory,
-  downStatus,
-  fullMembers,
+  createDownStatus,
+  createResourceHistory,
+  listFullMembers,
   listPartitions,
+  listRunningMembers,
   type Member,
   markChanged,
   type NodeStatus,
-  newHistory,
   type Partition,
-  type PartitionSnapshot,
-  runningMembers,
+  type PartitionState,
 } from './model.ts';
 
 /** Time to elect a new DC that has answers from all nodes. */
@@ -79,7 +79,7 @@ export class Membership {
     markRestarted(partition, restarted);
 
     const newcomers = inRing.filter((member) => !known.has(member) || restarted.includes(member));
-    this.#synchronize(runningMembers(partition, members));
+    this.#synchronize(listRunningMembers(partition, members));
     this.#admit(partition, inRing, newcomers);
     markChanged(partition);
 
@@ -118,7 +118,7 @@ export class Membership {
   }
 
   /** Returns the old partition if its DC is in the ring, or else a copy of it. */
-  #continuePartition(base: Partition, seen: PartitionSnapshot, inRing: readonly Member[]): Partition {
+  #continuePartition(base: Partition, seen: PartitionState, inRing: readonly Member[]): Partition {
     if (hasDc(base, inRing)) {
       const nodes = new Map([...base.nodes].map(([name, status]) => [name, { ...status }]));
       base.split = { hosts: base.hosts, nodes };
@@ -150,15 +150,15 @@ export class Membership {
     partition.dc = undefined;
     markChanged(partition);
 
-    const voters = fullMembers(partition, members);
+    const voters = listFullMembers(partition, members);
     if (voters.length === 0) return;
 
     const isEstablished = [...partition.nodes.values()].some(({ join: joinState }) => joinState === 'member');
     const beganMs = Math.min(...voters.map(({ startedMs }) => startedMs)) + this.#cluster.dcDeadtimeMs;
     const waitMs = isEstablished ? ELECTION_MS : Math.max(ELECTION_MS, beganMs - world.clock.now());
     world.clock.after(waitMs, () => {
-      if (partition.over || partition.dc !== undefined) return;
-      const [winner] = fullMembers(partition, members).toSorted(
+      if (partition.hasEnded || partition.dc !== undefined) return;
+      const [winner] = listFullMembers(partition, members).toSorted(
         (a, b) => a.startedMs - b.startedMs || a.id - b.id,
       );
       if (winner === undefined) return;
@@ -166,7 +166,7 @@ export class Membership {
       partition.dc = winner;
       world.log(winner.host, 'pacemaker: DC');
 
-      for (const member of fullMembers(partition, members)) {
+      for (const member of listFullMembers(partition, members)) {
         const status = partition.nodes.get(member.name);
         const isStaying = status?.join === 'member' && status.crmd && status.history === member.history;
         if (!isStaying) this.#join(partition, member);
@@ -187,7 +187,7 @@ export class Membership {
 
     world.clock.after(JOIN_MS, () => {
       const { dc } = partition;
-      if (partition.over || dc === undefined || member.partition !== partition) return;
+      if (partition.hasEnded || dc === undefined || member.partition !== partition) return;
       if (member.run !== run || member.pacemaker !== 'running' || status.join !== 'pending') return;
 
       // The node itself reports which resources it runs.
@@ -201,7 +201,7 @@ export class Membership {
         history: member.history,
       });
       partition.attempts.delete(member.name);
-      this.#synchronize(runningMembers(partition, this.#cluster.members));
+      this.#synchronize(listRunningMembers(partition, this.#cluster.members));
 
       world.log(dc.host, `pacemaker: ${member.name} member`);
       markChanged(partition);
@@ -221,7 +221,7 @@ export class Membership {
     const { partition } = member;
     if (partition === undefined || member.isRemote) return;
 
-    this.#synchronize(runningMembers(partition, this.#cluster.members));
+    this.#synchronize(listRunningMembers(partition, this.#cluster.members));
     markChanged(partition);
     if (partition.dc === undefined) {
       this.#electDc(partition);
@@ -239,18 +239,18 @@ export class Membership {
     if (status !== undefined) {
       if (status.history === member.history) status.history = copyHistory(status.history);
       update(status, { crmd: false, join: 'down', shutdown: false });
-      if (isClean) update(status, { expected: 'down', history: newHistory() });
+      if (isClean) update(status, { expected: 'down', history: createResourceHistory() });
     }
     markChanged(partition);
 
-    if (fullMembers(partition, this.#cluster.members).length === 0) {
+    if (listFullMembers(partition, this.#cluster.members).length === 0) {
       this.#resetStatus(partition);
     } else if (partition.dc === member) {
       this.#electDc(partition);
     }
 
     // A clean shutdown was part of the current plan, which simply continues.
-    if (!isClean || !partition.planning) this.#changed(partition);
+    if (!isClean || !partition.isPlanning) this.#changed(partition);
   }
 
   /** Clears the status section, which is lost when the last Pacemaker ends. */
@@ -270,14 +270,14 @@ export class Membership {
       neededVotes: 1,
       dc: undefined,
       nodes: new Map(this.#cluster.members.map((member) => [member.name, createUnseenStatus(member)])),
-      over: false,
+      hasEnded: false,
       version: 0,
-      planning: false,
-      stale: false,
+      isPlanning: false,
+      isPlanStale: false,
       timer: undefined,
       recheck: undefined,
       attempts: new Map(),
-      fencingNow: new Map(),
+      pendingFencings: new Map(),
       devices: new Map(),
       split: undefined,
       crmMon: undefined,
@@ -286,13 +286,13 @@ export class Membership {
 }
 
 /** Returns what these hosts knew in their old partition. After a split, the other side may have changed it. */
-function getPreviousState(base: Partition, inRing: readonly Member[]): PartitionSnapshot {
+function getPreviousState(base: Partition, inRing: readonly Member[]): PartitionState {
   const hasStayed = inRing.some((member) => member.partition === base && base.hosts.includes(member.host));
   return hasStayed || base.split === undefined ? base : base.split;
 }
 
 function endPartition(old: Partition): void {
-  old.over = true;
+  old.hasEnded = true;
   old.timer?.cancel();
   old.recheck?.cancel();
 }
@@ -314,7 +314,7 @@ function markLost(partition: Partition, status: NodeStatus): void {
 }
 
 function createUnseenStatus(member: Member): NodeStatus {
-  return { member, seen: false, fenced: false, ...downStatus() };
+  return { member, seen: false, fenced: false, ...createDownStatus() };
 }
 
 /** Selects the partition that survives a merge, preferring a DC, then quorum, then the most members. */
@@ -326,7 +326,7 @@ function selectPartition(before: readonly Partition[], inRing: readonly Member[]
     ).length;
     return (isDcInRing ? 10_000 : 0) + (partition.quorate ? 1_000 : 0) + runningCount;
   };
-  const [best] = before.filter(({ over }) => !over).toSorted((a, b) => weight(b) - weight(a));
+  const [best] = before.filter(({ hasEnded: over }) => !over).toSorted((a, b) => weight(b) - weight(a));
   return best;
 }
 
@@ -383,10 +383,10 @@ export class Daemons {
     if (member.pacemaker !== 'stopped') return;
 
     member.pacemaker = 'starting';
-    member.host.disk.remove(PACEMAKER_STOPPING);
+    member.host.disk.remove(PACEMAKER_STOPPING_FILE);
     later(COROSYNC_STARTS_MS + PACEMAKER_STARTS_MS, () => {
       if (member.pacemaker !== 'starting') return;
-      update(member, { pacemaker: 'running', history: newHistory(), fencings: [] });
+      update(member, { pacemaker: 'running', history: createResourceHistory(), fencings: [] });
       member.run++;
       member.startedMs = world.clock.now();
       writeCib(this.#cluster, member);
@@ -406,17 +406,17 @@ export class Daemons {
   }
 
   /** Ends Pacemaker without notice to the other members, as a power loss does. */
-  dies(member: Member): void {
+  endAbruptly(member: Member): void {
     const { partition } = member;
     this.#endPacemaker(member);
-    member.history = newHistory();
+    member.history = createResourceHistory();
     // The other members still list this host, until corosync reports its loss.
     member.partition = undefined;
-    if (partition !== undefined && !partition.hosts.some((host) => host.on)) partition.over = true;
+    if (partition !== undefined && !partition.hosts.some((host) => host.on)) partition.hasEnded = true;
   }
 
   /** Completes a clean shutdown, once the DC has seen that all resources on the node are stopped. */
-  mayLeave(member: Member): void {
+  completeShutdown(member: Member): void {
     const { world } = this.#cluster;
     const { run } = member;
     world.clock.after(STOPPING_MS, () => {
@@ -441,7 +441,7 @@ export class Daemons {
   stop(member: Member, onStopped: () => void): void {
     const { host } = member;
     const { boot } = host;
-    if (member.pacemaker !== 'running' || host.disk.stat(DRBD_HELPER).kind !== 'file') {
+    if (member.pacemaker !== 'running' || host.disk.stat(DRBD_HELPER_PATH).kind !== 'file') {
       this.#shutDown(member, onStopped);
       return;
     }
@@ -469,7 +469,7 @@ export class Daemons {
       status.shutdown = true;
       this.#changed(member.partition);
     } else {
-      this.mayLeave(member);
+      this.completeShutdown(member);
     }
   }
 
@@ -488,7 +488,7 @@ export class Daemons {
 
   /** Kills corosync, and Pacemaker ends with it. The host continues to run. */
   killWithCorosync(member: Member): void {
-    this.dies(member);
+    this.endAbruptly(member);
     this.#corosync.kill(member.host);
     startWatchdog(this.#cluster, member);
   }

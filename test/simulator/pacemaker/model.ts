@@ -102,7 +102,7 @@ export interface FencingEvent {
 }
 
 /** The hosts of a partition, and what they knew about all nodes. */
-export interface PartitionSnapshot {
+export interface PartitionState {
   readonly hosts: readonly SimHost[];
   readonly nodes: ReadonlyMap<string, NodeStatus>;
 }
@@ -116,19 +116,19 @@ export interface Partition {
   dc: Member | undefined;
   readonly nodes: Map<string, NodeStatus>;
   /** Whether the partition has ended, because another one replaced it or all its hosts are off. */
-  over: boolean;
+  hasEnded: boolean;
   /** A counter of the changes that `crm_mon` shows, used to cache its output. */
   version: number;
-  planning: boolean;
+  isPlanning: boolean;
   /** Whether the running plan was computed from an outdated state. */
-  stale: boolean;
+  isPlanStale: boolean;
   timer: Timer | undefined;
   recheck: Timer | undefined;
   /** Failed fencing attempts, by target. */
   readonly attempts: Map<string, number>;
-  readonly fencingNow: Map<string, Promise<boolean>>;
+  readonly pendingFencings: Map<string, Promise<boolean>>;
   /** The state before the last membership change, for hosts that are no longer in this partition. */
-  split: PartitionSnapshot | undefined;
+  split: PartitionState | undefined;
   /** The node on which the fence device of each host runs. */
   devices: ReadonlyMap<string, string>;
   crmMon: { readonly key: string; readonly text: string } | undefined;
@@ -181,7 +181,7 @@ interface Notification {
 }
 
 /** Identifies one call of an agent. */
-export interface CallFacts {
+export interface AgentInvocation {
   readonly node: string;
   readonly resource: ResourceId;
   readonly action: string;
@@ -189,7 +189,7 @@ export interface CallFacts {
 }
 
 /** An agent call that has ended, by itself or by force. */
-export interface EndedCall extends CallFacts {
+export interface EndedCall extends AgentInvocation {
   readonly how: 'finished' | 'killed' | 'timed-out';
   readonly code: number;
   readonly reason: string;
@@ -199,11 +199,11 @@ export interface EndedCall extends CallFacts {
 
 /** Faults that tests inject, and callbacks that inform tests. May be changed while the scenario runs. */
 export interface Faults {
-  began?: (call: CallFacts) => void;
+  began?: (call: AgentInvocation) => void;
   ended?: (call: EndedCall) => void;
   notify?: (facts: Notification) => 'deliver' | 'lose' | 'twice';
   /** Returns the number of the step at which the agent dies, if any. */
-  dieAtStep?: (facts: CallFacts) => number | undefined;
+  dieAtStep?: (facts: AgentInvocation) => number | undefined;
   /** Returns how one of Pacemaker's command line programs misbehaves, if at all. */
   program?: (host: SimHost, program: string) => 'hang' | 'fail' | undefined;
   /** Returns the outcome of a fencing attempt. `effect` is whether the power is switched (default: `ok`). */
@@ -225,7 +225,7 @@ export interface Cluster {
 }
 
 /** Returns the status of a node that is down, which is the same for unseen and for fenced nodes. */
-export function downStatus(): Pick<
+export function createDownStatus(): Pick<
   NodeStatus,
   'inCcm' | 'crmd' | 'join' | 'expected' | 'shutdown' | 'history'
 > {
@@ -235,11 +235,11 @@ export function downStatus(): Pick<
     join: 'down',
     expected: 'down',
     shutdown: false,
-    history: newHistory(),
+    history: createResourceHistory(),
   };
 }
 
-export function newHistory(): History {
+export function createResourceHistory(): History {
   return new Map(RESOURCES.map((resource) => [resource, createEmptyRecord()]));
 }
 
@@ -261,7 +261,7 @@ export function copyHistory(history: History): History {
   return new Map([...history].map(([resource, recorded]) => [resource, { ...recorded }]));
 }
 
-export function getRecord(history: History, resource: ResourceId): ResourceRecord {
+export function getResourceRecord(history: History, resource: ResourceId): ResourceRecord {
   const recorded = history.get(resource);
   if (recorded === undefined) throw new Error(`nothing is recorded of ${resource}`);
   return recorded;
@@ -279,15 +279,15 @@ export function listPartitions(members: readonly Member[]): readonly Partition[]
 }
 
 /** Returns the members of the partition on which Pacemaker runs. */
-export function runningMembers(partition: Partition, members: readonly Member[]): readonly Member[] {
+export function listRunningMembers(partition: Partition, members: readonly Member[]): readonly Member[] {
   return members.filter(
     (member) => member.partition === partition && member.pacemaker === 'running' && member.host.on,
   );
 }
 
 /** Returns the running members that are not remote nodes. Only they can be DC or fence a node. */
-export function fullMembers(partition: Partition, members: readonly Member[]): readonly Member[] {
-  return runningMembers(partition, members).filter(({ isRemote }) => !isRemote);
+export function listFullMembers(partition: Partition, members: readonly Member[]): readonly Member[] {
+  return listRunningMembers(partition, members).filter(({ isRemote }) => !isRemote);
 }
 
 /** Whether the DC runs. A dead DC stays listed until corosync reports its loss, but decides nothing. */
@@ -369,7 +369,7 @@ export interface NotifyLists {
   readonly all: readonly string[];
 }
 
-export function agentName(resource: ResourceId, form: Configuration['masterForm']): string {
+export function getAgentName(resource: ResourceId, form: Configuration['masterForm']): string {
   return resource === 'ganeti-master' && form === 'promotable' ? 'ganeti-master-promotable' : resource;
 }
 
@@ -390,7 +390,7 @@ export interface NodeFlags {
 }
 
 /** Derives the state of a node from its entry in the status section. */
-export function flagsOf(status: NodeStatus, configuration: Configuration): NodeFlags {
+export function computeNodeFlags(status: NodeStatus, configuration: Configuration): NodeFlags {
   const { stonithEnabled, startupFencing } = configuration;
   const { inCcm, crmd, join, expected, seen } = status;
 
@@ -398,7 +398,7 @@ export function flagsOf(status: NodeStatus, configuration: Configuration): NodeF
   const isMember = inCcm && crmd && join === 'member';
   const hasFailedStop = RESOURCES.some(
     (resource) =>
-      getRecord(status.history, resource).stopFailed &&
+      getResourceRecord(status.history, resource).stopFailed &&
       !(configuration.fencingWaits && resource === 'ganeti-node'),
   );
   const isGone = seen ? !(inCcm && crmd) && expected === 'member' : startupFencing;

@@ -5,12 +5,18 @@ import type { SimHost, World } from '../world/world.ts';
 import { makeSimPacemaker, type SimPacemaker } from './administrator.ts';
 import { setProperty, writeCib } from './cib.ts';
 import { Controller } from './controller.ts';
-import { defaultTokenMs, SimCorosync } from './corosync.ts';
+import { getDefaultTokenMs, SimCorosync } from './corosync.ts';
 import { addCrmPrograms } from './crm-tools.ts';
-import { realAgents } from './executor.ts';
+import { getRealAgents } from './executor.ts';
 import { addStonithAdmin } from './fencer.ts';
 import { Daemons, Membership } from './membership.ts';
-import { type Cluster, type Member, makeConfiguration, newHistory, type PacemakerOptions } from './model.ts';
+import {
+  type Cluster,
+  createResourceHistory,
+  type Member,
+  makeConfiguration,
+  type PacemakerOptions,
+} from './model.ts';
 import { watchRemoteNodes } from './remote.ts';
 
 /** Adds corosync, Pacemaker and its tools to every host of the world. Call it before any host is powered on. */
@@ -22,7 +28,7 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
     world,
     members,
     configuration,
-    agents: { ...realAgents(configuration.masterForm), ...options.agents },
+    agents: { ...getRealAgents(configuration.masterForm), ...options.agents },
     faults: options.faults ?? {},
     fenceMs: options.fenceMs ?? 100,
     dcDeadtimeMs: options.dcDeadtimeMs ?? 4_000,
@@ -30,14 +36,14 @@ export function addPacemaker(world: World, options: PacemakerOptions = {}): SimP
 
   // The daemons and the controller call each other, so these callbacks refer ahead to `daemons`.
   const { changed } = new Controller(cluster, {
-    mayLeave: (member) => daemons.mayLeave(member),
+    completeShutdown: (member) => daemons.completeShutdown(member),
     fencedButRunning: (member) => daemons.kill(member),
   });
   const membership = new Membership(cluster, changed);
   const corosync = addCorosync(cluster, hosts, options, membership);
   const daemons: Daemons = new Daemons(cluster, corosync, membership, changed);
   world.hooks.push({
-    poweredOff: (host) => daemons.dies(getMember(cluster, host)),
+    poweredOff: (host) => daemons.endAbruptly(getMember(cluster, host)),
     booted: (host) => {
       const member = getMember(cluster, host);
       if (options.startAtBoot !== false && member.isCorosyncBroken !== true) daemons.start(member);
@@ -78,7 +84,7 @@ function addCorosync(
       twoNode: isTwoNode,
       waitForAll: options.waitForAll ?? (isTwoNode || options.lastManStanding === true),
       lastManStanding: options.lastManStanding ?? false,
-      tokenMs: defaultTokenMs(hosts.length),
+      tokenMs: getDefaultTokenMs(hosts.length),
     },
     {
       formed: (ring, restarted) =>
@@ -106,7 +112,7 @@ function createMember(host: SimHost, index: number, isRemote: boolean): Member {
     run: 0,
     startedMs: 0,
     partition: undefined,
-    history: newHistory(),
+    history: createResourceHistory(),
     monitors: new Map(),
     calls: new Set(),
     attributes: new Map(),

@@ -1,6 +1,6 @@
 // The output of `corosync-quorumtool -s -i`, and of `corosync-cmapctl`.
 
-import { defaultTokenMs } from './corosync.ts';
+import { getDefaultTokenMs } from './corosync.ts';
 import type { Cluster, Partition } from './model.ts';
 
 /** Returns the output of `corosync-quorumtool -s -i`, in the format of Corosync 3.1. */
@@ -21,7 +21,7 @@ export function formatQuorumStatus({ members }: Cluster, { hosts, neededVotes, q
 
 /** Returns the consensus and token timeouts as `corosync-cmapctl` prints them. */
 export function formatTimeouts({ members }: Cluster): string {
-  const tokenMs = defaultTokenMs(members.filter(({ isRemote }) => !isRemote).length);
+  const tokenMs = getDefaultTokenMs(members.filter(({ isRemote }) => !isRemote).length);
   const line = (name: string, ms: number): string =>
     `runtime.config.totem.${name} (u32) = ${Math.round(ms)}\n`;
   return line('consensus', 1.2 * tokenMs) + line('token', tokenMs);

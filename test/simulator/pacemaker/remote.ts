@@ -3,8 +3,8 @@
 import { update } from '../world/world.ts';
 import {
   type Cluster,
+  computeNodeFlags,
   copyHistory,
-  flagsOf,
   listPartitions,
   type Member,
   markChanged,
@@ -90,7 +90,7 @@ function tryConnection(
   const nowMs = world.clock.now();
   const isDue = (nowMs - (connection?.answeredMs ?? 0)) % (RECONNECT_MS + ATTEMPT_MS) >= RECONNECT_MS;
   const isConnecting =
-    partition.quorate && (!status.seen || (isDue && !flagsOf(status, configuration).unclean));
+    partition.quorate && (!status.seen || (isDue && !computeNodeFlags(status, configuration).unclean));
 
   if (isConnecting !== status.connecting) markChanged(partition);
   status.connecting = isConnecting;
@@ -105,7 +105,7 @@ function tryConnection(
 }
 
 /** Returns what ganeti-ha reads of `cibadmin --query --xpath /cib/status/node_state --no-children`. */
-export function nodeStatesXml({ nodes }: Partition): string {
+export function formatNodeStates({ nodes }: Partition): string {
   const lines = [...nodes.values()].map(
     ({ member, inCcm, fenced }) =>
       `  <node_state uname="${member.name}" in_ccm="${inCcm}" node_fenced="${fenced === true ? 1 : 0}"/>\n`,

@@ -4,7 +4,7 @@ import { update } from '../world/world.ts';
 import {
   type CallResult,
   type Cluster,
-  getRecord,
+  getResourceRecord,
   INFINITY,
   type Member,
   type ResourceId,
@@ -47,7 +47,7 @@ export function recordResult(
   action: 'probe' | 'monitor' | ResourceAction,
   result: CallResult,
 ): void {
-  const recorded = getRecord(member.history, resource);
+  const recorded = getResourceRecord(member.history, resource);
   const change = updateRecord(recorded, action, result, cluster.world.clock.now());
   if (change === undefined) return;
 

@@ -2,8 +2,8 @@
 
 import {
   type Configuration,
-  flagsOf,
-  getRecord,
+  computeNodeFlags,
+  getResourceRecord,
   INFINITY,
   isAttributeOn,
   type NodeFlags,
@@ -48,7 +48,7 @@ const NO_MASTER_WORK: MasterPlan = {
 
 /** Whether running instances may continue. They stop if the resource is disabled or misconfigured, or without quorum. */
 function mayContinue({ nodes, configuration, quorum }: SchedulerInput, resource: ResourceId): boolean {
-  const isFatal = nodes.some(({ status }) => getRecord(status.history, resource).fatal);
+  const isFatal = nodes.some(({ status }) => getResourceRecord(status.history, resource).fatal);
   return quorum && !isFatal && !configuration.disabled.has(resource);
 }
 
@@ -110,7 +110,7 @@ function decideCloneInstance(
   canContinue: boolean,
 ): InstanceDecision {
   const { flags } = node;
-  const recorded = getRecord(node.status.history, 'ganeti-node');
+  const recorded = getResourceRecord(node.status.history, 'ganeti-node');
   if (flags.maintenance) return { isAvailable: recorded.active && flags.usable };
 
   const isActive = recorded.active && flags.counts;
@@ -168,7 +168,7 @@ function decidePromotableInstance(
   canContinue: boolean,
 ): InstanceDecision {
   const { flags } = node;
-  const recorded = getRecord(node.status.history, 'ganeti-master');
+  const recorded = getResourceRecord(node.status.history, 'ganeti-master');
   const isBlocked = !configuration.stonithEnabled && recorded.stopFailed;
   if (flags.maintenance || isBlocked) return {};
 
@@ -199,7 +199,7 @@ function planPromotable(input: SchedulerInput): MasterPlan {
     if (isAvailable) staying.add(node.name);
   }
 
-  const records = nodes.map((node) => ({ node, recorded: getRecord(node.status.history, resource) }));
+  const records = nodes.map((node) => ({ node, recorded: getResourceRecord(node.status.history, resource) }));
   const promoted = records.filter(({ node, recorded }) => recorded.promoted && node.flags.counts);
   const living = promoted.filter(({ node }) => !node.flags.unclean).map(({ node }) => node.name);
   if (promoted.some(({ node }) => node.flags.maintenance && node.flags.usable)) {
@@ -236,7 +236,7 @@ function selectPromoted(
     const text = getAttribute(node, `master-${resource}`);
     if (text === undefined) return Number.NaN;
 
-    const promoted = getRecord(node.status.history, resource).promoted ? 1 : 0;
+    const promoted = getResourceRecord(node.status.history, resource).promoted ? 1 : 0;
     return parseScore(text) + promoted + (isPreferred(node, resource, configuration) ? INFINITY : 0);
   };
 
@@ -275,7 +275,7 @@ const MANUAL_FAILOVER_SCORE = 5_000;
 function planMaster(input: SchedulerInput, cloneWanted: ReadonlySet<string>): MasterPlan {
   const { nodes, configuration, quorum, fence, devices } = input;
   const resource = 'ganeti-master';
-  const records = nodes.map((node) => ({ node, recorded: getRecord(node.status.history, resource) }));
+  const records = nodes.map((node) => ({ node, recorded: getResourceRecord(node.status.history, resource) }));
   const active = records.filter(({ node, recorded }) => recorded.active && node.flags.counts);
   const isUnmanaged = active.some(({ node }) => node.flags.maintenance && node.flags.usable);
   const isBlocked = !configuration.stonithEnabled && active.some(({ recorded }) => recorded.stopFailed);
@@ -340,7 +340,11 @@ export const FAILURE_TIMEOUT_MS = 600_000;
 /** Simulates Pacemaker's scheduler, as far as the documented configuration needs it. */
 export function computePlan(partition: Partition, configuration: Configuration): Plan {
   const nodes = [...partition.nodes.values()].map(
-    (status): PlanNode => ({ name: status.member.name, status, flags: flagsOf(status, configuration) }),
+    (status): PlanNode => ({
+      name: status.member.name,
+      status,
+      flags: computeNodeFlags(status, configuration),
+    }),
   );
   const hasQuorum = partition.quorate;
   const isManaged = !configuration.maintenanceMode && configuration.configured;
@@ -366,7 +370,7 @@ export function computePlan(partition: Partition, configuration: Configuration):
 function planProbes(nodes: readonly PlanNode[]): Plan['probes'] {
   const usable = nodes.filter(({ flags }) => flags.usable);
   return usable.flatMap(({ name, status }) => {
-    const unprobed = RESOURCES.filter((resource) => !getRecord(status.history, resource).probed);
+    const unprobed = RESOURCES.filter((resource) => !getResourceRecord(status.history, resource).probed);
     return unprobed.map((resource) => ({ node: name, resource }));
   });
 }
@@ -374,7 +378,7 @@ function planProbes(nodes: readonly PlanNode[]): Plan['probes'] {
 const NO_ACTIONS = { ...NO_MASTER_WORK, cloneStops: [], cloneStarts: [] };
 
 /** Whether the plan has no action that can run. */
-export function isEmpty(plan: Plan): boolean {
+export function isPlanEmpty(plan: Plan): boolean {
   const { fence, probes, cloneStops, cloneStarts, masterDemotes, masterStops, masterStarts } = plan;
   const lists = [fence, probes, cloneStarts, masterDemotes, masterStops, masterStarts, plan.leaving];
   // If a dead node cannot be fenced, its stop waits forever. Such a stop does not count as an action.
@@ -434,5 +438,5 @@ export function canShutDown({ nodes }: Partition, configuration: Configuration, 
   const history = nodes.get(name)?.history;
   if (history === undefined) return false;
   if (configuration.maintenanceMode || isAttributeOn(configuration, name, 'maintenance')) return true;
-  return RESOURCES.every((resource) => !getRecord(history, resource).active);
+  return RESOURCES.every((resource) => !getResourceRecord(history, resource).active);
 }

@@ -6,21 +6,21 @@ import { type FencingWatcher, fence, findFencingReason } from './fencer.ts';
 import {
   type CallResult,
   type Cluster,
-  getRecord,
+  getResourceRecord,
   hasLivingDc,
+  listRunningMembers,
   type Member,
   markChanged,
   type Partition,
   type ResourceId,
   type ResourceRecord,
-  runningMembers,
 } from './model.ts';
 import { type ResourceAction, recordResult } from './results.ts';
 import { canShutDown, type Plan } from './scheduler.ts';
 
 /** What a transition needs from its controller. */
 export interface TransitionWatcher extends FencingWatcher {
-  mayLeave(member: Member): void;
+  completeShutdown(member: Member): void;
 }
 
 /** How often running calls are checked for lost nodes. */
@@ -67,11 +67,11 @@ export class Transition {
 
   #mayContinue(): boolean {
     const partition = this.#partition;
-    return !partition.over && !partition.stale && hasLivingDc(partition);
+    return !partition.hasEnded && !partition.isPlanStale && hasLivingDc(partition);
   }
 
   #findMember(name: string): Member | undefined {
-    return runningMembers(this.#partition, this.#cluster.members).find((member) => member.name === name);
+    return listRunningMembers(this.#partition, this.#cluster.members).find((member) => member.name === name);
   }
 
   #notify(batch: Omit<NotificationBatch, 'start' | 'stop'> & Partial<NotificationBatch>): Promise<void> {
@@ -108,7 +108,7 @@ export class Transition {
     const partition = this.#partition;
     const { dc } = partition;
     const target = this.#cluster.members.find((member) => member.name === name);
-    const underWay = partition.fencingNow.get(name);
+    const underWay = partition.pendingFencings.get(name);
     if (underWay !== undefined) return await underWay;
     if (dc === undefined || target === undefined) return false;
 
@@ -123,9 +123,9 @@ export class Transition {
       fencedButRunning: this.#watcher.fencedButRunning,
     });
 
-    partition.fencingNow.set(name, done);
+    partition.pendingFencings.set(name, done);
     const hasSucceeded = await done;
-    partition.fencingNow.delete(name);
+    partition.pendingFencings.delete(name);
     return hasSucceeded;
   }
 
@@ -140,7 +140,7 @@ export class Transition {
     for (const name of names) {
       const member = this.#findMember(name);
       if (member !== undefined && canShutDown(this.#partition, this.#cluster.configuration, name)) {
-        this.#watcher.mayLeave(member);
+        this.#watcher.completeShutdown(member);
       }
     }
   }
@@ -240,13 +240,13 @@ export class Transition {
     return (
       this.#cluster.configuration.fencingWaits &&
       status !== undefined &&
-      getRecord(status.history, 'ganeti-node').stopFailed
+      getResourceRecord(status.history, 'ganeti-node').stopFailed
     );
   }
 
   #getMasterRecord(name: string): ResourceRecord | undefined {
     const status = this.#partition.nodes.get(name);
-    return status === undefined ? undefined : getRecord(status.history, 'ganeti-master');
+    return status === undefined ? undefined : getResourceRecord(status.history, 'ganeti-master');
   }
 
   #filterLiving(nodes: readonly string[]): readonly string[] {
@@ -302,6 +302,6 @@ interface FirstActions {
 /** Returns the nodes where the partition sees the clone as active, including dead nodes not yet fenced. */
 function listActiveInstances({ nodes }: Partition): readonly string[] {
   return [...nodes.values()]
-    .filter(({ history }) => getRecord(history, 'ganeti-node').active)
+    .filter(({ history }) => getResourceRecord(history, 'ganeti-node').active)
     .map(({ member }) => member.name);
 }

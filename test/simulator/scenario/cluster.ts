@@ -95,7 +95,7 @@ const INSTANCE = v.strictObject({
 });
 
 /** The fields of the section `cluster`. Only `hosts` is required, so a file shows only what matters for its scenario. */
-export const CLUSTER_JSON = v.strictObject({
+export const CLUSTER_SCHEMA = v.strictObject({
   /** The names of the hosts, or their number: 3 means h1, h2 and h3. */
   hosts: v.union([v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(180)), v.array(hostName)]),
   /** The hosts that are Pacemaker Remote nodes. */
@@ -153,7 +153,10 @@ export const CLUSTER_JSON = v.strictObject({
 });
 
 /** The `cluster` section of a scenario, with all defaults filled in. */
-export type ScenarioCluster = Omit<v.InferOutput<typeof CLUSTER_JSON>, 'hosts' | 'master' | 'candidates'> & {
+export type ScenarioCluster = Omit<
+  v.InferOutput<typeof CLUSTER_SCHEMA>,
+  'hosts' | 'master' | 'candidates'
+> & {
   readonly hosts: readonly string[];
   readonly master: string;
   readonly candidates: readonly string[];
@@ -169,7 +172,7 @@ export function parseCluster(text: string, file: string): ScenarioCluster {
     throw new ScenarioError(file, undefined, `not JSON (${reason})`);
   }
 
-  const parsed = v.safeParse(CLUSTER_JSON, json);
+  const parsed = v.safeParse(CLUSTER_SCHEMA, json);
   if (!parsed.success) {
     const [issue] = parsed.issues;
     throw new ScenarioError(file, undefined, `${v.getDotPath(issue) ?? 'the file'}: ${issue.message}`);
@@ -319,14 +322,14 @@ export function forHosts(
     act: (simCluster, words) => {
       if (words.length === 0) throw new VerbError('no host was given');
 
-      const hosts = words.map((word) => hostOf(simCluster.world, word));
+      const hosts = words.map((word) => parseHostArgument(simCluster.world, word));
       act(simCluster, hosts);
     },
   };
 }
 
 /** Defines a verb that takes `on` or `off`. */
-export function onOff(description: string, act: (simCluster: SimCluster, isOn: boolean) => void): Verb {
+export function onOffVerb(description: string, act: (simCluster: SimCluster, isOn: boolean) => void): Verb {
   return {
     usage: 'on|off',
     description,
@@ -338,14 +341,14 @@ export function onOff(description: string, act: (simCluster: SimCluster, isOn: b
 }
 
 /** Returns the host that an argument names. Throws VerbError if there is none. */
-export function hostOf(world: World, name: string | undefined): SimHost {
+export function parseHostArgument(world: World, name: string | undefined): SimHost {
   const host = world.hosts.find((known) => known.name === name);
   if (host === undefined) throw new VerbError(`"${name ?? ''}" is not one of the hosts`);
   return host;
 }
 
 /** Converts an argument to milliseconds. Throws VerbError if it is not a duration. */
-export function durationOf(text: string): number {
+export function parseDurationArgument(text: string): number {
   const ms = parseDuration(text);
   if (ms === undefined) throw new VerbError(`"${text}" is not a duration such as 90s`);
   return ms;

@@ -3,10 +3,10 @@
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import type { SimPacemaker } from '../pacemaker/administrator.ts';
 import {
-  durationOf,
   forEachHost,
-  hostOf,
   parseChoice,
+  parseDurationArgument,
+  parseHostArgument,
   type ScenarioFaults,
   VerbError,
   type Verbs,
@@ -113,7 +113,7 @@ export const faultVerbs: Verbs = {
     usage: 'HOST DURATION',
     description: 'its fence device takes DURATION',
     act: ({ world, faults }, [name, duration = '']) => {
-      faults.fencingTakes.set(hostOf(world, name).name, durationOf(duration));
+      faults.fencingTakes.set(parseHostArgument(world, name).name, parseDurationArgument(duration));
     },
   },
   notifies: {
@@ -129,7 +129,7 @@ export const faultVerbs: Verbs = {
       'the next action there (such as start) is killed at this step; each write, program and request is a step',
     act: ({ world, faults }, [name, step, action]) => {
       if (!/^[1-9]\d*$/.test(step ?? '')) throw new VerbError(`"${step ?? ''}" is not a step`);
-      faults.crash.set(hostOf(world, name).name, { step: Number(step), action });
+      faults.crash.set(parseHostArgument(world, name).name, { step: Number(step), action });
     },
   },
   'hang-pacemaker': forEachHost('HOST…', 'crm_mon and similar programs hang there', ({ faults }, { name }) =>

@@ -4,8 +4,16 @@ import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import { DAMAGE_TEXTS } from '../ganeti/guests.ts';
 import { listNodeNames, type RealInstance } from '../ganeti/instances.ts';
-import { PARTS } from '../ganeti/state.ts';
-import { durationOf, forEachHost, hostOf, parseChoice, type Verb, VerbError, type Verbs } from './cluster.ts';
+import { NODE_PARTS } from '../ganeti/state.ts';
+import {
+  forEachHost,
+  parseChoice,
+  parseDurationArgument,
+  parseHostArgument,
+  type Verb,
+  VerbError,
+  type Verbs,
+} from './cluster.ts';
 
 const RESULT_TAG_PREFIX = 'ganeti:watcher:autorepair:result:';
 
@@ -47,8 +55,8 @@ export const instanceVerbs: Verbs = {
       'gnt-backup export --long-sleep to this host; without LVM snapshots, the guest is stopped for DURATION',
     act: ({ world, ganeti }, [name, host = '', duration = '', option]) => {
       const options = {
-        target_node: hostOf(world, host).ganetiName,
-        comment: String(durationOf(duration)),
+        target_node: parseHostArgument(world, host).ganetiName,
+        comment: String(parseDurationArgument(duration)),
         shutdown: option !== 'noshutdown',
       };
       ganeti.submit([{ OP_ID: 'OP_BACKUP_EXPORT', instance_name: findInstance(ganeti, name), ...options }]);
@@ -81,14 +89,17 @@ export const instanceVerbs: Verbs = {
     usage: 'DURATION',
     description: 'new live migrations take DURATION to transfer the memory; initially 5s',
     act: ({ ganeti }, [duration = '']) => {
-      ganeti.faults.transferMs = durationOf(duration);
+      ganeti.faults.transferMs = parseDurationArgument(duration);
     },
   },
   'post-hook-takes': {
     usage: 'HOST DURATION',
     description: 'a site-specific hook takes DURATION after each failover to this host',
     act: ({ world, ganeti: { faults } }, [host, duration = '']) => {
-      faults.postHookMs = { ...faults.postHookMs, [hostOf(world, host).ganetiName]: durationOf(duration) };
+      faults.postHookMs = {
+        ...faults.postHookMs,
+        [parseHostArgument(world, host).ganetiName]: parseDurationArgument(duration),
+      };
     },
   },
   'start-takes': {
@@ -97,7 +108,7 @@ export const instanceVerbs: Verbs = {
     act: ({ ganeti }, [name = '', duration = '']) => {
       const fullName =
         ganeti.instances().find(({ entry }) => entry.name.split('.')[0] === name)?.entry.name ?? name;
-      ganeti.faults.startMs = { ...ganeti.faults.startMs, [fullName]: durationOf(duration) };
+      ganeti.faults.startMs = { ...ganeti.faults.startMs, [fullName]: parseDurationArgument(duration) };
     },
   },
   'surveys-take': {
@@ -105,21 +116,21 @@ export const instanceVerbs: Verbs = {
     description:
       'each node takes DURATION to report whether it has the files and bridges that instances need',
     act: ({ ganeti: { faults } }, [duration = '']) => {
-      faults.surveyMs = durationOf(duration);
+      faults.surveyMs = parseDurationArgument(duration);
     },
   },
   'hook-takes': {
     usage: 'node-modify-pre|node-modify-post|instance-failover-pre DURATION',
     description: 'a site-specific hook in this directory takes DURATION on the master',
     act: ({ ganeti: { faults } }, [folder = '', duration = '']) => {
-      faults.siteHookMs = { ...faults.siteHookMs, [folder]: durationOf(duration) };
+      faults.siteHookMs = { ...faults.siteHookMs, [folder]: parseDurationArgument(duration) };
     },
   },
   'resyncs-take': {
     usage: 'DURATION',
     description: 'new DRBD resyncs take DURATION; initially 10s',
     act: ({ ganeti }, [duration = '']) => {
-      ganeti.faults.resyncMs = durationOf(duration);
+      ganeti.faults.resyncMs = parseDurationArgument(duration);
     },
   },
   'drbd-notices-after': {
@@ -127,7 +138,10 @@ export const instanceVerbs: Verbs = {
     description:
       'how long a DRBD primary (first value) and secondary (second value) take to notice a silent peer; initially 11s and 21s',
     act: ({ ganeti }, [primary = '', secondary = primary]) => {
-      ganeti.faults.drbdNoticeMs = { Primary: durationOf(primary), Secondary: durationOf(secondary) };
+      ganeti.faults.drbdNoticeMs = {
+        Primary: parseDurationArgument(primary),
+        Secondary: parseDurationArgument(secondary),
+      };
     },
   },
   'replace-disks': {
@@ -135,7 +149,9 @@ export const instanceVerbs: Verbs = {
     description: 'gnt-instance replace-disks, with this host as the new secondary node, or with hail',
     act: ({ world, ganeti }, [name, host]) => {
       const target =
-        host === undefined ? { iallocator: 'hail' } : { remote_node: hostOf(world, host).ganetiName };
+        host === undefined
+          ? { iallocator: 'hail' }
+          : { remote_node: parseHostArgument(world, host).ganetiName };
       const options = { mode: 'replace_new_secondary', ...target };
       ganeti.submit([
         { OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: findInstance(ganeti, name), ...options },
@@ -145,7 +161,8 @@ export const instanceVerbs: Verbs = {
   'cut-mirrors': {
     usage: '[HOST…]',
     description: 'cuts only the DRBD network of these hosts; with no host, restores it',
-    act: ({ world, ganeti }, hosts) => ganeti.cutMirrors(hosts.map((host) => hostOf(world, host).name)),
+    act: ({ world, ganeti }, hosts) =>
+      ganeti.cutMirrors(hosts.map((host) => parseHostArgument(world, host).name)),
   },
   'drop-drbd-policy': {
     usage: '',
@@ -161,7 +178,7 @@ export const instanceVerbs: Verbs = {
     usage: 'INSTANCE HOST',
     description: 'the volume backing its DRBD device on this host fails',
     act: ({ world, ganeti }, [name, host = '']) =>
-      ganeti.failDisk(findInstance(ganeti, name), hostOf(world, host).name),
+      ganeti.failDisk(findInstance(ganeti, name), parseHostArgument(world, host).name),
   },
   'kill-guest': guestVerb('its QEMU is killed', (ganeti, name) => ganeti.killGuest(name)),
   'kill-jobs': {
@@ -206,7 +223,7 @@ export const instanceVerbs: Verbs = {
   'pause-watcher': {
     usage: 'DURATION',
     description: 'gnt-cluster watcher pause',
-    act: ({ ganeti }, [duration = '']) => ganeti.pauseWatcher(durationOf(duration)),
+    act: ({ ganeti }, [duration = '']) => ganeti.pauseWatcher(parseDurationArgument(duration)),
   },
   'activate-disks': instanceVerb('gnt-instance activate-disks: DRBD updates a copy that is behind', {
     OP_ID: 'OP_INSTANCE_ACTIVATE_DISKS',
@@ -231,7 +248,7 @@ export const instanceVerbs: Verbs = {
     usage: '',
     description: 'the log shows where each instance really runs, and where its data really is',
     act: ({ world, ganeti }) => {
-      for (const line of instanceLines(ganeti)) world.log(undefined, line);
+      for (const line of describeRealInstances(ganeti)) world.log(undefined, line);
     },
   },
 };
@@ -270,7 +287,7 @@ function moveVerb(description: string, op: Opcode): Verb {
     usage: 'INSTANCE [HOST]',
     description,
     act: ({ world, ganeti }, [name, host]) => {
-      const target = host === undefined ? {} : { target_node: hostOf(world, host).ganetiName };
+      const target = host === undefined ? {} : { target_node: parseHostArgument(world, host).ganetiName };
       ganeti.submit([{ ...op, instance_name: findInstance(ganeti, name), ...target }]);
     },
   };
@@ -286,7 +303,7 @@ function findInstance(ganeti: SimGaneti, name: string | undefined): string {
 }
 
 /** Returns one line for each instance: its configuration, where it really runs, its data and its tags. */
-export function instanceLines(ganeti: SimGaneti): readonly string[] {
+export function describeRealInstances(ganeti: SimGaneti): readonly string[] {
   return ganeti.instances().map(describeInstance);
 }
 
@@ -315,13 +332,13 @@ function describeInstance({ entry, runsOn, processes, copies, damages, suspended
 
 function partVerb(description: string, change: 'add' | 'delete'): Verb {
   return {
-    usage: `${PARTS.join('|')} HOST…`,
+    usage: `${NODE_PARTS.join('|')} HOST…`,
     description,
     act: ({ world, ganeti: { faults } }, [word, ...hosts]) => {
-      const part = parseChoice(word, PARTS);
+      const part = parseChoice(word, NODE_PARTS);
 
       faults.lacking ??= new Map();
-      for (const { ganetiName } of hosts.map((host) => hostOf(world, host))) {
+      for (const { ganetiName } of hosts.map((host) => parseHostArgument(world, host))) {
         const parts = faults.lacking.get(ganetiName) ?? new Set();
         parts[change](part);
         faults.lacking.set(ganetiName, parts);

@@ -1,6 +1,6 @@
 // Reads the file of a scenario. test/simulator/README.md describes its sections.
 
-import { realFiles } from '../../../src/env/real.ts';
+import { createRealFiles } from '../../../src/env/real.ts';
 import { parseCluster, parseCommands, ScenarioError } from './cluster.ts';
 import type { Scenario } from './scenario.ts';
 
@@ -23,7 +23,7 @@ const SECTIONS =
 
 /** Reads and parses a scenario file. Throws ScenarioError if it is missing or invalid. */
 export function readScenarioFile(file: string): ScenarioFile {
-  const read = realFiles('').read(file);
+  const read = createRealFiles('').read(file);
   if (read.kind !== 'ok') {
     const reason =
       read.kind === 'missing' ? 'this file does not exist' : `it cannot be read (${read.message})`;

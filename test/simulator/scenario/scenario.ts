@@ -1,7 +1,7 @@
 // Runs a scenario, and formats its log.
 
 import { runCommandLine } from '../../../src/cli/main.ts';
-import { NO_HELPER } from '../../../src/drbd/helper.ts';
+import { NO_OP_HELPER_PATH } from '../../../src/drbd/helper.ts';
 import { HANDLER_PROPERTY } from '../../../src/drbd/rules/records.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
@@ -22,7 +22,7 @@ import {
   VerbError,
 } from './cluster.ts';
 import { connectFaults } from './faults.ts';
-import { instanceLines } from './instance-verbs.ts';
+import { describeRealInstances } from './instance-verbs.ts';
 import { VERBS } from './verbs.ts';
 
 /** Copies the event logs to the scenario log. They say what was decided and done, or why nothing was done. */
@@ -210,7 +210,7 @@ function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
     fenceMs: cluster.fencing_seconds * 1_000,
     fencingWaits: cluster.fencing_waits,
     watchdogMs: cluster.watchdog_seconds * 1_000 || undefined,
-    properties: hasDrbdHandler(cluster) ? { [HANDLER_PROPERTY]: NO_HELPER } : {},
+    properties: hasDrbdHandler(cluster) ? { [HANDLER_PROPERTY]: NO_OP_HELPER_PATH } : {},
   };
 }
 
@@ -286,7 +286,7 @@ export async function runScenario(
   const lastCommandMs = scenario.commands.at(-1)?.atMs ?? 0;
   await world.runUntil(beganMs + (endMs ?? lastCommandMs + AFTER_LAST_COMMAND_MS));
 
-  const text = formatLog(world.lines, beganMs) + describeEnd(simCluster);
+  const text = formatLog(world.lines, beganMs) + describeFinalState(simCluster);
   // Reading the health takes simulated time. A random scenario has no file, and its checks read the health
   // themselves.
   const health = scenario.file === undefined ? '' : await describeHealth(simCluster);
@@ -347,7 +347,7 @@ export function runCommand(
 }
 
 /** Describes the final state of the cluster, which the golden log shows even if nothing happened. */
-export function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
+export function describeFinalState({ world, pacemaker, ganeti }: SimCluster): string {
   const formatHosts = (hosts: readonly string[]): string => (hosts.length === 0 ? 'none' : hosts.join(' '));
   const hostsOn = world.hosts.filter((host) => host.on).map(({ name }) => name);
   const nodes = Object.values(ganeti.validConfig().nodes);
@@ -364,7 +364,7 @@ export function describeEnd({ world, pacemaker, ganeti }: SimCluster): string {
     `on: ${formatHosts(hostsOn)}`,
     `master role: ${masters}; luxid: ${luxidHosts}; by configuration: ${ganeti.masterByConfig()}`,
     `offline: ${offline}; drained: ${drained}`,
-    ...instanceLines(ganeti),
+    ...describeRealInstances(ganeti),
     '',
   ].join('\n');
 }

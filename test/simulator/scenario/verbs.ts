@@ -3,17 +3,17 @@
 import { MAINTD_PID_FILE } from '../../../src/env/paths.ts';
 import { prepareShutdown } from '../../../src/maintenance/shutdown.ts';
 import type { SimGaneti } from '../ganeti/administrator.ts';
-import { RAPI_BOUND } from '../ganeti/daemons.ts';
-import { BROKEN_MAINTD } from '../ganeti/ganeti.ts';
+import { RAPI_BOUND_FILE } from '../ganeti/daemons.ts';
+import { BROKEN_MAINTD_FILE } from '../ganeti/ganeti.ts';
 import { DIAGNOSE_DIR } from '../ganeti/ports.ts';
 import type { SimHost } from '../world/world.ts';
 import {
   checkName,
-  durationOf,
   forEachHost,
   forHosts,
-  hostOf,
-  onOff,
+  onOffVerb,
+  parseDurationArgument,
+  parseHostArgument,
   type Verb,
   VerbError,
   type Verbs,
@@ -60,21 +60,21 @@ const hostVerbs: Verbs = {
     usage: 'HOST DURATION|-DURATION',
     description: 'its clock is off by this amount',
     act: ({ world }, [name, duration = '']) => {
-      const ms = durationOf(duration.replace(/^-/, ''));
-      hostOf(world, name).skewMs = duration.startsWith('-') ? -ms : ms;
+      const ms = parseDurationArgument(duration.replace(/^-/, ''));
+      parseHostArgument(world, name).skewMs = duration.startsWith('-') ? -ms : ms;
     },
   },
   simulate: {
     usage: 'HOST CONDITION',
     description: 'creates this file in simulate.d',
     act: ({ world }, [name, condition = '']) =>
-      hostOf(world, name).disk.put(`/etc/ganeti-ha/simulate.d/${checkName(condition)}`, ''),
+      parseHostArgument(world, name).disk.put(`/etc/ganeti-ha/simulate.d/${checkName(condition)}`, ''),
   },
   'stop-simulating': {
     usage: 'HOST CONDITION',
     description: 'the file is removed',
     act: ({ world }, [name, condition = '']) => {
-      hostOf(world, name).disk.remove(`/etc/ganeti-ha/simulate.d/${checkName(condition)}`);
+      parseHostArgument(world, name).disk.remove(`/etc/ganeti-ha/simulate.d/${checkName(condition)}`);
     },
   },
   'kill-maintd': forEachHost('HOST…', 'its maintenance daemon is killed', (_, host) => killMaintd(host)),
@@ -82,7 +82,7 @@ const hostVerbs: Verbs = {
     'HOST…',
     'its maintenance daemon is killed, and from now on crashes at each start',
     (_, host) => {
-      host.disk.put(BROKEN_MAINTD, '');
+      host.disk.put(BROKEN_MAINTD_FILE, '');
       killMaintd(host);
     },
   ),
@@ -90,7 +90,7 @@ const hostVerbs: Verbs = {
     usage: 'HOST SCRIPT ok|live-repair|evacuate|evacuate-failover|fence',
     description: 'its diagnose script reports this from now on',
     act: ({ world }, [name, script, status]) => {
-      const { disk } = hostOf(world, name);
+      const { disk } = parseHostArgument(world, name);
       const file = `${DIAGNOSE_DIR}/${checkName(script ?? '')}`;
       disk.put(file, JSON.stringify(createDiagnoseReport(status)));
     },
@@ -100,7 +100,7 @@ const hostVerbs: Verbs = {
     description: 'runs gnt-ha there, or on the node that is currently the Ganeti master',
     act: ({ world, ganeti, gntHa }, [name, ...words]) => {
       const master = name === 'master' ? world.host(ganeti.masterByConfig()) : undefined;
-      gntHa(master ?? hostOf(world, name), words);
+      gntHa(master ?? parseHostArgument(world, name), words);
     },
   },
 };
@@ -130,7 +130,8 @@ const pacemakerVerbs: Verbs = {
   'edit-cib': {
     usage: 'HOST COUNT',
     description: 'a script there changes a custom cluster property COUNT times, even without quorum',
-    act: ({ world, pacemaker }, [host, count]) => pacemaker.editCib(hostOf(world, host).name, Number(count)),
+    act: ({ world, pacemaker }, [host, count]) =>
+      pacemaker.editCib(parseHostArgument(world, host).name, Number(count)),
   },
   'stop-cluster': forEachHost(
     'HOST…',
@@ -154,13 +155,14 @@ const pacemakerVerbs: Verbs = {
     usage: 'HOST COUNT',
     description: 'corosync-quorumtool -e COUNT',
     act: ({ world, pacemaker }, [host, votes]) =>
-      pacemaker.setExpectedVotes(hostOf(world, host), Number(votes)),
+      pacemaker.setExpectedVotes(parseHostArgument(world, host), Number(votes)),
   },
   'rings-change': {
     usage: 'DURATION',
     description: 'for DURATION, Corosync forms a new ring with the same members every 4 s',
     act: ({ world, pacemaker }, [duration = '']) => {
-      for (let ms = 0; ms < durationOf(duration); ms += 4_000) world.clock.after(ms, pacemaker.formRingAgain);
+      for (let ms = 0; ms < parseDurationArgument(duration); ms += 4_000)
+        world.clock.after(ms, pacemaker.formRingAgain);
     },
   },
   'start-cluster': forEachHost('HOST…', 'Pacemaker and Corosync are started', ({ pacemaker }, { name }) =>
@@ -178,10 +180,10 @@ const pacemakerVerbs: Verbs = {
   unmaintenance: forEachHost('HOST…', 'the maintenance mode of the node ends', ({ pacemaker }, { name }) =>
     pacemaker.setNodeMaintenance(name, false),
   ),
-  'maintenance-mode': onOff('maintenance mode of the whole cluster', ({ pacemaker }, isOn) =>
+  'maintenance-mode': onOffVerb('maintenance mode of the whole cluster', ({ pacemaker }, isOn) =>
     pacemaker.setMaintenanceMode(isOn),
   ),
-  'stonith-enabled': onOff('whether Pacemaker fences nodes', ({ pacemaker }, isOn) =>
+  'stonith-enabled': onOffVerb('whether Pacemaker fences nodes', ({ pacemaker }, isOn) =>
     pacemaker.setStonithEnabled(isOn),
   ),
   disable: {
@@ -198,13 +200,13 @@ const pacemakerVerbs: Verbs = {
     usage: 'RESOURCE HOST',
     description: 'pcs resource move',
     act: ({ world, pacemaker }, [resource, name]) =>
-      pacemaker.move(resourceOf(resource), hostOf(world, name).name),
+      pacemaker.move(resourceOf(resource), parseHostArgument(world, name).name),
   },
   ban: {
     usage: 'RESOURCE HOST',
     description: 'pcs resource ban',
     act: ({ world, pacemaker }, [resource, name]) =>
-      pacemaker.ban(resourceOf(resource), hostOf(world, name).name),
+      pacemaker.ban(resourceOf(resource), parseHostArgument(world, name).name),
   },
   clear: {
     usage: 'RESOURCE',
@@ -221,8 +223,8 @@ const pacemakerVerbs: Verbs = {
     description: 'an administrator on BY fences it',
     act: ({ world, pacemaker }, [name, requester, mode]) =>
       pacemaker.fence(
-        hostOf(world, name).name,
-        hostOf(world, requester).name,
+        parseHostArgument(world, name).name,
+        parseHostArgument(world, requester).name,
         mode === 'reboot' ? mode : 'off',
       ),
   },
@@ -230,7 +232,7 @@ const pacemakerVerbs: Verbs = {
     usage: 'HOST BY [TYPED]',
     description: 'an administrator on BY confirms that it is off, giving TYPED as its name',
     act: ({ world, pacemaker }, [name, requester, typed]) =>
-      pacemaker.confirm(hostOf(world, name).name, hostOf(world, requester).name, typed),
+      pacemaker.confirm(parseHostArgument(world, name).name, parseHostArgument(world, requester).name, typed),
   },
 };
 
@@ -247,7 +249,7 @@ const ganetiVerbs: Verbs = {
     usage: 'HOST [no-voting]',
     description: 'an administrator runs gnt-cluster master-failover there',
     act: ({ world, ganeti }, [name, mode]) =>
-      ganeti.masterFailover(hostOf(world, name).name, { noVoting: mode === 'no-voting' }),
+      ganeti.masterFailover(parseHostArgument(world, name).name, { noVoting: mode === 'no-voting' }),
   },
   'set-offline': forEachHost('HOST…', 'gnt-node modify -O yes --reason=ha-force', ({ ganeti }, { name }) =>
     ganeti.setOffline(name, true),
@@ -292,10 +294,10 @@ const ganetiVerbs: Verbs = {
     usage: 'HOST DURATION',
     description: 'a job holds the node lock for DURATION',
     act: ({ world, ganeti }, [name, duration = '']) => {
-      ganeti.delayJob(durationOf(duration) / 1_000, [hostOf(world, name).name]);
+      ganeti.delayJob(parseDurationArgument(duration) / 1_000, [parseHostArgument(world, name).name]);
     },
   },
-  'drain-queue': onOff('gnt-cluster queue drain', ({ ganeti }, isOn) => ganeti.drainQueue(isOn)),
+  'drain-queue': onOffVerb('gnt-cluster queue drain', ({ ganeti }, isOn) => ganeti.drainQueue(isOn)),
   'start-daemon': daemonVerb('it is started', (ganeti, host, daemon) => ganeti.startDaemon(host, daemon)),
   'stop-daemon': daemonVerb('it is stopped', (ganeti, host, daemon) => ganeti.stopDaemon(host, daemon)),
   'kill-daemon': daemonVerb('it is killed', (ganeti, host, daemon) => ganeti.killDaemon(host, daemon)),
@@ -314,7 +316,7 @@ const ganetiVerbs: Verbs = {
     usage: 'HOST FILE',
     description: 'this ssconf file is damaged',
     act: ({ world, ganeti }, [name, key = '']) =>
-      ganeti.corruptSsconf(hostOf(world, name).name, key, '\u0000\u0001'),
+      ganeti.corruptSsconf(parseHostArgument(world, name).name, key, '\u0000\u0001'),
   },
   'miss-new-certificates': forEachHost(
     'HOST…',
@@ -327,9 +329,9 @@ const ganetiVerbs: Verbs = {
     act: ({ world, ganeti }, [master, ...names]) => {
       for (const name of names) {
         ganeti.corruptSsconf(
-          hostOf(world, name).name,
+          parseHostArgument(world, name).name,
           'master_node',
-          `${hostOf(world, master).ganetiName}\n`,
+          `${parseHostArgument(world, master).ganetiName}\n`,
         );
       }
     },
@@ -337,7 +339,8 @@ const ganetiVerbs: Verbs = {
   'remove-ssconf': {
     usage: 'HOST FILE',
     description: 'this ssconf file is removed',
-    act: ({ world, ganeti }, [name, key = '']) => ganeti.removeSsconf(hostOf(world, name).name, key),
+    act: ({ world, ganeti }, [name, key = '']) =>
+      ganeti.removeSsconf(parseHostArgument(world, name).name, key),
   },
   'ignore-powercycle': forEachHost(
     'HOST…',
@@ -348,7 +351,7 @@ const ganetiVerbs: Verbs = {
     ganeti.removeMasterIp(name),
   ),
   'bind-rapi': forEachHost('HOST…', 'its rapi can start only while it has the master IP', (_, { disk }) =>
-    disk.put(RAPI_BOUND, ''),
+    disk.put(RAPI_BOUND_FILE, ''),
   ),
   'acknowledge-faults': forEachHost(
     'HOST…',
@@ -368,7 +371,7 @@ const ganetiVerbs: Verbs = {
         for (const { name } of world.hosts.filter(({ on }) => on)) ganeti.runWatcher(name);
         world.clock.after(CRON_MS, runWatchers);
       };
-      world.clock.after(durationOf(delay), runWatchers);
+      world.clock.after(parseDurationArgument(delay), runWatchers);
     },
   },
 };
@@ -380,7 +383,8 @@ function daemonVerb(
   return {
     usage: 'HOST DAEMON',
     description,
-    act: ({ world, ganeti }, [name, daemon = '']) => act(ganeti, hostOf(world, name).name, checkName(daemon)),
+    act: ({ world, ganeti }, [name, daemon = '']) =>
+      act(ganeti, parseHostArgument(world, name).name, checkName(daemon)),
   };
 }
 
@@ -400,7 +404,7 @@ const when: Verb = {
       throw new VerbError(`"${words.join(' ')}" has no text, or no command after "then"`);
     }
 
-    const ms = durationOf(delay);
+    const ms = parseDurationArgument(delay);
     const wanted = words.slice(0, thenIndex).join(' ');
 
     // Wrap the log to watch for the text. The echo of a `when` command does not count.
@@ -431,6 +435,6 @@ export const VERBS: Verbs = {
   'skip-idle-time': {
     usage: 'DURATION',
     description: 'for DURATION, monitors and other polling loops run rarely while the log has no news',
-    act: ({ world }, [duration = '']) => world.polling.skipIdleTime(durationOf(duration)),
+    act: ({ world }, [duration = '']) => world.polling.skipIdleTime(parseDurationArgument(duration)),
   },
 };

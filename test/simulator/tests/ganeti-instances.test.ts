@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { SimGaneti } from '../ganeti/administrator.ts';
 import type { GanetiOptions, InitialInstance } from '../ganeti/initial.ts';
-import { instanceLines } from '../scenario/instance-verbs.ts';
+import { describeRealInstances } from '../scenario/instance-verbs.ts';
 import { type GanetiWorld, ganetiWorld } from './ganeti-world.ts';
 
 type InstanceFields = Partial<InitialInstance> & Pick<InitialInstance, 'template' | 'primary'>;
@@ -31,7 +31,7 @@ async function job({ ganeti, pass }: GanetiWorld, opId: string, parameters: obje
 const to = (host: string) => ({ target_node: `${host}.lab.test` });
 
 function line(ganeti: SimGaneti): string {
-  const [first = ''] = instanceLines(ganeti);
+  const [first = ''] = describeRealInstances(ganeti);
   return first.replace(`${NAME}: `, '');
 }
 

@@ -11,7 +11,7 @@ import {
 import { deleteProperty, setProperty } from '../../../src/pacemaker/changes/properties.ts';
 import { findPacemakerMasters, queryPlacement, readProperties } from '../../../src/pacemaker/cib.ts';
 import { parseClusterState, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
-import { cibIdentity, corosyncMembers, queryQuorum } from '../../../src/pacemaker/membership.ts';
+import { queryCorosyncMembers, queryQuorum, readCibFingerprint } from '../../../src/pacemaker/membership.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';
 
 async function masters(env: Env): Promise<readonly string[] | undefined> {
@@ -42,7 +42,7 @@ describe('the simulated Pacemaker', () => {
 
   it('changes the CIB on disk when the configuration changes, but not when a node fails', async () => {
     const { on, run, world, host, pacemaker } = await scriptedCluster(3);
-    const identity = () => on('h1', async (env) => cibIdentity(env));
+    const identity = () => on('h1', async (env) => readCibFingerprint(env));
     const before = await identity();
     world.powerOff(host('h3'));
     await run(15_000);
@@ -60,7 +60,7 @@ describe('the simulated Pacemaker', () => {
     await cluster.run(5_000);
     const asked = await cluster.on('h2', async (env) => [
       (await queryClusterState(env, 5_000)).kind,
-      (await corosyncMembers(env, 5_000)).kind,
+      (await queryCorosyncMembers(env, 5_000)).kind,
       (await queryQuorum(env, 5_000)).kind,
       (await setNodeAttribute(env, 'ganeti-x', '1')).kind,
     ]);

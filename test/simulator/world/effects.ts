@@ -14,7 +14,10 @@ import type { Env } from '../../../src/env/env.ts';
 export type EffectKind = 'run' | 'noded' | 'luxid' | 'signal' | 'write';
 
 /** Wraps an `Env` so that it reports each effect first. `describe` builds the text only on demand. */
-export function withEffects(env: Env, report: (kind: EffectKind, describe: () => string) => void): Env {
+export function withEffectReporting(
+  env: Env,
+  report: (kind: EffectKind, describe: () => string) => void,
+): Env {
   const { net, files, host } = env;
 
   const connectUnix: Env['net']['connectUnix'] = async (path, timeoutMs) => {

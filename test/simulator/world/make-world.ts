@@ -141,7 +141,7 @@ export function makeWorld(specs: readonly HostSpec[]): World {
     },
     log: (host, text) => {
       lines.push({ ms: clock.now(), host: host?.name, text });
-      world.polling.see(`${host?.name} ${text}`);
+      world.polling.noteLogLine(`${host?.name} ${text}`);
     },
     runUntil: async (ms) => {
       for (;;) {

@@ -1,6 +1,6 @@
 // The network part of a simulated `Env`.
 
-import type { Net, NetResult, Stream, UdpQuestion } from '../../../src/env/env.ts';
+import type { Net, NetResult, SocketStream, UdpQuestion } from '../../../src/env/env.ts';
 import type { ProcessLife, SimHost, TcpAnswer, World } from './world.ts';
 
 /** A round trip in a healthy local network. */
@@ -10,7 +10,7 @@ const ROUND_TRIP_MS = 1;
  * Creates the network as one process sees it. A call to a host that is off, isolated or hanging takes the
  * whole timeout.
  */
-export function simulatedNet(world: World, life: ProcessLife): Net {
+export function createSimulatedNet(world: World, life: ProcessLife): Net {
   const from = life.host;
   const ask = (address: string, port: number, timeoutMs: number): Promise<NetResult<TcpAnswer>> => {
     life.step();
@@ -60,11 +60,11 @@ function connectUnix(
   life: ProcessLife,
   path: string,
   timeoutMs: number,
-): Promise<NetResult<Stream>> {
+): Promise<NetResult<SocketStream>> {
   for (const service of world.services) {
     const answer = service.unix?.(life.host, path);
     if (answer === undefined) continue;
-    const opened: NetResult<Stream> =
+    const opened: NetResult<SocketStream> =
       answer.kind === 'ok' ? { kind: 'ok', value: wrapStream(answer.value, life) } : answer;
     return resolveLater(world, Math.min(ROUND_TRIP_MS, timeoutMs), opened);
   }
@@ -72,7 +72,7 @@ function connectUnix(
 }
 
 /** Ties a service's stream to a process: each write is a step, and a dead process gets no more data. */
-function wrapStream(stream: Stream, life: ProcessLife): Stream {
+function wrapStream(stream: SocketStream, life: ProcessLife): SocketStream {
   return {
     write: (text) => {
       life.step();

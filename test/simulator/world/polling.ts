@@ -60,7 +60,7 @@ export class Polling {
   }
 
   /** Ends the rest if this log line is new. Lines that differ only in numbers count as the same. */
-  see(line: string): void {
+  noteLogLine(line: string): void {
     if (this.#clock.now() >= this.#skipUntilMs) return;
 
     const withoutNumbers = line.replaceAll(/\b\d+/g, '');

@@ -1,9 +1,9 @@
 // A simulated process, and the `Env` in which it runs.
 
-import type { Env, Files, Outcome } from '../../../src/env/env.ts';
+import type { CommandOutcome, Env, Files } from '../../../src/env/env.ts';
 import type { Disk } from './disk.ts';
-import { withEffects } from './effects.ts';
-import { simulatedNet } from './network.ts';
+import { withEffectReporting } from './effects.ts';
+import { createSimulatedNet } from './network.ts';
 import type { ProcessLife, ProcessSpec, SimHost, SimProcess, World } from './world.ts';
 
 /** Ends a simulated process at a chosen step. After that, none of its calls has any effect. */
@@ -46,7 +46,7 @@ export function startProcess(world: World, host: SimHost, spec: ProcessSpec): Tr
   const life = trackCalls({ host, pid, isRunning: () => end === undefined }, kill, spec.dieAtStep);
   host.pids.set(pid, { signal: kill });
 
-  const env = withEffects(createEnv(world, life, spec), (kind, describe) => {
+  const env = withEffectReporting(createEnv(world, life, spec), (kind, describe) => {
     if (life.isRunning()) world.onEffect?.({ host, command: spec.command, kind, text: describe() });
   });
   spec.run(env).then(
@@ -150,7 +150,7 @@ function createEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
       },
     },
     files: createFileAccess(host.disk, life),
-    net: simulatedNet(world, life),
+    net: createSimulatedNet(world, life),
     log: (level, message) => {
       if (level !== 'debug') lines.push(`${level}: ${message}`);
     },
@@ -160,7 +160,7 @@ function createEnv(world: World, life: ProcessLife, spec: ProcessSpec): Env {
       life.step();
       return life.wait(limitRunTime(world, command.timeoutMs, runProgram()));
 
-      async function runProgram(): Promise<Outcome> {
+      async function runProgram(): Promise<CommandOutcome> {
         const program = world.programs.get(command.program);
         if (program === undefined) return { kind: 'not-found', program: command.program };
         await world.clock.sleep(MIN_PROGRAM_MS);
@@ -196,7 +196,11 @@ function createHostAccess(life: ProcessLife): Env['host'] {
 /**
  * Kills a program that takes too long. What the program has started in the simulated world goes on, as in reality.
  */
-function limitRunTime(world: World, timeoutMs: number, outcome: Promise<Outcome>): Promise<Outcome> {
+function limitRunTime(
+  world: World,
+  timeoutMs: number,
+  outcome: Promise<CommandOutcome>,
+): Promise<CommandOutcome> {
   return new Promise((resolve, reject) => {
     const limit = world.clock.after(timeoutMs, () =>
       resolve({ kind: 'timed-out', stdout: '', stderr: '', durationMs: timeoutMs }),

@@ -1,6 +1,6 @@
 // The types of the simulated world: hosts, processes and a network with virtual time.
 
-import type { Command, Env, NetResult, Outcome, Stream } from '../../../src/env/env.ts';
+import type { Command, CommandOutcome, Env, NetResult, SocketStream } from '../../../src/env/env.ts';
 import type { Disk } from './disk.ts';
 import type { EffectKind } from './effects.ts';
 import type { Polling } from './polling.ts';
@@ -73,12 +73,12 @@ interface PidOwner {
   signal(signal: 'SIGTERM' | 'SIGKILL'): void;
 }
 
-export type Program = (host: SimHost, command: Command) => Promise<Outcome> | Outcome;
+export type Program = (host: SimHost, command: Command) => Promise<CommandOutcome> | CommandOutcome;
 
 /** A service in the network. A request goes to the first service that does not return undefined. */
 interface Service {
   /** Opens a unix socket on its own host. `failed`: the socket exists, but nobody listens on it. */
-  unix?(host: SimHost, path: string): NetResult<Stream> | undefined;
+  unix?(host: SimHost, path: string): NetResult<SocketStream> | undefined;
   /** Returns the answer to a datagram and its delay, or undefined if the service does not answer. */
   udp?(
     to: SimHost,
@@ -164,7 +164,7 @@ export interface ProcessLife {
 const INTERNAL_ERROR = /^.*\b(?:GNH011|CRASH)\b.*$/m;
 
 /** Returns the first log line that shows a bug in the program, or undefined if there is none. */
-export function internalErrorIn(log: string): string | undefined {
+export function findInternalError(log: string): string | undefined {
   return INTERNAL_ERROR.exec(log)?.[0].trim();
 }
 

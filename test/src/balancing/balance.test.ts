@@ -4,22 +4,22 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { describe, it, test } from 'node:test';
-import { type BalancingResult, balance, describeMoves } from '../../../src/balancing/balance.ts';
+import { type BalancingResult, balanceCluster, loadMoveEvents } from '../../../src/balancing/balance.ts';
 import {
   type BalanceSettings,
   type BalancingFacts,
   type BalancingPlan,
-  balanceSettings,
   planBalancing,
+  readBalanceSettings,
 } from '../../../src/balancing/rules.ts';
 import { listIgnoredTags } from '../../../src/cluster/rules/setting-tags.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { LUXI_SOCKET } from '../../../src/env/paths.ts';
-import { realEnv } from '../../../src/env/real.ts';
-import { GANETI_CONFIG } from '../../../src/ganeti/ssconf.ts';
-import { doneTag } from '../../../src/maintenance/rules/rolling.ts';
+import { LUXI_SOCKET_PATH } from '../../../src/env/paths.ts';
+import { createRealEnv } from '../../../src/env/real.ts';
+import { GANETI_CONFIG_FILE } from '../../../src/ganeti/ssconf.ts';
+import { formatRollingDoneTag } from '../../../src/maintenance/rules/rolling.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import { logEntryText } from '../../../src/state/event-texts.ts';
+import { describeLogEntry } from '../../../src/state/event-texts.ts';
 import { formatConfigData } from '../../luxi-cluster/config-data.ts';
 import type { ClusterOpcode } from '../../luxi-cluster/opcode.ts';
 import { type LuxiCluster, luxiCluster } from '../../luxi-cluster/server.ts';
@@ -48,17 +48,17 @@ describe('the settings of balancing', () => {
 
   for (const tags of [[], ['production'], ['ocf:balance:threshold:1']]) {
     it(`are missing with the tags [${tags.join(', ')}], so it is off`, () => {
-      assert.equal(balanceSettings(tags), undefined);
+      assert.equal(readBalanceSettings(tags), undefined);
     });
   }
 
   it('have defaults', () => {
-    assert.deepEqual(balanceSettings(['production', ON]), SETTINGS);
+    assert.deepEqual(readBalanceSettings(['production', ON]), SETTINGS);
   });
 
   it('come from the cluster tags', () => {
     const tags = ['on', 'threshold:0.25', 'interval:3600', 'disk-moves', 'load:mond'];
-    assert.deepEqual(balanceSettings(tags.map((word) => `ocf:balance:${word}`)), {
+    assert.deepEqual(readBalanceSettings(tags.map((word) => `ocf:balance:${word}`)), {
       threshold: 0.25,
       intervalSeconds: 3600,
       diskMoves: true,
@@ -69,7 +69,7 @@ describe('the settings of balancing', () => {
   it('move fewer instances if two tags contradict each other', () => {
     const words = ['threshold:0.2', 'threshold:0.5', 'interval:900', 'interval:7200', 'load:mond-xen'];
     const tags = [ON, ...words.map((word) => `ocf:balance:${word}`), 'ocf:balance:load:mond'];
-    const settings = balanceSettings(tags);
+    const settings = readBalanceSettings(tags);
     const expected = { threshold: 0.5, intervalSeconds: 7200, diskMoves: false, load: 'mond-xen' };
     assert.deepEqual(settings, expected);
     assert.deepEqual(
@@ -91,7 +91,7 @@ describe('the settings of balancing', () => {
   ] as const) {
     it(`ignore the tag ocf:balance:${word}, with a warning`, () => {
       const tag = `ocf:balance:${word}`;
-      assert.deepEqual(balanceSettings([ON, tag]), SETTINGS);
+      assert.deepEqual(readBalanceSettings([ON, tag]), SETTINGS);
       assert.equal(listIgnoredTags([ON, tag])[0]?.text, `The cluster tag ${tag} has no effect: ${why}`);
     });
   }
@@ -263,7 +263,11 @@ describe('hbal', () => {
     [
       'a rolling maintenance is between two nodes',
       /^a rolling maintenance/,
-      withNodeTag(clusterOf([web]), 'h4.lab.test', doneTag('run', clusterOf([web]).nowMs - 60_000)),
+      withNodeTag(
+        clusterOf([web]),
+        'h4.lab.test',
+        formatRollingDoneTag('run', clusterOf([web]).nowMs - 60_000),
+      ),
     ],
     ['no instance may move', nothing, clusterOf([web]), { pinned: new Set(['web']) }],
     ['there is no instance', nothing, clusterOf([])],
@@ -280,7 +284,7 @@ describe('hbal', () => {
   it('runs although a rolling maintenance was given up an hour ago', () => {
     const facts = clusterOf([web]);
     assert.equal(
-      decide(withNodeTag(facts, 'h4.lab.test', doneTag('run', facts.nowMs - 3_600_000))).kind,
+      decide(withNodeTag(facts, 'h4.lab.test', formatRollingDoneTag('run', facts.nowMs - 3_600_000))).kind,
       'run',
     );
   });
@@ -306,23 +310,23 @@ function balancing(
 ): void {
   test(title, async () => {
     const names = ['a.lab.test', 'b.lab.test'];
-    await using luxid = await luxiCluster(root + LUXI_SOCKET, {
+    await using luxid = await luxiCluster(root + LUXI_SOCKET_PATH, {
       nodes: [{ name: 'h3.lab.test' }, { name: 'h4.lab.test' }],
       instances: names.map((name) => ({ name, template: 'diskless', pnode: 'h3.lab.test' })),
     });
-    mkdirSync(dirname(root + GANETI_CONFIG), { recursive: true });
+    mkdirSync(dirname(root + GANETI_CONFIG_FILE), { recursive: true });
     writeFileSync(
-      root + GANETI_CONFIG,
+      root + GANETI_CONFIG_FILE,
       formatConfigData(luxid.cluster, () => '127.0.0.1'),
     );
     script('/usr/bin/hbal', `echo "$@" >> "$GANETI_HA_ROOT/calls"\n${hbal}`);
-    const real = realEnv({ GANETI_HA_ROOT: root }, () => {});
+    const real = createRealEnv({ GANETI_HA_ROOT: root }, () => {});
     const facts = clusterOf(
       names.map((name) => movable(name)),
       { nowMs: Date.now() },
     );
     const input = { settings: SETTINGS, facts, plan: planned(facts), lastMs: 0 };
-    await body(luxid, (env = real) => balance(env, input), real);
+    await body(luxid, (env = real) => balanceCluster(env, input), real);
   });
 }
 
@@ -354,9 +358,9 @@ balancing('each move is told with its instance and its nodes', 'true', async ({ 
     queue.submit([{ ...migration('a.lab.test'), target_node: 'h4.lab.test' }]),
     queue.submit([{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: 'b.lab.test' }]),
   ];
-  const events = await describeMoves(env, jobs, facts);
+  const events = await loadMoveEvents(env, jobs, facts);
   assert.deepEqual(
-    events.map((event) => logEntryText(event)),
+    events.map((event) => describeLogEntry(event)),
     [
       'a.lab.test: job 1: a migration from h3.lab.test to h4.lab.test, for balancing',
       'b.lab.test: job 2 failed: a move with its data from h3.lab.test to other nodes, for balancing',

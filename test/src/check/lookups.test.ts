@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { reportLookups } from '../../../src/check/lookups.ts';
-import { asksServerFirst, OWN_MARK } from '../../../src/cluster/rules/hosts-file.ts';
+import { reportDnsDependencies } from '../../../src/check/lookups.ts';
+import { isNameServerAskedFirst, SETUP_LINE_MARKER } from '../../../src/cluster/rules/hosts-file.ts';
 import type { ConfiguredDevice } from '../../../src/fencing/devices.ts';
 import { ssconfPath } from '../../../src/ganeti/ssconf.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
@@ -31,11 +31,11 @@ onMachine(
   'a node names what /etc/hosts lacks: its host name, nodes, the cluster and fence devices',
   (machine) => {
     const env = machine.withHost({ nodename: 'h1' });
-    assert.equal(reportLookups(env, []), undefined, 'without ssconf nothing is known');
+    assert.equal(reportDnsDependencies(env, []), undefined, 'without ssconf nothing is known');
     for (const [key, text] of Object.entries(SSCONF)) machine.put(ssconfPath(key), text);
     machine.put('/etc/hosts', '192.0.2.1 h1.lab.test # h1\n#192.0.2.2 h2.lab.test\n192.0.2.9 bmc1\n');
     const devices = [{ ip: 'bmc1' }, { ip: 'bmc2' }, { ip: '192.0.2.8' }, { ip: '2001:db8::8' }].map(device);
-    assert.deepEqual(reportLookups(env, [...devices, device({ ipaddr: 'pdu' }), device({})]), {
+    assert.deepEqual(reportDnsDependencies(env, [...devices, device({ ipaddr: 'pdu' }), device({})]), {
       names: ['h1', 'h2.lab.test', 'gnt.lab.test'],
       outdated: [],
       devices: ['bmc2', 'pdu'],
@@ -46,9 +46,11 @@ onMachine(
 
 onMachine('a node names the lines of setup in /etc/hosts whose address Ganeti has changed', (machine) => {
   for (const [key, text] of Object.entries(SSCONF)) machine.put(ssconfPath(key), text);
-  const own = ['192.0.2.2 h2.lab.test h2', '192.0.2.99 gnt.lab.test'].map((line) => `${line} ${OWN_MARK}\n`);
+  const own = ['192.0.2.2 h2.lab.test h2', '192.0.2.99 gnt.lab.test'].map(
+    (line) => `${line} ${SETUP_LINE_MARKER}\n`,
+  );
   machine.put('/etc/hosts', `127.0.1.1 h1.lab.test\n${own.join('')}`);
-  assert.deepEqual(reportLookups(machine.env, [])?.outdated, ['gnt.lab.test']);
+  assert.deepEqual(reportDnsDependencies(machine.env, [])?.outdated, ['gnt.lab.test']);
 });
 
 for (const [text, isServerFirst] of [
@@ -60,6 +62,6 @@ for (const [text, isServerFirst] of [
   ['passwd: ldap files', false],
 ] as const) {
   it(`${JSON.stringify(text)} asks ${isServerFirst ? 'a server' : 'the file'} first`, () => {
-    assert.equal(asksServerFirst(text), isServerFirst);
+    assert.equal(isNameServerAskedFirst(text), isServerFirst);
   });
 }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { readSetup } from '../../../src/check/read-cib.ts';
+import { readPacemakerSetup } from '../../../src/check/read-cib.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { queryMonitorHistory } from '../../../src/pacemaker/lost-monitors.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -20,7 +20,7 @@ describe("Pacemaker's configuration", () => {
 
   it('as documented has all constraints, a monitored device, and enough time for each operation', async () => {
     machine.put(CIB_FILE, capture('cib/documented.xml'));
-    const setup = await readSetup(env, 1_000);
+    const setup = await readPacemakerSetup(env, 1_000);
     assert.deepEqual(setup?.constraints, {
       colocation: true,
       order: 'optional',
@@ -45,25 +45,28 @@ describe("Pacemaker's configuration", () => {
 
   it('gives an operation without a timeout 20 s, as Pacemaker does', async () => {
     machine.put(CIB_FILE, capture('cib/documented.xml').replace(/<op name="stop"[^>]*>/g, ''));
-    const setup = await readSetup(env, 1_000);
+    const setup = await readPacemakerSetup(env, 1_000);
     assert.deepEqual(setup?.agents[1]?.short, [{ operation: 'stop', seconds: 20, neededSeconds: 60 }]);
   });
 
   it('never tries a resource again without a failure-timeout of its own, or a default', async () => {
     const cib = capture('cib/documented.xml');
     machine.put(CIB_FILE, cib);
-    assert.deepEqual((await readSetup(env, 1_000))?.neverRetried.slice(0, 2), ['ganeti-node', 'fence-h1']);
+    assert.deepEqual((await readPacemakerSetup(env, 1_000))?.neverRetried.slice(0, 2), [
+      'ganeti-node',
+      'fence-h1',
+    ]);
     const defaults = '<meta_attributes><nvpair name="failure-timeout" value="1h"/></meta_attributes>';
     machine.put(CIB_FILE, cib.replace('<resources>', `<rsc_defaults>${defaults}</rsc_defaults><resources>`));
-    assert.deepEqual((await readSetup(env, 1_000))?.neverRetried, []);
+    assert.deepEqual((await readPacemakerSetup(env, 1_000))?.neverRetried, []);
   });
 
   it('fences missing nodes at its start, unless startup-fencing is off', async () => {
     const cib = capture('cib/documented.xml');
     machine.put(CIB_FILE, cib);
-    assert.equal((await readSetup(env, 1_000))?.hasStartupFencing, true);
+    assert.equal((await readPacemakerSetup(env, 1_000))?.hasStartupFencing, true);
     machine.put(CIB_FILE, cib.replace('<nvpair ', '<nvpair name="startup-fencing" value="false"/><nvpair '));
-    assert.equal((await readSetup(env, 1_000))?.hasStartupFencing, false);
+    assert.equal((await readPacemakerSetup(env, 1_000))?.hasStartupFencing, false);
   });
 
   const CANCELLED = capture('cib/lost-monitors.xml').replaceAll('build_active_RAs', 'do_update_resource');
@@ -90,6 +93,6 @@ describe("Pacemaker's configuration", () => {
 
   it('is undefined without a configuration', async () => {
     machine.put(CIB_FILE, 'garbage');
-    assert.equal(await readSetup(env, 1_000), undefined);
+    assert.equal(await readPacemakerSetup(env, 1_000), undefined);
   });
 });

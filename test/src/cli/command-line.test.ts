@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { STOPPED_DEVICE } from '../../../src/check/rules/fencing.ts';
+import { STOPPED_DEVICE_CAUSE } from '../../../src/check/rules/fencing.ts';
 import { ok, warning } from '../../../src/check/rules/finding.ts';
-import { checkText } from '../../../src/cli/check.ts';
+import { formatCheckReport } from '../../../src/cli/check.ts';
 import { runCommandLine, SUBCOMMANDS } from '../../../src/cli/main.ts';
-import { hasPassedCheck, hasSettled } from '../../../src/cli/setup-run.ts';
+import { hasCheckSettled, hasPassedCheck } from '../../../src/cli/setup-run.ts';
 import { parseDuration, parseTimestamp } from '../../../src/cli/shared.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 import { makeMachine } from '../ganeti/machine.ts';
@@ -104,14 +104,14 @@ const WARNING = { id: 'fencing-answer', ...warning('it is stopped', advise('Star
 const REPORT = { status: 'warning', results: [WARNING], onlyOnMaster: [] } as const;
 
 test('setup repeats its check while a fence device has not started, but not for other warnings', () => {
-  const results = [{ ...WARNING, cause: { key: STOPPED_DEVICE, subject: 'fence-h1' } }];
-  assert.deepEqual([REPORT, { ...REPORT, results }].map(hasSettled), [true, false]);
+  const results = [{ ...WARNING, cause: { key: STOPPED_DEVICE_CAUSE, subject: 'fence-h1' } }];
+  assert.deepEqual([REPORT, { ...REPORT, results }].map(hasCheckSettled), [true, false]);
 });
 
 test('check only counts what is OK, and --all lists equal answers in one line', () => {
   const report = { ...REPORT, results: [WARNING, ...['a', 'b'].map((id) => ({ id, ...ok('skipped') }))] };
-  assert.match(checkText(report, 'h1'), /Start it\n\n2 checks found no problem.*--all\n$/);
-  assert.match(checkText(report, 'h1', undefined, true), /Start it\nOK +a and b +skipped\n$/);
+  assert.match(formatCheckReport(report, 'h1'), /Start it\n\n2 checks found no problem.*--all\n$/);
+  assert.match(formatCheckReport(report, 'h1', undefined, true), /Start it\nOK +a and b +skipped\n$/);
 });
 
 test('setup ends with 0 only if its check has found at most warnings', () => {

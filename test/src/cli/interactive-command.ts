@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { runCommandLine } from '../../../src/cli/main.ts';
-import { hostOf, type SimCluster } from '../../simulator/scenario/cluster.ts';
+import { parseHostArgument, type SimCluster } from '../../simulator/scenario/cluster.ts';
 
 export interface Call {
   readonly dieAtStep?: number;
@@ -22,7 +22,7 @@ export async function runOnH2(
   const collect = (_: string, text: string): void => {
     result.text += text;
   };
-  const running = world.start(hostOf(world, 'h2'), {
+  const running = world.start(parseHostArgument(world, 'h2'), {
     vars: {},
     timeoutMs: 600_000,
     ...limit,

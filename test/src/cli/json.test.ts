@@ -5,7 +5,7 @@ import { before, describe, it } from 'node:test';
 import * as v from 'valibot';
 import { runCommandLine } from '../../../src/cli/main.ts';
 import type { RepairView } from '../../../src/cli/repair-view.ts';
-import type { Status } from '../../../src/cli/status-json.ts';
+import type { StatusView } from '../../../src/cli/status-json.ts';
 import { findScenario } from '../../scenarios/files.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';
 import { readScenarioFile } from '../../simulator/scenario/scenario-file.ts';
@@ -23,7 +23,7 @@ type DeepReadonly<T> = unknown extends T ? T : { readonly [Key in keyof T]: Deep
 /** No run prints every value of a field. So `tsc` fails here if the code can print one that the shape lacks. */
 function assertFits<Shape, _Printed extends DeepReadonly<Shape>>(): void {}
 
-assertFits<Omit<v.InferOutput<typeof STATUS_SHAPE>, 'repairPlan'>, Status>();
+assertFits<Omit<v.InferOutput<typeof STATUS_SHAPE>, 'repairPlan'>, StatusView>();
 assertFits<v.InferOutput<typeof INSTANCE_SHAPE>, RepairView['instances'][number]>();
 
 const SHAPES = {

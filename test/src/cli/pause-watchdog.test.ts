@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { runCommandLine } from '../../../src/cli/main.ts';
-import type { Env, Outcome } from '../../../src/env/env.ts';
+import type { CommandOutcome, Env } from '../../../src/env/env.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 
@@ -16,7 +16,8 @@ for (const [state, text] of Object.entries({ damaged: '<cib', outdated: '<cib><c
     const env = machine.withHost({});
     const read: Env['files']['read'] = (path) =>
       path === CIB_FILE ? { kind: 'ok', value: text, mtimeMs: 0 } : env.files.read(path);
-    const run = async () => ({ kind: 'exited', code: 0, stdout: WITH_WATCHDOG, stderr: '' }) as Outcome;
+    const run = async () =>
+      ({ kind: 'exited', code: 0, stdout: WITH_WATCHDOG, stderr: '' }) as CommandOutcome;
     const { code, stderr } = await runCommandLine({ ...env, files: { ...env.files, read }, run }, ['pause']);
     assert.equal(code, 1);
     assert.match(stderr, /^Not paused: this cluster has a watchdog/);

@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { checkArming } from '../../../src/cli/setup.ts';
 import { USAGE_ERROR } from '../../../src/cli/shared.ts';
-import { OBSERVE_ONLY } from '../../../src/permissions/rules/observe-only.ts';
-import { hostOf, parseCluster, type SimCluster } from '../../simulator/scenario/cluster.ts';
+import { OBSERVE_ONLY_TAG } from '../../../src/permissions/rules/observe-only.ts';
+import { parseCluster, parseHostArgument, type SimCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
 import { type Call, runOnH2 } from './interactive-command.ts';
 
 const CLUSTER = {
   hosts: 3,
   stonith_enabled: false,
-  tags: [OBSERVE_ONLY, 'ganeti:watcher:autorepair:failover'],
+  tags: [OBSERVE_ONLY_TAG, 'ganeti:watcher:autorepair:failover'],
   instances: [{ name: 'web', template: 'sharedfile', primary: 'h3' }],
 };
 
@@ -27,12 +27,12 @@ async function afterLoss(fail: (cluster: SimCluster) => void, changes: object = 
 }
 
 function powerOff({ world }: SimCluster): void {
-  world.powerOff(hostOf(world, 'h3'));
+  world.powerOff(parseHostArgument(world, 'h3'));
 }
 
 /** h2 no longer knows h3 as a node of Ganeti. */
 function forget({ world }: SimCluster): void {
-  hostOf(world, 'h2').disk.write('/var/lib/ganeti/ssconf_node_list', 'h1.lab.test\nh2.lab.test\n');
+  parseHostArgument(world, 'h2').disk.write('/var/lib/ganeti/ssconf_node_list', 'h1.lab.test\nh2.lab.test\n');
 }
 
 type RecoverCall = Call & { readonly words?: readonly string[] };
@@ -63,15 +63,15 @@ describe('gnt-ha recover refuses', () => {
   });
 
   it('a node whose guest answers on a network of its own', async () => {
-    const cluster = await afterLoss(({ world }) => world.cut([hostOf(world, 'h3')]));
-    hostOf(cluster.world, 'h1').addresses.add('web.lab.test');
+    const cluster = await afterLoss(({ world }) => world.cut([parseHostArgument(world, 'h3')]));
+    parseHostArgument(cluster.world, 'h1').addresses.add('web.lab.test');
     await assertRefused(cluster, /its instance web.lab.test answers on the network/);
   });
 
   it('a node whose guest answers, although another instance is ignored', async () => {
     const instances = ['web', 'db'].map((name) => ({ ...CLUSTER.instances[0], name }));
     const cluster = await afterLoss(powerOff, { instances });
-    hostOf(cluster.world, 'h1').addresses.add('web.lab.test').add('db.lab.test');
+    parseHostArgument(cluster.world, 'h1').addresses.add('web.lab.test').add('db.lab.test');
     const why = /on:\n {2}its instance db.lab.test answers on the network\n.*--ignore-instance INSTANCE/;
     await assertRefused(cluster, why, { words: ['--yes', '--ignore-instance', 'web', 'h3'] });
   });
@@ -79,7 +79,7 @@ describe('gnt-ha recover refuses', () => {
   it('a node that has booted while the person thought about the question', async () => {
     const cluster = await afterLoss(powerOff);
     const confirm = (): boolean => {
-      cluster.world.powerOn(hostOf(cluster.world, 'h3'));
+      cluster.world.powerOn(parseHostArgument(cluster.world, 'h3'));
       return true;
     };
     await assertRefused(cluster, /seems to be on/, { words: ['h3'], confirm });
@@ -89,7 +89,7 @@ describe('gnt-ha recover refuses', () => {
     const cluster = await afterLoss(powerOff);
     forget(cluster);
     const confirm = (): boolean => {
-      cluster.world.powerOn(hostOf(cluster.world, 'h3'));
+      cluster.world.powerOn(parseHostArgument(cluster.world, 'h3'));
       return true;
     };
     await assertRefused(cluster, /h3 is up/, { words: ['h3'], confirm, answerMs: 60_000 });
@@ -122,7 +122,7 @@ describe('gnt-ha recover', () => {
   it('goes on if the instances are ignored whose names lead to another machine', async () => {
     const instances = ['web', 'db'].map((name) => ({ ...CLUSTER.instances[0], name }));
     const cluster = await afterLoss(powerOff, { instances });
-    hostOf(cluster.world, 'h1').addresses.add('web.lab.test').add('db.lab.test');
+    parseHostArgument(cluster.world, 'h1').addresses.add('web.lab.test').add('db.lab.test');
     const words = ['--ignore-instance', 'web', '--ignore-instance', 'db', 'h3'];
     const { code, text } = await recover(cluster, { words, confirm: () => true });
     assert.deepEqual([code, count(cluster, 'submitted: INSTANCE_FAILOVER')], [0, 2], text);
@@ -172,12 +172,14 @@ describe('gnt-ha recover', () => {
 });
 
 it('setup does not arm the cluster while a node answers that a person has confirmed as off', async () => {
-  const cluster = await afterLoss(({ world }) => world.cut([hostOf(world, 'h3')]), { instances: [] });
+  const cluster = await afterLoss(({ world }) => world.cut([parseHostArgument(world, 'h3')]), {
+    instances: [],
+  });
   const { world, pacemaker } = cluster;
   const findObstacle = async (): Promise<string | undefined> => {
     let found: string | undefined = 'no result';
     const nodes = ['h1.lab.test', 'h2.lab.test', 'h3.lab.test'];
-    world.start(hostOf(world, 'h1'), {
+    world.start(parseHostArgument(world, 'h1'), {
       vars: {},
       timeoutMs: 10_000,
       run: async (env) => {
@@ -190,6 +192,6 @@ it('setup does not arm the cluster while a node answers that a person has confir
   await recover(cluster);
   assert.equal(await findObstacle(), undefined);
   pacemaker.killWithCorosync('h3');
-  world.heal([hostOf(world, 'h3')]);
+  world.heal([parseHostArgument(world, 'h3')]);
   assert.match((await findObstacle()) ?? '', /may at once cut the power of h3/);
 });

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
-import { planText } from '../../../src/cli/repair.ts';
-import { type RepairView, repairStatusText, repairView } from '../../../src/cli/repair-view.ts';
+import { formatDryRun } from '../../../src/cli/repair.ts';
+import { formatRepairStatus, type RepairView, toRepairView } from '../../../src/cli/repair-view.ts';
 import { formatRemedy } from '../../../src/problems/remedy.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import { listEvents } from '../../../src/repair/round.ts';
+import { listPassEvents } from '../../../src/repair/round.ts';
 import {
   clusterOf,
   instance,
@@ -34,7 +34,7 @@ function facts(given: readonly Partial<RepairInstance>[], rest: Partial<RepairFa
 /** Returns the view of these facts, and checks it against the documented JSON shape. */
 function view(...given: Parameters<typeof facts>): RepairView {
   const repairFacts = facts(...given);
-  const shown = repairView(planned(repairFacts), repairFacts);
+  const shown = toRepairView(planned(repairFacts), repairFacts);
   v.parse(REPAIR_STATUS_SHAPE, JSON.parse(JSON.stringify(shown)));
   return shown;
 }
@@ -93,7 +93,7 @@ describe('the status of repairs', () => {
     const shown = view([{}], { clusterTags: [FAILOVER, `${P}suspend:${until}`] });
     const [listed] = shown.instances;
     assert.deepEqual([listed?.state, untilMsOf(listed)], ['suspended', until * 1_000]);
-    assert.match(repairStatusText(shown), /suspended until 2023-11-14 23:13:20 UTC \(cluster\)/);
+    assert.match(formatRepairStatus(shown), /suspended until 2023-11-14 23:13:20 UTC \(cluster\)/);
     const [forEver] = view([{ tags: [`${P}suspend`] }]).instances;
     assert.deepEqual([forEver?.state, untilMsOf(forEver)], ['suspended', undefined]);
   });
@@ -107,7 +107,7 @@ describe('the status of repairs', () => {
       ['failed', SINCE * 1_000, [17, 18], 'gnt-ha repair --retry web1'],
     );
     assert.match(
-      repairStatusText(shown),
+      formatRepairStatus(shown),
       /^ {2}web1: .*repair failed; policy failover \(cluster\); since 2023-11-14 22:03:20 UTC; jobs 17, 18$/m,
     );
   });
@@ -116,7 +116,7 @@ describe('the status of repairs', () => {
     const old = `${P}suspend:1000`;
     const bad = { name: 'bad.lab.test', tags: [`${P}pending:nonsense`] };
     const shown = view([{}, bad], { clusterTags: [FAILOVER, old] });
-    const text = repairStatusText(shown);
+    const text = formatRepairStatus(shown);
     for (const { instance, because } of shown.instances) {
       const [, below] = new RegExp(`^  ${instance}: .*\n    (.*)$`, 'm').exec(text) ?? [];
       assert.equal(below, because);
@@ -135,7 +135,7 @@ describe('what the nodes say about an instance', () => {
   } as const;
 
   it('is not hidden by a suspension', () => {
-    const text = repairStatusText(view([{ ...online, observed: twice, tags: [`${P}suspend`] }]));
+    const text = formatRepairStatus(view([{ ...online, observed: twice, tags: [`${P}suspend`] }]));
     assert.match(text, /^ {4}it runs twice\n.*:\n {6}gnt-ha repair --stop-copy h1\.lab\.test web1$/m);
   });
 });
@@ -168,7 +168,7 @@ it('a round has one documented event for each step, failure, changed job and rec
     },
   } as const;
   assert.deepEqual(
-    listEvents(pass, [old]).map((event) => v.parse(REPAIR_EVENT_SHAPE, { ...event, ...AT }).text),
+    listPassEvents(pass, [old]).map((event) => v.parse(REPAIR_EVENT_SHAPE, { ...event, ...AT }).text),
     [
       'web1: job 3 ended: failed (no disk)',
       'web.lab.test: submitted job 5 for a migration',
@@ -180,7 +180,7 @@ it('a round has one documented event for each step, failure, changed job and rec
 });
 
 it('a dry run names no reinstallation for a guest with local disks whose policy forbids one', () => {
-  const text = planText(view([{ template: 'plain' }], { clusterTags: [FAILOVER] }));
+  const text = formatDryRun(view([{ template: 'plain' }], { clusterTags: [FAILOVER] }));
   assert.match(text, /\+ the result tag for not-allowed/);
   assert.doesNotMatch(text, /reinstall|enoperm/);
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { runTool } from '../../../src/env/tools.ts';
-import { hostOf, parseCluster } from '../../simulator/scenario/cluster.ts';
+import { parseCluster, parseHostArgument } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
 import { runOnH2 } from './interactive-command.ts';
 
@@ -38,7 +38,7 @@ it('gnt-ha resume asks for each pause and setting, and ends only those that are 
 it('gnt-ha pause refuses in a cluster with a watchdog, unless only the repairs are to pause', async () => {
   const cluster = await startCluster(parseCluster('{"hosts": 3}', 'cluster.json'));
   const { world } = cluster;
-  world.start(hostOf(world, 'h2'), {
+  world.start(parseHostArgument(world, 'h2'), {
     vars: {},
     timeoutMs: 10_000,
     run: async (env) => {

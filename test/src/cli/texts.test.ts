@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { entryText, formatLog, isAbout } from '../../../src/cli/report-log.ts';
+import { formatLog, formatLogLine, isLogEntryAbout } from '../../../src/cli/report-log.ts';
 import type { LogEvent } from '../../../src/state/event-log.ts';
 
 const AT = { at: Date.parse('2026-11-21T11:12:57.888Z'), trigger: 'monitor' };
@@ -35,11 +35,14 @@ const ENTRIES: readonly (readonly [LogEvent, string])[] = [
 
 for (const [entry, text] of ENTRIES) {
   test(`the event ${entry.event} is printed as text`, () =>
-    assert.equal(entryText({ ...AT, ...entry }), `2026-11-21 11:12:57 UTC  ${text}  [monitor]`));
+    assert.equal(formatLogLine({ ...AT, ...entry }), `2026-11-21 11:12:57 UTC  ${text}  [monitor]`));
 }
 
 test('an invalid timestamp is printed as an unknown time', () => {
-  assert.match(entryText({ ...AT, at: 1e300, event: 'master-stepped-down', text: '' }), /^an unknown time/);
+  assert.match(
+    formatLogLine({ ...AT, at: 1e300, event: 'master-stepped-down', text: '' }),
+    /^an unknown time/,
+  );
 });
 
 function submitted(instance: string, step: string, afterMs = 0) {
@@ -86,7 +89,7 @@ test('an entry that names h10 is not about h1', () => {
     text: 'it runs on h10.',
   } as const;
   assert.deepEqual(
-    ['web', 'h10', 'h1'].map((name) => isAbout(entry, name)),
+    ['web', 'h10', 'h1'].map((name) => isLogEntryAbout(entry, name)),
     [true, true, false],
   );
 });

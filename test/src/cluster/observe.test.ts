@@ -3,16 +3,21 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import {
-  forgetUnchanged,
-  readChangeMarks,
-  rememberUnchanged,
-  unresolvedProblems,
+  readClusterFingerprints,
+  readProblemsOfIdlePass,
+  recordIdlePass,
+  requireFullPass,
 } from '../../../src/cluster/changes.ts';
-import { clockSetForward, observeCluster } from '../../../src/cluster/observe.ts';
+import { measureForwardClockStep, observeCluster } from '../../../src/cluster/observe.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/pass-settings.ts';
 import type { Env, Files } from '../../../src/env/env.ts';
-import { CLOCK_FILE, OBSERVATIONS_FILE, OBSERVATIONS_LOCK, UNCHANGED_FILE } from '../../../src/env/paths.ts';
-import { ownerLine } from '../../../src/env/process.ts';
+import {
+  CLOCK_OFFSET_FILE,
+  LAST_IDLE_PASS_FILE,
+  OBSERVATIONS_FILE,
+  OBSERVATIONS_LOCK_FILE,
+} from '../../../src/env/paths.ts';
+import { formatProcessIdentity } from '../../../src/env/process.ts';
 import type { Problem } from '../../../src/problems/problem.ts';
 import { crmMonXml } from '../../programs/pacemaker-xml.ts';
 import { promptly } from '../env/results.ts';
@@ -32,7 +37,7 @@ const REQUEST = {
  * observations, in order. `onBusy` is called each time the lock is found, and may remove it.
  */
 async function observeWhileLocked(machine: Machine, onBusy: () => void): Promise<readonly string[]> {
-  machine.put(OBSERVATIONS_LOCK, ownerLine(machine.env));
+  machine.put(OBSERVATIONS_LOCK_FILE, formatProcessIdentity(machine.env));
   const seen: string[] = [];
   const { files } = machine.env;
   const env: Env = {
@@ -42,7 +47,7 @@ async function observeWhileLocked(machine: Machine, onBusy: () => void): Promise
       ...files,
       create: (path, text) => {
         const created = files.create(path, text);
-        if (path === OBSERVATIONS_LOCK && created.kind === 'exists') {
+        if (path === OBSERVATIONS_LOCK_FILE && created.kind === 'exists') {
           seen.push('busy');
           onBusy();
         }
@@ -64,9 +69,9 @@ async function observeWhileLocked(machine: Machine, onBusy: () => void): Promise
 }
 
 onMachine('the saved observations are read only after the lock is free', async (machine) => {
-  const seen = await observeWhileLocked(machine, () => machine.env.files.remove(OBSERVATIONS_LOCK));
+  const seen = await observeWhileLocked(machine, () => machine.env.files.remove(OBSERVATIONS_LOCK_FILE));
   assert.deepEqual(seen, ['busy', 'read', 'write']);
-  assert.equal(machine.read(OBSERVATIONS_LOCK), undefined);
+  assert.equal(machine.read(OBSERVATIONS_LOCK_FILE), undefined);
 });
 
 onMachine(
@@ -91,7 +96,7 @@ function observeClock({ env }: Machine, upMs: number | undefined, setMs: number)
     return { kind: 'ok', value: `${(upMs / 1000).toFixed(2)} 0.00\n`, mtimeMs: wallMs };
   };
   const clock = { ...env.clock, now: () => wallMs };
-  const { ms, remember } = clockSetForward({ ...env, files: { ...env.files, read }, clock });
+  const { ms, remember } = measureForwardClockStep({ ...env, files: { ...env.files, read }, clock });
   remember();
   return ms;
 }
@@ -123,7 +128,7 @@ describe('how far the clock was set forward', () => {
 
   onMachine('is 0 if the saved file is damaged or the uptime is unknown', (machine) => {
     observeClock(machine, MINUTE, 0);
-    machine.put(CLOCK_FILE, '[{"offsetMs":1');
+    machine.put(CLOCK_OFFSET_FILE, '[{"offsetMs":1');
     assert.equal(observeClock(machine, 2 * MINUTE, MINUTE), 0);
     assert.equal(observeClock(machine, undefined, 5 * MINUTE), 0);
   });
@@ -138,14 +143,14 @@ function afterPass(title: string, body: (machine: Machine) => void): void {
   onMachine(title, (machine) => {
     machine.put(RING, Buffer.alloc(8, 1));
     machine.put(CIB, '<cib/>');
-    rememberUnchanged(machine.env, readChangeMarks(machine.env), PROBLEMS);
+    recordIdlePass(machine.env, readClusterFingerprints(machine.env), PROBLEMS);
     body(machine);
   });
 }
 
 function unresolved(machine: Machine, laterMs = 0): readonly Problem[] | undefined {
   const clock = { ...machine.env.clock, now: () => Date.now() + laterMs };
-  return unresolvedProblems({ ...machine.env, clock });
+  return readProblemsOfIdlePass({ ...machine.env, clock });
 }
 
 afterPass('the result of the last pass is valid for a minute if nothing changes', (machine) => {
@@ -162,7 +167,7 @@ const CHANGES: readonly [string, (machine: Machine) => unknown][] = [
   ['if the membership changes', (machine) => machine.put(RING, Buffer.alloc(8, 2))],
   ['if the configuration of Pacemaker changes', (machine) => machine.put(CIB, '<cib admin_epoch="1"/>')],
   ['if the configuration of Pacemaker cannot be read', ({ env }) => env.files.remove(CIB)],
-  ['after forgetUnchanged', ({ env }) => forgetUnchanged(env)],
+  ['after forgetUnchanged', ({ env }) => requireFullPass(env)],
 ];
 for (const [when, change] of CHANGES) {
   afterPass(`the result expires ${when}`, (machine) => {
@@ -180,26 +185,26 @@ for (const text of [
   '{"ring":"x"',
 ]) {
   afterPass(`a saved result of ${JSON.stringify(text)} is ignored`, (machine) => {
-    machine.put(UNCHANGED_FILE, text);
+    machine.put(LAST_IDLE_PASS_FILE, text);
     assert.equal(unresolved(machine), undefined);
   });
 }
 
 afterPass('the result is not used if the membership changed during the pass', (machine) => {
-  const changeMarks = readChangeMarks(machine.env);
+  const changeMarks = readClusterFingerprints(machine.env);
   machine.put(RING, Buffer.alloc(8, 3));
-  rememberUnchanged(machine.env, changeMarks, []);
+  recordIdlePass(machine.env, changeMarks, []);
   assert.equal(unresolved(machine), undefined);
 });
 
 afterPass('the result of a monitor just after a change of the membership is not reused', (machine) => {
   machine.put(RING, Buffer.alloc(8, 3));
-  rememberUnchanged(machine.env, readChangeMarks(machine.env, 'monitor'), []);
+  recordIdlePass(machine.env, readClusterFingerprints(machine.env, 'monitor'), []);
   assert.equal(unresolved(machine), undefined);
 });
 
 onMachine('nothing is saved without a ring id and a configuration of Pacemaker', (machine) => {
-  assert.equal(readChangeMarks(machine.env), undefined);
-  rememberUnchanged(machine.env, undefined, []);
-  assert.equal(machine.read(UNCHANGED_FILE), undefined);
+  assert.equal(readClusterFingerprints(machine.env), undefined);
+  recordIdlePass(machine.env, undefined, []);
+  assert.equal(machine.read(LAST_IDLE_PASS_FILE), undefined);
 });

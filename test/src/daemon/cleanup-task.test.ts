@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
-import { CleanupTask } from '../../../src/daemon/cleanup-task.ts';
+import { PacemakerCleanupTask } from '../../../src/daemon/cleanup-task.ts';
 import { TaskRunner } from '../../../src/daemon/task-runner.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
@@ -60,7 +60,7 @@ async function cleanupsAfter(...looks: readonly Partial<typeof HEALTHY>[]): Prom
     return printed(program === 'crm_mon' ? pacemaker.placement : pacemaker.history);
   };
   const env = { ...machine.env, run, clock: { ...machine.env.clock, monotonic: () => nowMs } };
-  const runner = new TaskRunner(env, [new CleanupTask(env)]);
+  const runner = new TaskRunner(env, [new PacemakerCleanupTask(env)]);
   const results: string[] = [];
   for (const changes of looks) {
     [nowMs, pacemaker] = [nowMs + 60_000, { ...HEALTHY, ...changes }];

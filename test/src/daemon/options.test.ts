@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { chooseHttpPlace, lookUpPort } from '../../../src/daemon/options.ts';
+import { chooseListenAddress, lookUpPort } from '../../../src/daemon/options.ts';
 
 function portWith(code: number, stdout: string): Promise<number> {
   return lookUpPort({ run: async () => ({ kind: 'exited', code, stdout, stderr: '', durationMs: 0 }) });
@@ -17,9 +17,9 @@ const DEFAULTS = { host: '192.0.2.1', port: 1816 };
 
 it('options override the web settings, and these override the defaults', () => {
   const tags = ['ocf:web:address:127.0.0.1', 'ocf:web:port:1817'];
-  assert.deepEqual(chooseHttpPlace([], {}, DEFAULTS), DEFAULTS);
-  assert.deepEqual(chooseHttpPlace(tags, {}, DEFAULTS), { host: '127.0.0.1', port: 1817 });
-  assert.deepEqual(chooseHttpPlace(tags, { bind: '::1', port: 80 }, DEFAULTS), { host: '::1', port: 80 });
+  assert.deepEqual(chooseListenAddress([], {}, DEFAULTS), DEFAULTS);
+  assert.deepEqual(chooseListenAddress(tags, {}, DEFAULTS), { host: '127.0.0.1', port: 1817 });
+  assert.deepEqual(chooseListenAddress(tags, { bind: '::1', port: 80 }, DEFAULTS), { host: '::1', port: 80 });
 });
 
 for (const words of [
@@ -31,6 +31,6 @@ for (const words of [
 ]) {
   it(`the port is closed with the web tags ${words}`, () => {
     const tags = words.split(' ').map((word) => `ocf:web:${word}`);
-    assert.equal(chooseHttpPlace(tags, {}, DEFAULTS), undefined);
+    assert.equal(chooseListenAddress(tags, {}, DEFAULTS), undefined);
   });
 }

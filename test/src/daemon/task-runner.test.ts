@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
 import { RUN_LIMIT_MS, TaskRunner } from '../../../src/daemon/task-runner.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { readPublications } from '../../../src/state/problems.ts';
+import { readPublishedProblems } from '../../../src/state/problems.ts';
 import type { Task } from '../../../src/state/task.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
@@ -32,7 +32,9 @@ function start(...tasks: readonly (Partial<Task> & Pick<Task, 'name'>)[]) {
     await settle();
   };
   const listReported = () =>
-    readPublications(env).flatMap(({ problems }) => problems.map(({ code, topic }) => `${code} ${topic}`));
+    readPublishedProblems(env).flatMap(({ problems }) =>
+      problems.map(({ code, topic }) => `${code} ${topic}`),
+    );
   return { runner, tick, logged, listReported };
 }
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { REPAIR_STATE } from '../../../src/env/paths.ts';
-import { metricsText } from '../../../src/monitoring/metrics.ts';
+import { REPAIR_STATE_FILE } from '../../../src/env/paths.ts';
+import { formatMetrics } from '../../../src/monitoring/metrics.ts';
 import type { RepairState } from '../../../src/state/repair-state.ts';
 import { parseSchedule } from '../../campaign/schedule.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';
@@ -15,10 +15,10 @@ it('the metrics show the last success of each task that has run, also from after
   await runScenario(parseSchedule({ cluster: '{"hosts": 3}', commands: '200s end\n' }), (simulated) => {
     world = simulated.world;
   });
-  const stored = world?.hosts[0]?.disk.read(REPAIR_STATE);
+  const stored = world?.hosts[0]?.disk.read(REPAIR_STATE_FILE);
   assert.ok(stored?.kind === 'ok');
   const repairs: RepairState = JSON.parse(stored.value);
-  const samples = metricsText(viewOf({ repairs }).seen ?? assert.fail()).matchAll(
+  const samples = formatMetrics(viewOf({ repairs }).seen ?? assert.fail()).matchAll(
     /^ganeti_ha_task_last_success.*task="(.*)"\} (.*)$/gm,
   );
   const seconds = new Map([...samples].map(([, task, value]) => [task, Number(value)]));

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { findInstance, listCalls, publishSuspended } from '../../../src/drbd/calls.ts';
-import type { Verdict } from '../../../src/drbd/rules/node.ts';
+import { findInstanceOfDevice, listHandlerCalls, publishSuspendedDevices } from '../../../src/drbd/calls.ts';
+import type { FencePeerVerdict } from '../../../src/drbd/rules/node.ts';
 import { DRBD_CALLS_DIR } from '../../../src/env/paths.ts';
-import { readPublications } from '../../../src/state/problems.ts';
+import { readPublishedProblems } from '../../../src/state/problems.ts';
 import { DEAD_PID, DrbdHost } from './host.ts';
 
 const LINKS_DIR = '/var/run/ganeti/instance-disks';
@@ -23,13 +23,15 @@ it('only the unanswered calls of running handlers are listed, with their age', (
     host.disk.put(`${DRBD_CALLS_DIR}/${name}`, '');
   }
   host.elapsedMs = 700;
-  assert.deepEqual(listCalls(host.env), [{ minor: 12, path: `${DRBD_CALLS_DIR}/12.77.call`, ageMs: 700 }]);
+  assert.deepEqual(listHandlerCalls(host.env), [
+    { minor: 12, path: `${DRBD_CALLS_DIR}/12.77.call`, ageMs: 700 },
+  ]);
 });
 
 it('the file of a killed handler is removed', () => {
   const { disk, env } = new DrbdHost('primary');
   disk.put(`${DRBD_CALLS_DIR}/0.${DEAD_PID}.allow`, '');
-  listCalls(env);
+  listHandlerCalls(env);
   assert.deepEqual(disk.list(DRBD_CALLS_DIR), []);
 });
 
@@ -38,7 +40,7 @@ it('a device belongs to the instance whose link points to it', () => {
   disk.link(`${LINKS_DIR}/db:0`, '/dev/drbd10');
   disk.link(`${LINKS_DIR}/web:12`, '/dev/drbd1');
   assert.deepEqual(
-    [1, 10, 2].map((minor) => findInstance(env, minor)),
+    [1, 10, 2].map((minor) => findInstanceOfDevice(env, minor)),
     ['web', 'db', undefined],
   );
 });
@@ -46,16 +48,16 @@ it('a device belongs to the instance whose link points to it', () => {
 it('suspended devices are reported by their reason, and no advice resumes an outdated one', () => {
   const { disk, env } = new DrbdHost('primary');
   for (const minor of [0, 1]) disk.link(`${LINKS_DIR}/web:${minor}`, `/dev/drbd${minor}`);
-  const verdicts: Verdict[] = [
+  const verdicts: FencePeerVerdict[] = [
     { kind: 'wait', because: 'one reason' },
     { kind: 'wait', because: 'one reason' },
     { kind: 'wait', because: 'another' },
     { kind: 'wait', because: 'another', isOutdated: true },
     { kind: 'refuse', because: 'another' },
   ];
-  publishSuspended(env, new Map(verdicts.map((verdict, minor) => [{ minor }, verdict])));
+  publishSuspendedDevices(env, new Map(verdicts.map((verdict, minor) => [{ minor }, verdict])));
 
-  const problems = readPublications(env).flatMap((publication) => publication.problems);
+  const problems = readPublishedProblems(env).flatMap((publication) => publication.problems);
   assert.deepEqual(
     problems.map(({ instances, remedy }) => [instances, remedy?.[0]?.command]),
     [
@@ -64,6 +66,6 @@ it('suspended devices are reported by their reason, and no advice resumes an out
     ],
   );
 
-  publishSuspended(env, new Map());
-  assert.deepEqual(readPublications(env), []);
+  publishSuspendedDevices(env, new Map());
+  assert.deepEqual(readPublishedProblems(env), []);
 });

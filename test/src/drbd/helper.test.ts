@@ -6,7 +6,7 @@ import { readSiteHelper } from '../../../src/drbd/helper.ts';
 import { runDrbdTask } from '../../../src/drbd/program.ts';
 import { syncDrbd } from '../../../src/drbd/sync.ts';
 import { DONE } from '../../../src/env/attempt.ts';
-import { DRBD_HELPER } from '../../../src/env/paths.ts';
+import { DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
 import { formatSettings, VOLUME } from './devices.ts';
 import {
   DrbdHost,
@@ -22,7 +22,7 @@ import {
 
 const MODPROBE_FILE = '/etc/modprobe.d/zz-ganeti-ha.conf';
 
-for (const path of ['/bin/x; reboot', 'reboot; /bin/x', DRBD_HELPER]) {
+for (const path of ['/bin/x; reboot', 'reboot; /bin/x', DRBD_HELPER_PATH]) {
   it(`our helper does not forward events to "${path}"`, async () => {
     const host = await settled({ 'drbd-handler': path });
     assert.equal(readSiteHelper(host.env), '/bin/true');
@@ -33,7 +33,7 @@ it('the helper is selected for the next load of the module, until it is removed'
   const host = new DrbdHost('primary', HANDLER);
   for (const file of ['/proc/drbd', KERNEL_HELPER]) host.disk.remove(file);
   await syncDrbd(host.env, 'all');
-  assert.equal(host.disk.read(MODPROBE_FILE).value, `options drbd usermode_helper=${DRBD_HELPER}\n`);
+  assert.equal(host.disk.read(MODPROBE_FILE).value, `options drbd usermode_helper=${DRBD_HELPER_PATH}\n`);
   assert.deepEqual(host.changes, ['set drbd-guard-a guarded', RAISE]);
 
   await runDrbdTask(host.env, 'off');

@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict';
 import { syncDrbd } from '../../../src/drbd/sync.ts';
-import type { Command, Env, NetResult, Outcome, Stream } from '../../../src/env/env.ts';
+import type { Command, CommandOutcome, Env, NetResult, SocketStream } from '../../../src/env/env.ts';
 import { DRBD_CALLS_DIR } from '../../../src/env/paths.ts';
-import { realEnv } from '../../../src/env/real.ts';
+import { createRealEnv } from '../../../src/env/real.ts';
 import { crmMonXml, type MonNode } from '../../programs/pacemaker-xml.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 import { DATA } from '../ganeti/machine.ts';
@@ -46,7 +46,7 @@ export const DEAD_PID = 78;
 
 const START_MS = SINCE_MS + 86_400_000;
 
-const BASE_ENV = realEnv({}, () => {});
+const BASE_ENV = createRealEnv({}, () => {});
 
 /** A node whose device 0 has the peer `b`. If it has a device 1, the peer of that is `c`. */
 export class DrbdHost {
@@ -128,7 +128,7 @@ export class DrbdHost {
       .replaceAll(/\d+\.77\./g, '');
   }
 
-  private connectQemu(): NetResult<Stream> {
+  private connectQemu(): NetResult<SocketStream> {
     const { qemu } = this;
     if (qemu === undefined) return { kind: 'failed', code: 'ETIMEDOUT', message: 'no answer' };
 
@@ -141,7 +141,7 @@ export class DrbdHost {
     };
   }
 
-  private run(command: Command): Outcome {
+  private run(command: Command): CommandOutcome {
     const line = [command.program, ...command.args].join(' ');
     this.commands.push(line);
     this.beforeCommand(line);

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { acceptOutdated, inspectCopies, markOutdated } from '../../../src/drbd/metadata.ts';
+import { acceptOutdatedCopies, inspectCopies, markCopiesOutdated } from '../../../src/drbd/metadata.ts';
 import { formatDevice } from './devices.ts';
 import { DrbdHost } from './host.ts';
 
@@ -35,7 +35,7 @@ for (const [title, device, metadata, expected] of [
 ] as const) {
   it(title, async () => {
     const host = hostWith(device, metadata);
-    await acceptOutdated(host.env, [COPY]);
+    await acceptOutdatedCopies(host.env, [COPY]);
     assert.deepEqual(host.changes, expected);
   });
 }
@@ -55,7 +55,7 @@ for (const [title, device, metadata, expected] of [
 ] as const) {
   it(title, async () => {
     const host = hostWith(device, metadata);
-    await markOutdated(host.env, [COPY]);
+    await markCopiesOutdated(host.env, [COPY]);
     assert.deepEqual(host.changes, expected);
   });
 }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { readWitnesses } from '../../../src/drbd/devices.ts';
+import { readConnectionHistories } from '../../../src/drbd/devices.ts';
 import { watchDrbd } from '../../../src/drbd/monitor.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { DrbdHost, HANDLER, RAISE, SET_OWN } from './host.ts';
@@ -33,7 +33,7 @@ it('a monitor that has nothing to do still notes that the mirror is connected', 
   await monitor(host);
   host.elapsedMs = 20_000;
   await monitor(host);
-  assert.equal(readWitnesses(host.env)[0]?.connectedMs, host.env.clock.now());
+  assert.equal(readConnectionHistories(host.env)[0]?.connectedMs, host.env.clock.now());
 });
 
 it('the next monitor stores a record that could not be stored', async () => {

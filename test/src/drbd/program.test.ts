@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { readMemory } from '../../../src/drbd/memory.ts';
+import { readLocalDrbdState } from '../../../src/drbd/local-state.ts';
 import { runDrbdTask } from '../../../src/drbd/program.ts';
 import { DONE, failure } from '../../../src/env/attempt.ts';
-import { DRBD_LOCK } from '../../../src/env/paths.ts';
-import { ownerLine } from '../../../src/env/process.ts';
+import { DRBD_LOCK_FILE } from '../../../src/env/paths.ts';
+import { formatProcessIdentity } from '../../../src/env/process.ts';
 import { DrbdHost, HANDLER, PEER_RECORD, recordOf, settled } from './host.ts';
 
 it('an unknown subcommand does nothing', async () => {
@@ -26,7 +26,7 @@ it('sync sets the guard, and answer leaves that to the monitor', async () => {
 for (const task of ['sync', 'off']) {
   it(`${task} does nothing while another process has the lock`, async () => {
     const host = await settled();
-    host.disk.put(DRBD_LOCK, ownerLine(host.env));
+    host.disk.put(DRBD_LOCK_FILE, formatProcessIdentity(host.env));
     assert.deepEqual([(await runDrbdTask(host.env, task)).kind, host.commands], ['failed', []]);
   });
 }
@@ -89,5 +89,5 @@ it('off frees the node from its guard, but keeps the helper if the devices canno
   const host = await settled();
   host.failing = /drbdsetup show/;
   assert.deepEqual([(await runDrbdTask(host.env, 'off')).kind, host.changes], ['failed', []]);
-  assert.deepEqual(readMemory(host.env).duty, { kind: 'none' });
+  assert.deepEqual(readLocalDrbdState(host.env).duty, { kind: 'none' });
 });

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { noteConnections } from '../../../src/drbd/devices.ts';
-import { checkAuthority, commit, releaseGuards } from '../../../src/drbd/store.ts';
+import { saveConnectionHistories } from '../../../src/drbd/devices.ts';
+import { checkWriteQuorum, commitProperties, releaseGuards } from '../../../src/drbd/store.ts';
 import { DONE, failure } from '../../../src/env/attempt.ts';
 import { deviceOf } from './devices.ts';
 import { DrbdHost, GUARDED, OWN, RAISE, recordOf, SET_OWN } from './host.ts';
@@ -18,7 +18,7 @@ for (const command of ['crm_node -q', 'crm_node --list', 'crm_mon']) {
   it(`a node has no write quorum if ${command} fails`, async () => {
     const host = new DrbdHost('primary');
     host.failing = new RegExp(command);
-    assert.deepEqual(await checkAuthority(host.env), failure('Pacemaker does not answer on this node'));
+    assert.deepEqual(await checkWriteQuorum(host.env), failure('Pacemaker does not answer on this node'));
   });
 }
 
@@ -31,7 +31,7 @@ describe('a commit', () => {
     it(`fails if ${step} fails, even if the local CIB has the record`, async () => {
       const host = new DrbdHost('primary', { [OWN]: recordOf('a') });
       host.failing = failing;
-      assert.equal((await commit(host.env, [RECORD])).kind, 'failed');
+      assert.equal((await commitProperties(host.env, [RECORD])).kind, 'failed');
       assert.ok(!host.changes.includes(RAISE));
     });
   }
@@ -39,13 +39,13 @@ describe('a commit', () => {
   it('fails if only one of its properties has been replaced', async () => {
     const host = new DrbdHost('primary');
     host.afterWrite = () => host.properties.delete(OWN);
-    assert.equal((await commit(host.env, [RECORD, ['ganeti-ha-other', 'value']])).kind, 'failed');
+    assert.equal((await commitProperties(host.env, [RECORD, ['ganeti-ha-other', 'value']])).kind, 'failed');
   });
 
   it('of a majority keeps the guard of an absent node', async () => {
     const host = new DrbdHost('waiting', TWO_GUARDS);
     host.nodes.b = { online: false };
-    await commit(host.env, [RECORD]);
+    await commitProperties(host.env, [RECORD]);
     assert.deepEqual(host.changes, [SET_OWN, RAISE]);
   });
 });
@@ -59,20 +59,23 @@ describe('one of two nodes that commits alone', () => {
 
   it("removes the other's guard before its CIB wins, because it may have missed records before its boot", async () => {
     const host = loneHost();
-    await commit(host.env, [RECORD]);
+    await commitProperties(host.env, [RECORD]);
     assert.deepEqual(host.changes, [SET_OWN, 'delete drbd-guard-b', RAISE]);
   });
 
   it('fails if it cannot remove that guard', async () => {
     const host = loneHost();
     host.failing = /--delete-all/;
-    assert.deepEqual([(await commit(host.env, [RECORD])).kind, host.changes], ['failed', [SET_OWN]]);
+    assert.deepEqual(
+      [(await commitProperties(host.env, [RECORD])).kind, host.changes],
+      ['failed', [SET_OWN]],
+    );
   });
 
   it('keeps that guard if it has met the other node since its boot', async () => {
     const host = loneHost();
-    noteConnections(host.env, [deviceOf('secondary')]);
-    await commit(host.env, [RECORD]);
+    saveConnectionHistories(host.env, [deviceOf('secondary')]);
+    await commitProperties(host.env, [RECORD]);
     assert.deepEqual(host.changes, [SET_OWN, RAISE]);
   });
 });

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { remember } from '../../../src/drbd/memory.ts';
+import { updateLocalDrbdState } from '../../../src/drbd/local-state.ts';
 import { runDrbdTask } from '../../../src/drbd/program.ts';
 import { syncDrbd } from '../../../src/drbd/sync.ts';
 import { DONE } from '../../../src/env/attempt.ts';
-import { DRBD_HELPER, DRBD_STATE } from '../../../src/env/paths.ts';
-import { readPublications } from '../../../src/state/problems.ts';
+import { DRBD_HELPER_PATH, DRBD_STATE_FILE } from '../../../src/env/paths.ts';
+import { readPublishedProblems } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { VOLUME } from './devices.ts';
 import { DrbdHost, HANDLER, losePeer, OWN, PEER_RECORD, RAISE, recordOf, SET_OWN, settled } from './host.ts';
@@ -21,7 +21,7 @@ describe('a node sets no guard', () => {
     };
     assert.deepEqual(
       [(await syncDrbd(host.env, 'all')).kind, host.changes],
-      ['failed', [`helper ${DRBD_HELPER}`]],
+      ['failed', [`helper ${DRBD_HELPER_PATH}`]],
     );
   }
 
@@ -189,11 +189,11 @@ describe('a call', () => {
 it('a round fails without an error on a host that has neither Ganeti nor DRBD', async () => {
   const { disk, env } = new DrbdHost('primary');
   for (const file of ['/proc/drbd', `${DATA}/ssconf_node_list`]) disk.remove(file);
-  assert.deepEqual([(await syncDrbd(env, 'all')).kind, readPublications(env)], ['failed', []]);
+  assert.deepEqual([(await syncDrbd(env, 'all')).kind, readPublishedProblems(env)], ['failed', []]);
 });
 
 it('the local state is written only when it changes', () => {
   const { disk, env } = new DrbdHost('primary');
-  remember(env, { unrecorded: {}, rivals: [] });
-  assert.equal(disk.stat(DRBD_STATE).kind, 'missing');
+  updateLocalDrbdState(env, { unrecorded: {}, rivals: [] });
+  assert.equal(disk.stat(DRBD_STATE_FILE).kind, 'missing');
 });

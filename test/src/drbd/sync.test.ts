@@ -2,12 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { disconnectFenced } from '../../../src/drbd/devices.ts';
+import { disconnectFencedPeers } from '../../../src/drbd/devices.ts';
 import { runDrbdTask } from '../../../src/drbd/program.ts';
 import { syncDrbd } from '../../../src/drbd/sync.ts';
-import { DRBD_HELPER, DRBD_STATE, DRBD_WITNESS, PACEMAKER_STOPPING } from '../../../src/env/paths.ts';
+import {
+  DRBD_CONNECTION_HISTORY_FILE,
+  DRBD_HELPER_PATH,
+  DRBD_STATE_FILE,
+  PACEMAKER_STOPPING_FILE,
+} from '../../../src/env/paths.ts';
 import { formatProblem } from '../../../src/problems/problem.ts';
-import { readPublications } from '../../../src/state/problems.ts';
+import { readPublishedProblems } from '../../../src/state/problems.ts';
 import { DATA } from '../ganeti/machine.ts';
 import { KVM_DIR } from '../instances/qmp-server.ts';
 import {
@@ -25,7 +30,7 @@ import {
 } from './host.ts';
 
 const listProblems = ({ env }: DrbdHost): readonly string[] =>
-  readPublications(env).flatMap(({ problems }) => problems.map(formatProblem));
+  readPublishedProblems(env).flatMap(({ problems }) => problems.map(formatProblem));
 
 describe('a primary that has lost its peer', () => {
   it('goes on only after its record is stored so that it wins over each minority', async () => {
@@ -64,7 +69,7 @@ describe('a primary that has lost its peer', () => {
     const host = Object.assign(await settled(), { pacemaker: 'stopped' });
     assert.equal(await losePeer(host), 'call');
     for (const text of ['{', '{"duty":{"kind":"later"},"unrecorded":{}}']) {
-      host.disk.put(DRBD_STATE, text);
+      host.disk.put(DRBD_STATE_FILE, text);
       assert.equal(await losePeer(host), 'call', text);
     }
   });
@@ -76,7 +81,7 @@ describe('a primary that has lost its peer', () => {
     assert.equal(await losePeer(host), 'allow');
     // The guest is stopped before Pacemaker is back, so only the node's local state knows of its writes.
     host.disk.put('/proc/drbd', '');
-    host.env.files.remove(PACEMAKER_STOPPING);
+    host.env.files.remove(PACEMAKER_STOPPING_FILE);
     host.changes.length = 0;
     await syncDrbd(Object.assign(host, { pacemaker: 'quorum' }).env, 'all');
     assert.deepEqual(host.changes, [SET_OWN, RAISE, 'set drbd-guard-a guarded', RAISE]);
@@ -230,7 +235,7 @@ describe('the guard of a node', () => {
     const host = Object.assign(new DrbdHost('primary', HANDLER), { hasPolicy: false });
     await syncDrbd(host.env, 'all');
     const policy = 'disk-options 0 --fencing=resource-and-stonith';
-    assert.deepEqual(host.changes, [`helper ${DRBD_HELPER}`, policy, 'set drbd-guard-a guarded', RAISE]);
+    assert.deepEqual(host.changes, [`helper ${DRBD_HELPER_PATH}`, policy, 'set drbd-guard-a guarded', RAISE]);
   });
 
   for (const [why, release] of [
@@ -239,7 +244,7 @@ describe('the guard of a node', () => {
       'in observe-only',
       (host: DrbdHost) => host.disk.put(`${DATA}/ssconf_cluster_tags`, 'ocf:observe-only\n'),
     ],
-    ['before Pacemaker stops', (host: DrbdHost) => host.disk.put(PACEMAKER_STOPPING, '')],
+    ['before Pacemaker stops', (host: DrbdHost) => host.disk.put(PACEMAKER_STOPPING_FILE, '')],
   ] as const) {
     it(`is released ${why}: first the others stop relying on it, and then the node is free`, async () => {
       const host = await settled();
@@ -304,7 +309,7 @@ describe('a crash between two writes', () => {
 
   it('leaves a node bound by a guard that is being released', async () => {
     const host = await settled();
-    host.disk.put(PACEMAKER_STOPPING, '');
+    host.disk.put(PACEMAKER_STOPPING_FILE, '');
     await crashAfterWrite(host);
     assert.equal(host.properties.get('drbd-guard-a'), 'releasing');
 
@@ -318,7 +323,7 @@ describe('the removal of the handler', () => {
     const host = Object.assign(await settled({ 'drbd-handler': '/sbin/own' }), { pacemaker: 'stopped' });
     await runDrbdTask(host.env, 'off');
     assert.deepEqual(host.changes, ['disk-options 0 --fencing=dont-care', 'resume-io 0', 'helper /sbin/own']);
-    assert.equal(host.disk.read(DRBD_HELPER).value, undefined);
+    assert.equal(host.disk.read(DRBD_HELPER_PATH).value, undefined);
   });
 
   it("leaves the site's own policy alone", async () => {
@@ -330,7 +335,8 @@ describe('the removal of the handler', () => {
 
 it('a node whose Pacemaker stops marks its connections as lost', async () => {
   const host = await settled();
-  const readEnd = (): unknown => JSON.parse(host.disk.read(DRBD_WITNESS).value ?? '').minors[0].end;
+  const readEnd = (): unknown =>
+    JSON.parse(host.disk.read(DRBD_CONNECTION_HISTORY_FILE).value ?? '').minors[0].end;
   assert.equal(readEnd(), undefined);
   await runDrbdTask(host.env, 'pacemaker-stops');
   assert.equal(readEnd(), 'lost');
@@ -339,14 +345,14 @@ it('a node whose Pacemaker stops marks its connections as lost', async () => {
 describe('after a fencing', () => {
   it('the connection to that node is ended, and its history says so', async () => {
     const host = new DrbdHost('secondary', {});
-    await disconnectFenced(host.env, ['192.0.2.13']);
+    await disconnectFencedPeers(host.env, ['192.0.2.13']);
     assert.deepEqual(host.changes, ['disconnect ipv4:192.0.2.12:11000 ipv4:192.0.2.13:11000 --force']);
-    assert.match(host.disk.read(DRBD_WITNESS).value ?? '', /"end":"fenced"/);
+    assert.match(host.disk.read(DRBD_CONNECTION_HISTORY_FILE).value ?? '', /"end":"fenced"/);
   });
 
   it('the connection to another node stays', async () => {
     const host = new DrbdHost('secondary', {});
-    await disconnectFenced(host.env, ['192.0.2.14']);
+    await disconnectFencedPeers(host.env, ['192.0.2.14']);
     assert.deepEqual(host.changes, []);
   });
 });

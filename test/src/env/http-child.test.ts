@@ -7,14 +7,14 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HttpChild } from '../../../src/env/http-child.ts';
+import { HttpServerProcess } from '../../../src/env/http-child.ts';
 import { HTTP_PATHS } from '../../../src/monitoring/http-paths.ts';
 
 const logged: string[] = [];
 const asked: string[] = [];
 let port = 0;
 
-const child = new HttpChild({
+const child = new HttpServerProcess({
   command: [process.execPath, join(import.meta.dirname, '../../../agents/main.ts'), 'ganeti-ha-http'],
   log: (level, text) => logged.push(`${level}: ${text}`),
   answers: HTTP_PATHS.map((path) => async () => {

@@ -8,8 +8,8 @@ import { createServer as createHttpsServer } from 'node:https';
 import { createServer, type Server, type Socket } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { NetResult, Stream } from '../../../src/env/env.ts';
-import { limitWaitFor } from '../../../src/env/process.ts';
+import type { NetResult, SocketStream } from '../../../src/env/env.ts';
+import { withShortUdpTimeoutFor } from '../../../src/env/process.ts';
 import { loopback } from '../ganeti/machine.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture } from '../pacemaker/fixtures.ts';
@@ -21,7 +21,7 @@ const { net } = machine.env;
 const listen = (server: Server): Promise<number> => machine.listen(server, '127.0.0.1');
 
 /** Returns a connection to a new unix socket, on which `serve` answers. Both are closed after the test. */
-async function connectTo(path: string, serve: (socket: Socket) => void): Promise<Stream> {
+async function connectTo(path: string, serve: (socket: Socket) => void): Promise<SocketStream> {
   const server = createServer((socket) => serve(socket.on('error', () => {})));
   await once(server.listen(machine.root + path), 'listening');
   after(() => server.close());
@@ -164,7 +164,7 @@ describe('UDP questions to a host that was just fenced', { timeout: 20_000 }, ()
   /** Returns the answers that arrived before `askUdp` returned. */
   async function ask(to: readonly string[]): Promise<readonly string[]> {
     const heard: string[] = [];
-    await limitWaitFor(machine.env, [fenced]).net.askUdp({
+    await withShortUdpTimeoutFor(machine.env, [fenced]).net.askUdp({
       to: to.map((address) => ({ address: address, port, payload: address })),
       timeoutMs: LONG_MS,
       again: { atMs: [], isUnanswered: (index) => !heard.includes(to[index] ?? '') },

@@ -6,11 +6,16 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { realEnv, realFiles, testRoot, UntrustedTestRootError } from '../../../src/env/real.ts';
+import {
+  createRealEnv,
+  createRealFiles,
+  resolveTestRoot,
+  UntrustedTestRootError,
+} from '../../../src/env/real.ts';
 
 const root = fs.mkdtempSync(join(tmpdir(), 'gha-files-'));
 after(() => fs.rmSync(root, { recursive: true, force: true }));
-const files = realFiles(root);
+const files = createRealFiles(root);
 
 test('a file is read completely, with its modification time', () => {
   fs.mkdirSync(`${root}/etc`);
@@ -140,7 +145,7 @@ test('rename moves a file, and fails with a message if it is missing', () => {
   assert.ok(secondRename.kind === 'failed' && /ENOENT/.test(secondRename.message));
 });
 
-const { host, clock } = realEnv({}, () => {});
+const { host, clock } = createRealEnv({}, () => {});
 
 test('a signal is sent only to one existing process, never to a group or to all processes', async () => {
   const child = spawn('sleep', ['1000']);
@@ -172,13 +177,13 @@ function folderWith(mode: number): string {
 }
 
 test('the real root is used if the variable is missing or empty', () => {
-  assert.equal(testRoot(undefined, uid), '');
-  assert.equal(testRoot('', uid), '');
+  assert.equal(resolveTestRoot(undefined, uid), '');
+  assert.equal(resolveTestRoot('', uid), '');
 });
 
 test('a folder that only its owner can write is accepted as test root', () => {
   for (const folder of [0o755, 0o700].map(folderWith)) {
-    for (const path of [folder, `${folder}//`]) assert.equal(testRoot(path, uid), folder);
+    for (const path of [folder, `${folder}//`]) assert.equal(resolveTestRoot(path, uid), folder);
   }
 });
 
@@ -186,17 +191,17 @@ for (const mode of [0o775, 0o757, 0o777, 0o1777]) {
   test(`a folder with mode ${mode.toString(8)} is refused with its path and a remedy`, () => {
     const path = folderWith(mode);
     const details = { message: new RegExp(`=${path} is refused.*Unset the variable`) };
-    assert.throws(() => testRoot(path, uid), details);
-    assert.throws(() => realEnv({ GANETI_HA_ROOT: path }, () => {}), UntrustedTestRootError);
+    assert.throws(() => resolveTestRoot(path, uid), details);
+    assert.throws(() => createRealEnv({ GANETI_HA_ROOT: path }, () => {}), UntrustedTestRootError);
   });
 }
 
 test('another user’s folder, a link, a file, a relative and a missing path are refused', () => {
   const folder = folderWith(0o755);
-  assert.throws(() => testRoot(folder, uid + 1), UntrustedTestRootError);
+  assert.throws(() => resolveTestRoot(folder, uid + 1), UntrustedTestRootError);
   fs.symlinkSync(folder, `${folder}/link`);
   fs.writeFileSync(`${folder}/file`, '');
   for (const path of [`${folder}/link`, `${folder}/file`, `${folder}/none`, 'relative', '.']) {
-    assert.throws(() => testRoot(path, uid), UntrustedTestRootError, path);
+    assert.throws(() => resolveTestRoot(path, uid), UntrustedTestRootError, path);
   }
 });

@@ -6,14 +6,14 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import type { Command, Outcome } from '../../../src/env/env.ts';
+import type { Command, CommandOutcome } from '../../../src/env/env.ts';
 import { runCommand } from '../../../src/env/process.ts';
 import { NEVER_MS, promptly } from './results.ts';
 import { livesIn, scriptRoot } from './scripts.ts';
 
 const { root, script, lines } = scriptRoot();
 
-function run(program: string, more: Partial<Command> = {}): Promise<Outcome> {
+function run(program: string, more: Partial<Command> = {}): Promise<CommandOutcome> {
   return runCommand(root, { program, args: [], timeoutMs: 20_000, ...more });
 }
 

@@ -2,17 +2,20 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { Outcome } from '../../../src/env/env.ts';
-import { realEnv } from '../../../src/env/real.ts';
+import type { CommandOutcome } from '../../../src/env/env.ts';
+import { createRealEnv } from '../../../src/env/real.ts';
 import { runTool } from '../../../src/env/tools.ts';
 import {
   deleteAttributeOf,
-  setConnection,
   setPromotionScore,
+  setRemoteConnectionEnabled,
   setStandby,
 } from '../../../src/pacemaker/changes/attributes.ts';
 
-const endingWith = (outcome: Outcome) => ({ ...realEnv({}, () => {}), run: async () => outcome });
+const endingWith = (outcome: CommandOutcome) => ({
+  ...createRealEnv({}, () => {}),
+  run: async () => outcome,
+});
 
 const EXITED = { kind: 'exited', code: 0, stdout: 'half', stderr: 'no luck', durationMs: 0 } as const;
 
@@ -45,7 +48,7 @@ for (const [name, kind] of [
     const env = endingWith(EXITED);
     const attempts = await Promise.all([
       setStandby(env, name, true),
-      setConnection(env, name, true),
+      setRemoteConnectionEnabled(env, name, true),
       setPromotionScore(env, name, 'h1', 1, 1),
       deleteAttributeOf(env, name, 'ganeti-sick'),
     ]);

@@ -5,7 +5,7 @@ import { chmodSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Env } from '../../../src/env/env.ts';
 import { fence } from '../../../src/fencing/fence.ts';
-import { type FenceSettings, toSettings } from '../../../src/fencing/parameters.ts';
+import { type FenceSettings, toFenceSettings } from '../../../src/fencing/parameters.ts';
 import { smallConfig } from '../ganeti/config-data.ts';
 import { DATA, type Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
@@ -87,7 +87,7 @@ function configure(machine: Machine, { cluster: all = '', group, node }: Program
 }
 
 function settings(values: Readonly<Record<string, string>>): FenceSettings {
-  const read = toSettings({ power_timeout: '1', ...values });
+  const read = toFenceSettings({ power_timeout: '1', ...values });
   assert.ok(read.kind === 'ok', JSON.stringify(read));
   return read.value;
 }

@@ -4,12 +4,12 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { describe, it } from 'node:test';
 import {
-  ACTIONS,
+  FENCE_ACTIONS,
   FENCE_PARAMETERS,
-  fenceMetadata,
-  readLines,
-  readOptions,
-  toSettings,
+  formatFenceMetadata,
+  parseFenceOptions,
+  parseParameterLines,
+  toFenceSettings,
 } from '../../../src/fencing/parameters.ts';
 import { programCommand } from '../../programs/agent-run.ts';
 
@@ -18,10 +18,10 @@ const FROM_PACEMAKER = 'delay=3\nnodename=h2\naction=off\nport=h2\n';
 
 describe('the parameters of fence_ganeti', () => {
   it('are the same from Pacemaker and on the command line', () => {
-    const fromLines = toSettings(readLines(FROM_PACEMAKER));
-    const options = readOptions(['-o', 'off', '--plug=h2', '--delay', '3']);
+    const fromLines = toFenceSettings(parseParameterLines(FROM_PACEMAKER));
+    const options = parseFenceOptions(['-o', 'off', '--plug=h2', '--delay', '3']);
     assert.ok(options.kind === 'ok');
-    assert.deepEqual(fromLines, toSettings(options.value));
+    assert.deepEqual(fromLines, toFenceSettings(options.value));
     assert.ok(fromLines.kind === 'ok');
     assert.deepEqual(fromLines.value, {
       action: 'off',
@@ -33,7 +33,7 @@ describe('the parameters of fence_ganeti', () => {
   });
 
   it('follow the rules of the fence agents: comments are ignored, and the last value counts', () => {
-    assert.deepEqual(readLines('#plug=h1\n\n plug=h2\nplug=h3=x\nnothing\n'), { plug: 'h3=x' });
+    assert.deepEqual(parseParameterLines('#plug=h1\n\n plug=h2\nplug=h3=x\nnothing\n'), { plug: 'h3=x' });
   });
 
   const nodes: readonly (readonly [string, string | undefined])[] = [
@@ -45,7 +45,7 @@ describe('the parameters of fence_ganeti', () => {
   ];
   for (const [lines, node] of nodes) {
     it(`name the node ${node} in ${JSON.stringify(lines)}`, () => {
-      const parsed = toSettings(readLines(`action=off\n${lines}`));
+      const parsed = toFenceSettings(parseParameterLines(`action=off\n${lines}`));
       assert.ok(parsed.kind === 'ok');
       assert.equal(parsed.value.node, node);
     });
@@ -58,15 +58,15 @@ describe('the parameters of fence_ganeti', () => {
       'action=off\ndelay=-1',
       'action=off\npower_timeout=1m',
     ]) {
-      assert.equal(toSettings(readLines(text)).kind, 'failed', text);
+      assert.equal(toFenceSettings(parseParameterLines(text)).kind, 'failed', text);
     }
-    assert.equal(readOptions(['--plugs', 'h2']).kind, 'failed');
+    assert.equal(parseFenceOptions(['--plugs', 'h2']).kind, 'failed');
   });
 });
 
 /** The rules of lib/metadata.rng in the fence agents. */
 describe('the metadata of fence_ganeti', () => {
-  const xml = fenceMetadata();
+  const xml = formatFenceMetadata();
 
   it('has the elements of a fence agent in their order', () => {
     const top =
@@ -75,7 +75,7 @@ describe('the metadata of fence_ganeti', () => {
     const parameter =
       /<parameter name="\w+" unique="[01]" required="[01]"( obsoletes="port"| deprecated="1")?>\n<getopt mixed="[^"]+"\/>\n<content type="(boolean|string|second)"( default="[^"]*")?\/>\n<shortdesc lang="en">[^<]+<\/shortdesc>\n<\/parameter>/g;
     assert.equal(xml.match(parameter)?.length, FENCE_PARAMETERS.length);
-    assert.equal(xml.match(/<action name="[a-z-]+"( automatic="0")?\/>/g)?.length, ACTIONS.length);
+    assert.equal(xml.match(/<action name="[a-z-]+"( automatic="0")?\/>/g)?.length, FENCE_ACTIONS.length);
   });
 
   it('is printed for Pacemaker and on the command line', () => {

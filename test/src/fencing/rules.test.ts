@@ -5,11 +5,11 @@ import { describe, it } from 'node:test';
 import {
   type FenceDevice,
   findUnsafeDevice,
-  formatTrial,
-  hideSecrets,
-  readTrial,
+  formatStatusRequest,
+  parsePowerStatus,
+  redactCibSecrets,
 } from '../../../src/fencing/rules.ts';
-import { fencingConfiguration } from '../../../src/setup/cib.ts';
+import { buildFenceDevicesXml } from '../../../src/setup/cib.ts';
 
 type Options = FenceDevice['options'];
 
@@ -82,25 +82,27 @@ describe('setup accepts', () => {
 
 it('a trial asks for the status last, whatever the options say', () => {
   assert.match(
-    formatTrial({ node: 'h1', agent: 'fence_x', options: { action: 'off' } }),
+    formatStatusRequest({ node: 'h1', agent: 'fence_x', options: { action: 'off' } }),
     /\naction=status\n$/,
   );
 });
 
 it('a trial asks for the plug that Pacemaker will switch', () => {
-  assert.match(withMap('h1:7;h2:8', 'a', 'a').map(formatTrial).join(''), /^plug=7$.*^plug=8$/ms);
+  assert.match(withMap('h1:7;h2:8', 'a', 'a').map(formatStatusRequest).join(''), /^plug=7$.*^plug=8$/ms);
 });
 
 it('a device that says "off" is not taken for one that says "on"', () => {
   const answers = [0, 1, 2].map((code) =>
-    readTrial({ kind: 'exited', code, stdout: '', stderr: '', durationMs: 1 }),
+    parsePowerStatus({ kind: 'exited', code, stdout: '', stderr: '', durationMs: 1 }),
   );
   assert.deepEqual(answers, ['on', 'no-answer', 'off']);
 });
 
 it('the plan shows addresses and properties, and no option of an unknown kind', () => {
   const secrets = { password: 'Secret"1', community: 'Secret2', snmp_priv_passwd: 'Secret3' };
-  const plan = hideSecrets(fencingConfiguration(devicesOf('apc_snmp', { ip: 'a', ...secrets }, secrets)));
+  const plan = redactCibSecrets(
+    buildFenceDevicesXml(devicesOf('apc_snmp', { ip: 'a', ...secrets }, secrets)),
+  );
   assert.doesNotMatch(plan, /Secret/);
   assert.match(plan, /name="stonith-enabled" value="true".*name="ip" value="a"/s);
 });

@@ -20,7 +20,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Env, Host } from '../../../src/env/env.ts';
-import { realEnv } from '../../../src/env/real.ts';
+import { createRealEnv } from '../../../src/env/real.ts';
 
 /**
  * A test machine: a folder that replaces `/`, and a real Env that uses it. Its daemons are real processes with the
@@ -65,7 +65,7 @@ export function makeMachine(): Machine {
   symlinkSync('/proc', join(root, 'proc'));
   // The kernel names a process after its program file, so every daemon needs its own copy.
   for (const name of DAEMONS) copyFileSync('/bin/sleep', join(root, 'usr/sbin', `ganeti-${name}`));
-  const env = realEnv({ GANETI_HA_ROOT: root }, () => {});
+  const env = createRealEnv({ GANETI_HA_ROOT: root }, () => {});
   const children: ChildProcess[] = [];
   const read = (path: string): string | undefined =>
     existsSync(root + path) ? readFileSync(root + path, 'utf8') : undefined;

@@ -2,9 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { findCause } from '../../../src/ganeti/failover-output.ts';
+import { extractFailureCause } from '../../../src/ganeti/failover-output.ts';
 
-const causeOf = (...lines: readonly string[]): string => findCause(JSON.stringify(lines.join(' | ')));
+const causeOf = (...lines: readonly string[]): string =>
+  extractFailureCause(JSON.stringify(lines.join(' | ')));
 
 it('a message of several lines keeps its first one', () => {
   const head = [

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
   isSameNode,
-  mapNames,
+  mapGanetiToPacemakerNames,
   type NamedNode,
   type NameMatch,
   resolveName,
@@ -18,7 +18,7 @@ function node(name: string, ganetiName?: string): NamedNode {
 }
 
 function match(nodes: readonly NamedNode[], names: readonly string[], name: string): NameMatch | undefined {
-  return mapNames(nodes, names).byGaneti.get(name);
+  return mapGanetiToPacemakerNames(nodes, names).byGaneti.get(name);
 }
 
 const ABC = ['a.example.com', 'b.example.com', 'c.example.com'];
@@ -85,14 +85,16 @@ describe('an uncertain name is not mapped', () => {
   });
 
   it('an empty name in Ganeti or Pacemaker', () => {
-    const map = mapNames([node('')], ['', 'a.example.com']);
+    const map = mapGanetiToPacemakerNames([node('')], ['', 'a.example.com']);
     assert.deepEqual([...map.byGaneti.keys()], ['a.example.com']);
     assert.deepEqual(map.notGanetis, []);
   });
 });
 
 it('Pacemaker nodes that are not Ganeti nodes are listed', () => {
-  assert.deepEqual(mapNames([node('a'), node('quorum-only')], ABC).notGanetis, ['quorum-only']);
+  assert.deepEqual(mapGanetiToPacemakerNames([node('a'), node('quorum-only')], ABC).notGanetis, [
+    'quorum-only',
+  ]);
 });
 
 describe('for all clusters', () => {
@@ -104,7 +106,7 @@ describe('for all clusters', () => {
   it('mapped nodes have names, and no two Ganeti nodes map to the same Pacemaker node', () => {
     fc.assert(
       fc.property(nodes, fc.array(name, { maxLength: 6 }), (drawn, names) => {
-        const { byGaneti } = mapNames(drawn, names);
+        const { byGaneti } = mapGanetiToPacemakerNames(drawn, names);
         const mapped = [...byGaneti].flatMap(([ganeti, found]) =>
           found.kind === 'mapped' ? [[ganeti.toLowerCase(), found.pacemaker.toLowerCase()] as const] : [],
         );

@@ -8,11 +8,11 @@ import type { Env } from '../../../src/env/env.ts';
 import { observeStatus } from '../../../src/health/observe.ts';
 import { readCall } from '../../../src/ocf/call.ts';
 import { actionFailure, degraded } from '../../../src/ocf/result.ts';
-import { publishAs } from '../../../src/ocf-actions/publish.ts';
+import { createResultPublisher } from '../../../src/ocf-actions/publish.ts';
 import type { ReasonCode } from '../../../src/problems/codes.ts';
-import type { Origin } from '../../../src/problems/meanings/meaning.ts';
-import { is, isReasonCode, REASONS } from '../../../src/problems/reasons.ts';
-import { noteProblem } from '../../../src/state/problems.ts';
+import type { ReasonOrigin } from '../../../src/problems/meanings/meaning.ts';
+import { isReasonCode, matchReason, REASONS } from '../../../src/problems/reasons.ts';
+import { publishOneTimeProblem } from '../../../src/state/problems.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { filesOf, PROJECT } from '../../runner/files.ts';
 import { parseCluster } from '../../simulator/scenario/cluster.ts';
@@ -22,7 +22,8 @@ import { listNamedCodes } from '../problems/named-codes.ts';
 
 const CODES = Object.keys(REASONS).filter(isReasonCode);
 
-const codesOf = (origin: Origin): readonly ReasonCode[] => CODES.filter((code) => is(origin)({ code }));
+const codesOf = (origin: ReasonOrigin): readonly ReasonCode[] =>
+  CODES.filter((code) => matchReason(origin)({ code }));
 
 const read = (file: string): string => readFileSync(join(PROJECT, file), 'utf8');
 
@@ -44,7 +45,7 @@ async function hearOnMaster(say: (env: Env) => void): Promise<readonly string[]>
 }
 
 /** h2 is not the master, so no real monitor of `ganeti-master` replaces what is published in its name. */
-const publish = publishAs('ganeti-master');
+const publish = createResultPublisher('ganeti-master');
 
 const callOf = (action: string) =>
   readCall('ganeti-master', [action], { OCF_RESKEY_CRM_meta_interval: '20000' });
@@ -69,7 +70,7 @@ describe('the health on the master has', () => {
 
   it('each event on another node', async () => {
     const say = (env: Env): void => {
-      for (const code of codesOf('event')) noteProblem(env, { code, text: code });
+      for (const code of codesOf('event')) publishOneTimeProblem(env, { code, text: code });
     };
     assert.deepEqual(await hearOnMaster(say), codesOf('event'));
   });
@@ -88,7 +89,7 @@ const VIEW_FILES = [
   'src/nodes/rules/problems.ts',
   'src/cluster/rules/protection.ts',
   'src/cluster/rules/setting-tags.ts',
-  'src/state/progress.ts',
+  'src/state/daemon-progress.ts',
 ];
 
 it('each code that no monitor publishes is made by the health itself', () => {

@@ -8,9 +8,9 @@ import { dirname } from 'node:path';
 import type { Env } from '../../../src/env/env.ts';
 import { toHookVars } from '../../../src/ganeti/hooks.ts';
 import {
-  type CommandRequest,
   diagnoseNode,
   type RepairAnswer,
+  type RepairCommandRequest,
   repairNode,
 } from '../../../src/incidents/node-hook.ts';
 import { programCommand, runAgent } from '../../programs/agent-run.ts';
@@ -213,7 +213,7 @@ onMachine(
 );
 
 function toVars(event: string, command?: string) {
-  const request: CommandRequest =
+  const request: RepairCommandRequest =
     command === undefined
       ? { kind: 'query-command', event }
       : { kind: 'run-command', event, command, report: { disk: 'ü' } };

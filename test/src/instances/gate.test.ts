@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { failure } from '../../../src/env/attempt.ts';
 import { GATE_FILE } from '../../../src/env/paths.ts';
-import { publishDoubts } from '../../../src/instances/gate.ts';
+import { writeGateFile } from '../../../src/instances/gate.ts';
 import type { InstancesSnapshot } from '../../../src/instances/observe.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
@@ -33,7 +33,7 @@ const SNAPSHOT: InstancesSnapshot = {
 it('the gate file has the second in which the pass began, and lists no node that is merely silent', () => {
   const machine = scopedMachine();
 
-  publishDoubts(machine.withHost({}), SNAPSHOT, 41_999);
+  writeGateFile(machine.withHost({}), SNAPSHOT, 41_999);
   assert.match(machine.read(GATE_FILE) ?? '', / 41\ndead a\n$/);
 });
 
@@ -42,6 +42,6 @@ it('a gate file that cannot be replaced is removed', () => {
   const env = machine.withHost({});
   machine.put(GATE_FILE, 'stale');
 
-  publishDoubts({ ...env, files: { ...env.files, write: () => failure('disk full') } }, SNAPSHOT, 0);
+  writeGateFile({ ...env, files: { ...env.files, write: () => failure('disk full') } }, SNAPSHOT, 0);
   assert.equal(machine.read(GATE_FILE), undefined);
 });

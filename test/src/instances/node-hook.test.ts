@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Env, Outcome } from '../../../src/env/env.ts';
+import type { CommandOutcome, Env } from '../../../src/env/env.ts';
 import { toHookVars } from '../../../src/ganeti/hooks.ts';
 import { answerGuestsRequest, reportGuests } from '../../../src/instances/node-hook.ts';
 import { formatDevice } from '../drbd/devices.ts';
@@ -287,7 +287,7 @@ describe('the hook gives up on a QEMU that', () => {
 describe('the transfers to dead nodes', () => {
   const ONE_CLOSED = { kind: 'exited', code: 0, stdout: 'ESTAB 0 0\n', stderr: '', durationMs: 1 } as const;
 
-  async function close(addresses: readonly unknown[], port: unknown, outcome: Outcome = ONE_CLOSED) {
+  async function close(addresses: readonly unknown[], port: unknown, outcome: CommandOutcome = ONE_CLOSED) {
     const commands: string[] = [];
     const env: Env = {
       ...scopedMachine().withHost({ addresses: () => ['192.0.2.11'] }),

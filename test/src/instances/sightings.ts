@@ -1,8 +1,8 @@
 // Builds what is known about one instance, for the tests of the rules.
 
 import type { InstanceJob } from '../../../src/ganeti/instances.ts';
-import type { Activity, Guest, NodeAnswer } from '../../../src/instances/facts.ts';
-import type { Sighting } from '../../../src/instances/rules/state.ts';
+import type { Guest, GuestActivity, NodeAnswer } from '../../../src/instances/facts.ts';
+import type { InstanceStateFacts } from '../../../src/instances/rules/state.ts';
 
 export const ACTIVITIES = [
   'running',
@@ -13,10 +13,10 @@ export const ACTIVITIES = [
   'postcopy',
   'listed',
   'unknown',
-] as const satisfies readonly Activity[];
+] as const satisfies readonly GuestActivity[];
 
 /** What one node says: the activity of its process, or why it names none. */
-export type Said = Activity | 'nothing' | 'dead' | 'no-reply';
+export type Said = GuestActivity | 'nothing' | 'dead' | 'no-reply';
 
 const NODES = ['a', 'b', 'c'] as const;
 
@@ -24,11 +24,11 @@ type NodeName = (typeof NODES)[number];
 
 /** The primary node of the instance is `a`. A node that is not named has no process. */
 export interface Described extends Partial<Record<NodeName, Said>> {
-  readonly instance?: Partial<Sighting['instance']>;
+  readonly instance?: Partial<InstanceStateFacts['instance']>;
   /** Default: the dead nodes. */
   readonly offline?: readonly NodeName[];
   readonly job?: number | undefined;
-  readonly failedMigration?: Sighting['failedMigration'];
+  readonly failedMigration?: InstanceStateFacts['failedMigration'];
   readonly transferMs?: number;
   readonly hasTwoPrimaries?: boolean;
   /** What the primary node knows about a shutdown by the user. */
@@ -37,7 +37,7 @@ export interface Described extends Partial<Record<NodeName, Said>> {
 
 export const ON_DRBD = { template: 'drbd', secondaries: ['b'] } as const;
 
-export function sightingOf(described: Described): Sighting {
+export function sightingOf(described: Described): InstanceStateFacts {
   const answers = new Map(NODES.map((node) => [node, answerOf(node, described)]));
   const silent = NODES.filter((node) => answers.get(node)?.kind !== 'answered');
   const offline = new Set<string>(described.offline ?? NODES.filter((node) => described[node] === 'dead'));

@@ -7,7 +7,7 @@ import { TaskRunner } from '../../../src/daemon/task-runner.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { readGuestConfig } from '../../../src/ganeti/guest-config.ts';
 import { askNode } from '../../../src/instances/ask-nodes.ts';
-import { InstanceTask } from '../../../src/instances/task.ts';
+import { InstancePollTask } from '../../../src/instances/task.ts';
 import { isAnswering, makeCluster } from '../../luxi-cluster/cluster.ts';
 import { formatConfigData } from '../../luxi-cluster/config-data.ts';
 import type { ClusterDescription } from '../../luxi-cluster/description.ts';
@@ -63,11 +63,11 @@ async function watching(description = CLUSTER) {
   const asked = [...config.nodes].map(
     async ([name, node]) => [name, await askNode(access, node, 'inspect')] as const,
   );
-  const watch = new InstanceTask(env);
+  const watch = new InstancePollTask(env);
   const runner = new TaskRunner(env, [watch]);
   watch.follow({
     kind: 'ok',
-    value: { observation: { access, answers: new Map(await Promise.all(asked)) } },
+    value: { instancesSnapshot: { access, answers: new Map(await Promise.all(asked)) } },
   });
   const tick = async (seconds: number): Promise<readonly string[]> => {
     for (let second = 0; second < seconds; second++) {
@@ -144,7 +144,7 @@ describe('the watch over the instances', () => {
     const { tick, watch, cluster, access, h1 } = await watchingQuietly();
     cluster.instance('web').isMirrorCut = true;
     const answers = new Map([['h1', await askNode(access, h1, 'inspect')]]);
-    watch.follow({ kind: 'ok', value: { observation: { access, answers } } });
+    watch.follow({ kind: 'ok', value: { instancesSnapshot: { access, answers } } });
     cluster.instance('web').isMirrorCut = false;
     await tick(10);
     assert.equal(watch.changes, 1);

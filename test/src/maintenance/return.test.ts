@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { planReturns, type ReturningInstance } from '../../../src/maintenance/rules/return.ts';
-import { findDeparturesSince, KEEP_VOLUMES, recordDeparture } from '../../../src/state/departure-tags.ts';
+import {
+  findDeparturesSince,
+  KEEP_VOLUMES_TAG,
+  planDepartureTags,
+} from '../../../src/state/departure-tags.ts';
 
 const FROM = 'ocf:repair:from:1:h3';
 const REPLACED = 'ocf:repair:replaced:h3';
@@ -45,7 +49,7 @@ describe('a mirrored instance that a failure took away', () => {
 
   const doubts: Readonly<Record<string, Partial<ReturningInstance>>> = {
     'the node does not list its volumes': { oldVolumes: undefined },
-    'a repair has given up data': { tags: [...DB.tags, KEEP_VOLUMES] },
+    'a repair has given up data': { tags: [...DB.tags, KEEP_VOLUMES_TAG] },
     'no repair has replaced that copy': { tags: [FROM] },
     'it does not run': { state: { kind: 'stopped' } },
     'its mirror is not known': { mirror: 'unknown' },
@@ -68,7 +72,7 @@ describe('a mirrored instance that a failure took away', () => {
 });
 
 it('an instance that has returned to its first node does not return to the nodes of later failures', () => {
-  const tags = [FROM, ...recordDeparture([FROM], 'h1').set];
+  const tags = [FROM, ...planDepartureTags([FROM], 'h1').set];
   assert.deepEqual(findDeparturesSince(tags, 'h1'), ['ocf:repair:from:2:h1']);
   assert.deepEqual(findDeparturesSince(tags, 'h3'), tags);
 });

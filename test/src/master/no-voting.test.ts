@@ -7,17 +7,21 @@ import { afterEach, beforeEach, describe, it } from 'node:test';
 import type { NodeStateName } from '../../../src/cluster/rules/node-state.ts';
 import type { ClusterSnapshot } from '../../../src/cluster/rules/snapshot.ts';
 import {
-  MASTER_STARTED,
-  MASTER_STARTING,
-  MASTER_STEPPED_DOWN,
-  NO_VOTING,
-  NO_VOTING_ENV,
+  MASTER_STARTED_FILE,
+  MASTER_STARTING_FILE,
+  MASTER_STEPPED_DOWN_FILE,
+  NO_VOTING_ENV_FILE,
+  NO_VOTING_FILE,
 } from '../../../src/env/paths.ts';
-import { ownerLine } from '../../../src/env/process.ts';
+import { formatProcessIdentity } from '../../../src/env/process.ts';
 import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
-import { DEFAULTS_BLOCK, DEFAULTS_FILE, keepDefaultsBlock } from '../../../src/master/defaults.ts';
-import { endNoVoting, keepNoVoting, startWithoutVote } from '../../../src/master/no-voting.ts';
-import { isNoVoting, restoreVoting } from '../../../src/state/run-state.ts';
+import {
+  ensureDefaultsBlock,
+  GANETI_DEFAULTS_BLOCK,
+  GANETI_DEFAULTS_FILE,
+} from '../../../src/master/defaults.ts';
+import { enableNoVoting, endNoVoting, reconcileNoVoting } from '../../../src/master/no-voting.ts';
+import { isVotingDisabled, restoreVoting } from '../../../src/state/run-state.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../cluster/rules/offline-node.ts';
 import { joinAnswer, snapshotOf } from '../cluster/rules/small-snapshot.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
@@ -30,7 +34,7 @@ describe('the vote of luxid and wconfd', () => {
   let machine: Machine;
   beforeEach(() => {
     machine = makeMachine();
-    machine.put(DEFAULTS_FILE, OWN);
+    machine.put(GANETI_DEFAULTS_FILE, OWN);
   });
   afterEach(() => machine.close());
 
@@ -39,7 +43,7 @@ describe('the vote of luxid and wconfd', () => {
    * `X_ARGS` and `EXTRA_X_ARGS` (Ganeti 3.0.2).
    */
   function argumentsOf(daemon: 'LUXID' | 'WCONFD' | 'RAPI'): string {
-    const text = (machine.read(DEFAULTS_FILE) ?? '').replaceAll(
+    const text = (machine.read(GANETI_DEFAULTS_FILE) ?? '').replaceAll(
       '/run/ganeti-ha',
       `${machine.root}/run/ganeti-ha`,
     );
@@ -50,15 +54,15 @@ describe('the vote of luxid and wconfd', () => {
   }
 
   async function assertNotSkipped(text: string): Promise<void> {
-    const result = await startWithoutVote(machine.env);
+    const result = await enableNoVoting(machine.env);
     assert.ok(result.kind === 'failed' && result.message.includes(text), JSON.stringify(result));
-    assert.equal(isNoVoting(machine.env), false);
+    assert.equal(isVotingDisabled(machine.env), false);
   }
 
   it('is skipped at every start after no-voting was set up, and other arguments stay the same', async () => {
     assert.equal(argumentsOf('LUXID'), '[-d ]');
-    assert.deepEqual(await startWithoutVote(machine.env), { kind: 'done' });
-    assert.equal(isNoVoting(machine.env), true);
+    assert.deepEqual(await enableNoVoting(machine.env), { kind: 'done' });
+    assert.equal(isVotingDisabled(machine.env), true);
     assert.equal(argumentsOf('LUXID'), '[-d  --no-voting --yes-do-it]');
     assert.equal(argumentsOf('WCONFD'), '[  --no-voting --yes-do-it]');
     assert.equal(argumentsOf('RAPI'), '[-b 127.0.0.1 --require-authentication ]');
@@ -66,71 +70,71 @@ describe('the vote of luxid and wconfd', () => {
   });
 
   it('takes place again if one file below /run is missing, as after a reboot', async () => {
-    await startWithoutVote(machine.env);
-    machine.env.files.remove(NO_VOTING);
-    assert.equal(isNoVoting(machine.env), false);
+    await enableNoVoting(machine.env);
+    machine.env.files.remove(NO_VOTING_FILE);
+    assert.equal(isVotingDisabled(machine.env), false);
     assert.equal(argumentsOf('LUXID'), '[-d ]');
     assert.equal(argumentsOf('WCONFD'), '[ ]');
   });
 
   it("is restored, and the administrator's file keeps its own lines and its permissions", async () => {
-    chmodSync(machine.root + DEFAULTS_FILE, 0o664);
+    chmodSync(machine.root + GANETI_DEFAULTS_FILE, 0o664);
     const umask = process.umask(0o026);
-    await startWithoutVote(machine.env);
+    await enableNoVoting(machine.env);
     process.umask(umask);
-    assert.equal(statSync(machine.root + DEFAULTS_FILE).mode & 0o777, 0o664);
+    assert.equal(statSync(machine.root + GANETI_DEFAULTS_FILE).mode & 0o777, 0o664);
     assert.deepEqual(restoreVoting(machine.env), { kind: 'done' });
     assert.equal(argumentsOf('LUXID'), '[-d ]');
-    assert.equal(machine.read(DEFAULTS_FILE), OWN + DEFAULTS_BLOCK);
-    assert.equal(statSync(machine.root + DEFAULTS_FILE).mode & 0o777, 0o664);
+    assert.equal(machine.read(GANETI_DEFAULTS_FILE), OWN + GANETI_DEFAULTS_BLOCK);
+    assert.equal(statSync(machine.root + GANETI_DEFAULTS_FILE).mode & 0o777, 0o664);
   });
 
   it('is skipped if the defaults file is missing', async () => {
-    machine.env.files.remove(DEFAULTS_FILE);
-    await startWithoutVote(machine.env);
+    machine.env.files.remove(GANETI_DEFAULTS_FILE);
+    await enableNoVoting(machine.env);
     assert.equal(argumentsOf('LUXID'), '[  --no-voting --yes-do-it]');
   });
 
   it('still takes place with the block that each master adds, and a block that cannot be added is reported', () => {
-    assert.deepEqual(keepDefaultsBlock(machine.env), []);
-    assert.equal(machine.read(DEFAULTS_FILE), OWN + DEFAULTS_BLOCK);
+    assert.deepEqual(ensureDefaultsBlock(machine.env), []);
+    assert.equal(machine.read(GANETI_DEFAULTS_FILE), OWN + GANETI_DEFAULTS_BLOCK);
     assert.equal(argumentsOf('LUXID'), '[-d ]');
 
-    machine.env.files.remove(DEFAULTS_FILE);
-    mkdirSync(machine.root + DEFAULTS_FILE);
-    assert.equal(keepDefaultsBlock(machine.env)[0]?.code, 'GNH365');
+    machine.env.files.remove(GANETI_DEFAULTS_FILE);
+    mkdirSync(machine.root + GANETI_DEFAULTS_FILE);
+    assert.equal(ensureDefaultsBlock(machine.env)[0]?.code, 'GNH365');
   });
 
   it('is skipped again by the next call after a package upgrade replaced the defaults file', async () => {
-    await startWithoutVote(machine.env);
-    const hooked = machine.read(DEFAULTS_FILE);
-    machine.put(DEFAULTS_FILE, OWN);
-    assert.deepEqual(await startWithoutVote(machine.env), { kind: 'done' });
-    assert.equal(machine.read(DEFAULTS_FILE), hooked);
+    await enableNoVoting(machine.env);
+    const hooked = machine.read(GANETI_DEFAULTS_FILE);
+    machine.put(GANETI_DEFAULTS_FILE, OWN);
+    assert.deepEqual(await enableNoVoting(machine.env), { kind: 'done' });
+    assert.equal(machine.read(GANETI_DEFAULTS_FILE), hooked);
   });
 
   it('is skipped without writing the files again if they already exist', async () => {
-    await startWithoutVote(machine.env);
-    const before = statSync(machine.root + DEFAULTS_FILE);
-    const marker = statSync(machine.root + NO_VOTING);
-    await startWithoutVote(machine.env);
-    assert.equal(statSync(machine.root + DEFAULTS_FILE).ino, before.ino);
-    assert.equal(statSync(machine.root + NO_VOTING).ino, marker.ino);
+    await enableNoVoting(machine.env);
+    const before = statSync(machine.root + GANETI_DEFAULTS_FILE);
+    const marker = statSync(machine.root + NO_VOTING_FILE);
+    await enableNoVoting(machine.env);
+    assert.equal(statSync(machine.root + GANETI_DEFAULTS_FILE).ino, before.ino);
+    assert.equal(statSync(machine.root + NO_VOTING_FILE).ino, marker.ino);
   });
 
   it('is not skipped if the defaults file is a symbolic link', async () => {
-    machine.env.files.remove(DEFAULTS_FILE);
+    machine.env.files.remove(GANETI_DEFAULTS_FILE);
     machine.put('/srv/defaults', OWN);
-    symlinkSync(`${machine.root}/srv/defaults`, machine.root + DEFAULTS_FILE);
+    symlinkSync(`${machine.root}/srv/defaults`, machine.root + GANETI_DEFAULTS_FILE);
     await assertNotSkipped('not a regular file owned by root');
     assert.equal(machine.read('/srv/defaults'), OWN);
   });
 
   it('is not skipped if the defaults file cannot be read', async () => {
-    machine.env.files.remove(DEFAULTS_FILE);
-    mkdirSync(machine.root + DEFAULTS_FILE);
-    assert.equal((await startWithoutVote(machine.env)).kind, 'failed');
-    assert.equal(isNoVoting(machine.env), false);
+    machine.env.files.remove(GANETI_DEFAULTS_FILE);
+    mkdirSync(machine.root + GANETI_DEFAULTS_FILE);
+    assert.equal((await enableNoVoting(machine.env)).kind, 'failed');
+    assert.equal(isVotingDisabled(machine.env), false);
   });
 
   describe("under upstream's systemd units", () => {
@@ -141,37 +145,37 @@ describe('the vote of luxid and wconfd', () => {
     });
 
     it("is skipped through a drop-in below /run, and the administrator's file does not change", async () => {
-      assert.deepEqual(await startWithoutVote(machine.env), { kind: 'done' });
-      assert.equal(machine.read(DEFAULTS_FILE), OWN);
+      assert.deepEqual(await enableNoVoting(machine.env), { kind: 'done' });
+      assert.equal(machine.read(GANETI_DEFAULTS_FILE), OWN);
       assert.match(
         machine.read(DROP_IN) ?? '',
         /^\[Service\]\nEnvironmentFile=-\/run\/ganeti-ha\/no-voting\.env$/m,
       );
       // If two EnvironmentFile set a variable, systemd uses the later one. So ours repeats the administrator's `-d`.
       assert.equal(
-        machine.read(NO_VOTING_ENV),
+        machine.read(NO_VOTING_ENV_FILE),
         'WCONFD_ARGS="--no-voting --yes-do-it"\nLUXID_ARGS="-d --no-voting --yes-do-it"\n',
       );
-      assert.equal(isNoVoting(machine.env), true);
+      assert.equal(isVotingDisabled(machine.env), true);
     });
 
     const reloads = (): number => machine.calls().filter((call) => call.includes('daemon-reload')).length;
 
     it('is skipped, restored and skipped again with only one daemon-reload', async () => {
-      await startWithoutVote(machine.env);
+      await enableNoVoting(machine.env);
       const before = machine.calls();
-      await startWithoutVote(machine.env);
+      await enableNoVoting(machine.env);
       assert.deepEqual(machine.calls(), before);
       restoreVoting(machine.env);
-      assert.equal((await startWithoutVote(machine.env)).kind, 'done');
+      assert.equal((await enableNoVoting(machine.env)).kind, 'done');
       assert.equal(reloads(), 1);
     });
 
     it('is skipped even if an earlier call ended before its daemon-reload', async () => {
-      await startWithoutVote(machine.env);
-      machine.env.files.remove(NO_VOTING);
+      await enableNoVoting(machine.env);
+      machine.env.files.remove(NO_VOTING_FILE);
       rmSync(`${machine.root}/known`, { recursive: true });
-      assert.equal((await startWithoutVote(machine.env)).kind, 'done');
+      assert.equal((await enableNoVoting(machine.env)).kind, 'done');
       assert.equal(reloads(), 2);
     });
 
@@ -180,7 +184,7 @@ describe('the vote of luxid and wconfd', () => {
       await assertNotSkipped('systemctl show');
       assert.equal(machine.read(DROP_IN), undefined);
       machine.program('systemctl', 'systemctl-knows-units');
-      assert.deepEqual(await startWithoutVote(machine.env), { kind: 'done' });
+      assert.deepEqual(await enableNoVoting(machine.env), { kind: 'done' });
     });
 
     it('is not skipped if a later drop-in overrides ours', async () => {
@@ -198,12 +202,12 @@ describe('the vote of luxid and wconfd', () => {
     }
 
     it('is not skipped if the arguments of the administrator cannot be copied', async () => {
-      machine.put(DEFAULTS_FILE, 'LUXID_ARGS="--x=$(date)"\n');
+      machine.put(GANETI_DEFAULTS_FILE, 'LUXID_ARGS="--x=$(date)"\n');
       await assertNotSkipped('LUXID_ARGS');
     });
 
     it('is not affected by a leftover block in the defaults file, which has no assignment', async () => {
-      assert.doesNotMatch(DEFAULTS_BLOCK, /=/);
+      assert.doesNotMatch(GANETI_DEFAULTS_BLOCK, /=/);
     });
   });
 });
@@ -241,7 +245,7 @@ describe('no-voting, after a pass on the master', () => {
   let machine: Machine;
   beforeEach(() => {
     machine = makeMachine();
-    machine.put(MASTER_STARTED, '1\n');
+    machine.put(MASTER_STARTED_FILE, '1\n');
   });
   afterEach(() => machine.close());
 
@@ -249,8 +253,8 @@ describe('no-voting, after a pass on the master', () => {
   const TWO = ssconfOf(DEAD);
 
   async function keep(cluster: ClusterSnapshot | undefined, ssconf = TWO): Promise<boolean> {
-    assert.deepEqual(await keepNoVoting(machine.env, ssconf, cluster), []);
-    return isNoVoting(machine.env);
+    assert.deepEqual(await reconcileNoVoting(machine.env, ssconf, cluster), []);
+    return isVotingDisabled(machine.env);
   }
 
   for (const [title, cluster, isStarted] of [
@@ -262,7 +266,10 @@ describe('no-voting, after a pass on the master', () => {
   ] as const) {
     it(`is ${isStarted ? 'started' : 'not started'} if ${title}`, async () => {
       assert.equal(await keep(cluster, ssconfOf(cluster)), isStarted);
-      assert.match(machine.read(DEFAULTS_FILE) ?? 'missing', isStarted ? /no-voting\.sh/ : /^missing$/);
+      assert.match(
+        machine.read(GANETI_DEFAULTS_FILE) ?? 'missing',
+        isStarted ? /no-voting\.sh/ : /^missing$/,
+      );
     });
   }
 
@@ -273,9 +280,9 @@ describe('no-voting, after a pass on the master', () => {
     ['there is no quorum', clusterOf(['fenced'], false)],
   ] as const) {
     it(`is ended, and only the block stays in the defaults file, if ${title}`, async () => {
-      machine.put(DEFAULTS_FILE, OWN);
+      machine.put(GANETI_DEFAULTS_FILE, OWN);
       assert.deepEqual([await keep(DEAD), await keep(cluster)], [true, false]);
-      assert.equal(machine.read(DEFAULTS_FILE), OWN + DEFAULTS_BLOCK);
+      assert.equal(machine.read(GANETI_DEFAULTS_FILE), OWN + GANETI_DEFAULTS_BLOCK);
     });
   }
 
@@ -287,10 +294,10 @@ describe('no-voting, after a pass on the master', () => {
   });
 
   it('is not started if our agent did not start the master, or if the master has stepped down', async () => {
-    machine.put(MASTER_STEPPED_DOWN, '1\n');
+    machine.put(MASTER_STEPPED_DOWN_FILE, '1\n');
     assert.equal(await keep(DEAD), false);
-    machine.env.files.remove(MASTER_STEPPED_DOWN);
-    machine.env.files.remove(MASTER_STARTED);
+    machine.env.files.remove(MASTER_STEPPED_DOWN_FILE);
+    machine.env.files.remove(MASTER_STARTED_FILE);
     assert.equal(await keep(DEAD), false);
   });
 
@@ -301,23 +308,23 @@ describe('no-voting, after a pass on the master', () => {
       files: {
         ...files,
         write: (path: string, text: string, mode?: number) => {
-          files.remove(MASTER_STARTED);
+          files.remove(MASTER_STARTED_FILE);
           return files.write(path, text, mode);
         },
       },
     };
-    await keepNoVoting(env, TWO, DEAD);
-    assert.equal(isNoVoting(machine.env), false);
+    await reconcileNoVoting(env, TWO, DEAD);
+    assert.equal(isVotingDisabled(machine.env), false);
   });
 
   it('is not ended while a start of the master role is under way', async () => {
-    await startWithoutVote(machine.env);
-    machine.put(MASTER_STARTING, ownerLine(machine.env));
+    await enableNoVoting(machine.env);
+    machine.put(MASTER_STARTING_FILE, formatProcessIdentity(machine.env));
     endNoVoting(machine.env, 'this node is not master');
-    assert.equal(isNoVoting(machine.env), true);
-    machine.env.files.remove(MASTER_STARTING);
+    assert.equal(isVotingDisabled(machine.env), true);
+    machine.env.files.remove(MASTER_STARTING_FILE);
     endNoVoting(machine.env, 'this node is not master');
-    assert.equal(isNoVoting(machine.env), false);
+    assert.equal(isVotingDisabled(machine.env), false);
   });
 
   it('does not change if Pacemaker does not answer', async () => {

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { failure } from '../../../src/env/attempt.ts';
-import { NO_VOTING } from '../../../src/env/paths.ts';
+import { NO_VOTING_FILE } from '../../../src/env/paths.ts';
 import {
-  isNoVoting,
+  isVotingDisabled,
   markMasterStarted,
   markSteppedDown,
   readRunState,
@@ -108,11 +108,11 @@ onMachine(
   (machine) => {
     const { env } = machine;
     markMasterStarted(env);
-    machine.put(NO_VOTING, '');
-    assert.deepEqual([readRunState(env), isNoVoting(env)], ['started', true]);
+    machine.put(NO_VOTING_FILE, '');
+    assert.deepEqual([readRunState(env), isVotingDisabled(env)], ['started', true]);
 
     const fullDisk = { ...env.files, write: () => failure('ENOSPC') };
     assert.equal(markSteppedDown({ ...env, files: fullDisk }).kind, 'failed');
-    assert.deepEqual([readRunState(env), isNoVoting(env)], ['none', false]);
+    assert.deepEqual([readRunState(env), isVotingDisabled(env)], ['none', false]);
   },
 );

@@ -5,8 +5,8 @@ import { createHash } from 'node:crypto';
 import { describe, it } from 'node:test';
 import type { HttpAnswer } from '../../../src/env/http-server.ts';
 import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
-import type { ShownCluster } from '../../../src/monitoring/metric.ts';
-import { statusPage } from '../../../src/monitoring/page.ts';
+import type { MonitoringView } from '../../../src/monitoring/metric.ts';
+import { renderStatusPage } from '../../../src/monitoring/page.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
 import { NOW_MS } from '../repair/small-cluster.ts';
@@ -78,15 +78,15 @@ it('the page shows no text of a script or of a person', () => {
 });
 
 /** Returns what a reader sees, one line for each element. */
-function textOf(view: ShownCluster, nowMs = NOW_MS): string {
-  const [, body = ''] = statusPage(view, nowMs).split(/<\/?main>/);
+function textOf(view: MonitoringView, nowMs = NOW_MS): string {
+  const [, body = ''] = renderStatusPage(view, nowMs).split(/<\/?main>/);
   return body
     .replaceAll(/<\/?code>/g, '')
     .replaceAll(/<[^>]+>/g, '\n')
     .replaceAll(/\s*\n\s*/g, '\n');
 }
 
-const seenOf = (given: Parameters<typeof viewOf>[0] = {}): ShownCluster =>
+const seenOf = (given: Parameters<typeof viewOf>[0] = {}): MonitoringView =>
   viewOf(given).seen ?? assert.fail('not seen');
 
 describe('the page shows', () => {
@@ -103,7 +103,7 @@ describe('the page shows', () => {
     const view = clusterView({ state: 'fenced fencing-proven', node: { offline: true } }, { mayFail: 0 });
     assert.match(textOf(view), /^\nWARNING\nThe cluster has 2 problems\n/);
     assert.match(textOf(view), /\nWARNING\nExplain GNH376\nb is down.*\n.*gnt-ha readmit .*b\n/);
-    assert.match(statusPage(view, NOW_MS), /<a href="why#GNH376">/);
+    assert.match(renderStatusPage(view, NOW_MS), /<a href="why#GNH376">/);
   });
 
   it('a critical problem before the warnings', () => {
@@ -137,7 +137,7 @@ describe('the page shows', () => {
 
   it('ten earlier failures, the newest first', () => {
     const failures = Array.from({ length: 20 }, (_, seenMs) => failureOf({ seenMs }));
-    const ids = statusPage(clusterView({}, { failures }), NOW_MS).match(/(?<=id="failure-)\d+/g);
+    const ids = renderStatusPage(clusterView({}, { failures }), NOW_MS).match(/(?<=id="failure-)\d+/g);
     assert.equal(ids?.join(), '18,17,16,15,14,13,12,11,10,9');
   });
 
@@ -160,7 +160,7 @@ describe('the page shows', () => {
 
   it('instances that are down as its headline, in red, also while the cluster acts', () => {
     const instances = [lineOf('web', { state: 'down' }), lineOf('db', { state: 'busy', isAbsent: true })];
-    const page = statusPage(clusterView({ state: 'fenced fencing-proven' }, { instances }), 0);
+    const page = renderStatusPage(clusterView({ state: 'fenced fencing-proven' }, { instances }), 0);
     assert.match(page, /<header class="critical">.*<h1>2 instances are down<.*\n.*ganeti-ha is working/);
   });
 
@@ -183,7 +183,7 @@ describe('the page shows', () => {
   });
 
   it('the last failure with a bar for each step and each instance', () => {
-    const page = statusPage(clusterView({}, { failures: [failureOf()] }), NOW_MS);
+    const page = renderStatusPage(clusterView({}, { failures: [failureOf()] }), NOW_MS);
     const bars = [...page.matchAll(/left:([\d.]+)%;width:([\d.]+)%/g)].map(
       ([, left, width]) => `${left} ${width}`,
     );
@@ -206,7 +206,7 @@ describe('the page shows', () => {
 });
 
 /** A view that has this text wherever other users can write one. */
-function viewWith(text: string): ShownCluster {
+function viewWith(text: string): MonitoringView {
   const failure = failureOf({ instances: [{ instance: text, from: text, to: text, runningMs: null }] });
   return seenOf({
     cluster: text,
@@ -222,8 +222,8 @@ function viewWith(text: string): ShownCluster {
 }
 
 it('no text of another user becomes part of the page itself', () => {
-  const elements = (view: ShownCluster): readonly string[] =>
-    statusPage(view, NOW_MS).match(/<[^>]*>/g) ?? [];
+  const elements = (view: MonitoringView): readonly string[] =>
+    renderStatusPage(view, NOW_MS).match(/<[^>]*>/g) ?? [];
   for (const attack of [
     '<script>alert(1)</script>',
     '"><img src=x onerror=alert(1)>',
@@ -232,12 +232,13 @@ it('no text of another user becomes part of the page itself', () => {
   ]) {
     assert.deepEqual(elements(viewWith(attack)), elements(viewWith('harmless')), attack);
   }
-  const shown = statusPage(viewWith('<script>"&amp;'), NOW_MS).match(/&lt;script&gt;&quot;&amp;amp;/g) ?? [];
+  const shown =
+    renderStatusPage(viewWith('<script>"&amp;'), NOW_MS).match(/&lt;script&gt;&quot;&amp;amp;/g) ?? [];
   assert.ok(shown.length >= 10, 'the texts are shown as they are');
 });
 
 it('the page allows only its own script, and loads nothing but itself', () => {
-  const page = statusPage(seenOf(), NOW_MS);
+  const page = renderStatusPage(seenOf(), NOW_MS);
   assert.doesNotMatch(page, /<(link|img|iframe|object|form)\b|\bon\w+=|:\/\/|url\(|@import/i);
   const [, script = ''] = page.split(/<\/?script>/);
   const hash = createHash('sha256').update(script).digest('base64');

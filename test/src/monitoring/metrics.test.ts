@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
-import type { ShownCluster } from '../../../src/monitoring/metric.ts';
-import { METRICS, metricsText } from '../../../src/monitoring/metrics.ts';
+import type { MonitoringView } from '../../../src/monitoring/metric.ts';
+import { formatMetrics, METRICS } from '../../../src/monitoring/metrics.ts';
 import { REASONS } from '../../../src/problems/reasons.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 import type { FailureRecord } from '../../../src/report/records.ts';
@@ -52,8 +52,8 @@ function read(shown: HttpView): Readonly<Record<string, number>> {
 }
 
 /** What `gnt-ha status -o prometheus` prints where no maintenance daemon runs. */
-function print(view: ShownCluster): Readonly<Record<string, number>> {
-  return parse(metricsText(view));
+function print(view: MonitoringView): Readonly<Record<string, number>> {
+  return parse(formatMetrics(view));
 }
 
 /** Asserts that these series have these values. Undefined: the series must be missing. */
@@ -112,7 +112,7 @@ describe('the metrics of the cluster', () => {
       { id: 'endless', ...pause, untilMs: undefined },
       { id: 'old', ...pause, untilMs: NOW - 60_000 },
     ];
-    assertHas(print(clusterView({ overrides: { kind: 'ok', value: { pauses, releases: [] } } })), {
+    assertHas(print(clusterView({ overrides: { kind: 'ok', value: { pauses, liftedLimits: [] } } })), {
       ganeti_ha_pauses: 2,
       'ganeti_ha_pause_end_timestamp_seconds pause="short"': (NOW + 60_000) / 1_000,
       'ganeti_ha_pause_end_timestamp_seconds pause="endless"': undefined,
@@ -136,13 +136,13 @@ describe('the metrics of the cluster', () => {
       [`ganeti_ha_problem ${labels},remedy="Stop db on b"`]: 1,
     });
     const found = [{ code: 'GNH382', text: 'SECRET', remedy: advise('SECRET') }] as const;
-    assert.doesNotMatch(metricsText(clusterView({}, { found })), /SECRET/);
+    assert.doesNotMatch(formatMetrics(clusterView({}, { found })), /SECRET/);
   });
 
   it('call a lost reserve planned only during planned work', () => {
     const found = [{ code: 'GNH335', text: '', node: 'b' }] as const;
-    assert.match(metricsText(clusterView({}, { mayFail: 0 })), /GNH375.*planned="false"/);
-    assert.match(metricsText(clusterView({}, { mayFail: 0, found })), /GNH375.*planned="true"/);
+    assert.match(formatMetrics(clusterView({}, { mayFail: 0 })), /GNH375.*planned="false"/);
+    assert.match(formatMetrics(clusterView({}, { mayFail: 0, found })), /GNH375.*planned="true"/);
   });
 
   it('are missing on other nodes if only the master knows them', () => {

@@ -5,13 +5,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { DOCS_DIR } from '../../../src/env/paths.ts';
-import { explanationPage } from '../../../src/monitoring/page-why.ts';
+import { renderReasonsPage } from '../../../src/monitoring/page-why.ts';
 import { REASONS } from '../../../src/problems/reasons.ts';
 
 const DOCS = join(import.meta.dirname, '../../../docs');
 
 function render(read: (path: string) => string): string {
-  return explanationPage({ read: (path) => ({ kind: 'ok', value: read(path), mtimeMs: 0 }) });
+  return renderReasonsPage({ read: (path) => ({ kind: 'ok', value: read(path), mtimeMs: 0 }) });
 }
 
 describe('the page of explanations', () => {
@@ -36,6 +36,6 @@ describe('the page of explanations', () => {
   });
 
   it('says what to do if the documentation is missing', () => {
-    assert.match(explanationPage({ read: () => ({ kind: 'missing' }) }), /Install ganeti-ha again/);
+    assert.match(renderReasonsPage({ read: () => ({ kind: 'missing' }) }), /Install ganeti-ha again/);
   });
 });

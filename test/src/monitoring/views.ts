@@ -1,15 +1,19 @@
 // Views of a cluster for the tests of the page and the metrics.
 
 import assert from 'node:assert/strict';
-import { CHECK_QUESTIONS } from '../../../src/check/rules/all.ts';
+import { ALL_CHECKS } from '../../../src/check/rules/all.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import type { NodesSnapshot } from '../../../src/cluster/rules/snapshot.ts';
-import { areMastersSame, successorsOf } from '../../../src/cluster/rules/successors.ts';
-import { assessHealth, describeClusterBasis } from '../../../src/health/rules/health.ts';
-import { type InstanceHealth, isUnwell, listInstances } from '../../../src/health/rules/instances.ts';
+import { findMasterSuccessors, isRoleOnGanetiMaster } from '../../../src/cluster/rules/successors.ts';
+import { assessHealth, fingerprintCluster } from '../../../src/health/rules/health.ts';
+import {
+  type InstanceHealth,
+  isInstanceUnavailable,
+  listInstances,
+} from '../../../src/health/rules/instances.ts';
 import type { HttpView } from '../../../src/monitoring/http.ts';
-import type { ShownCluster } from '../../../src/monitoring/metric.ts';
-import { decide } from '../../../src/nodes/rules/plan.ts';
+import type { MonitoringView } from '../../../src/monitoring/metric.ts';
+import { planNodePass } from '../../../src/nodes/rules/plan.ts';
 import type { ResourcePlacement } from '../../../src/pacemaker/cib.ts';
 import type { RepairFacts } from '../../../src/repair/facts.ts';
 import { summarizePass } from '../../../src/repair/summary.ts';
@@ -81,21 +85,21 @@ function withPacemaker(changes: SnapshotChanges): NodesSnapshot {
 }
 
 /** `instances`: with the protections of a check of this very cluster. */
-export type Given = Partial<ShownCluster & { readonly instances: readonly InstanceHealth[] | null }>;
+export type Given = Partial<MonitoringView & { readonly instances: readonly InstanceHealth[] | null }>;
 
 /** A cluster of the nodes a, b and c, as its master `a` sees it. Its health follows from the rest. */
-export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): ShownCluster {
+export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): MonitoringView {
   const snapshot = withPacemaker(changes);
   const { ssconf, cluster } = snapshot;
   const { instances = [] } = given;
   const facts = {
     cluster: 'small',
     snapshot,
-    plan: decide(snapshot),
+    plan: planNodePass(snapshot),
     placement: PLACEMENT,
     roleHolders: ['a'],
-    mastersAgree: areMastersSame(ssconf, cluster, ['a']),
-    successors: successorsOf(ssconf, cluster, PLACEMENT) ?? null,
+    mastersAgree: isRoleOnGanetiMaster(ssconf, cluster, ['a']),
+    successors: findMasterSuccessors(ssconf, cluster, PLACEMENT) ?? null,
     mayFail: 1,
     isSetUp: true,
     isRemote: false,
@@ -116,11 +120,11 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): S
     ...given,
   };
   const verdict = {
-    basis: { cluster: describeClusterBasis(facts, assessHealth(facts).problems), instances: '' },
+    basis: { cluster: fingerprintCluster(facts, assessHealth(facts).problems), instances: '' },
     askedMs: 0,
     problems: [],
     isSettled: true,
-    results: Object.keys(CHECK_QUESTIONS).map((id) => ({ id, status: 'ok' as const })),
+    results: Object.keys(ALL_CHECKS).map((id) => ({ id, status: 'ok' as const })),
     protections: (instances ?? []).map(({ instance, protection }) => [instance, protection] as const),
   };
   const checked = { ...facts, checked: given.checked === undefined ? verdict : given.checked };
@@ -134,7 +138,7 @@ export function lineOf(name: string, given: Partial<InstanceHealth> = {}): Insta
     state: 'running',
     protection: 'protected',
     repair: 'healthy',
-    isAbsent: isUnwell({ state: given.state ?? 'running' }),
+    isAbsent: isInstanceUnavailable({ state: given.state ?? 'running' }),
     ...given,
   };
 }
@@ -168,7 +172,7 @@ export function viewOf({
 }
 
 /** 100 nodes with 20 instances each. node77 is fenced, and its instances are down. */
-export function largeView(): ShownCluster {
+export function largeView(): MonitoringView {
   const nodes = Array.from({ length: 100 }, (_, index) => `node${index + 1}.example.org`);
   const dead = 'node77.example.org';
   const instances = nodes.flatMap((node, first) =>

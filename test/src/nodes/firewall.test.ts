@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { Command, Outcome } from '../../../src/env/env.ts';
+import type { Command, CommandOutcome } from '../../../src/env/env.ts';
 import { addressFamily } from '../../../src/ganeti/addresses.ts';
 import { type CloseResult, closeConnections } from '../../../src/ganeti/changes/connections.ts';
 import { type BlockedNode, blockTraffic, buildRuleset } from '../../../src/nodes/firewall.ts';
@@ -104,12 +104,12 @@ describe('the address family of', () => {
 
 async function closeWith(
   addresses: readonly string[],
-  outcome: Outcome,
+  outcome: CommandOutcome,
 ): Promise<{ readonly result: CloseResult; readonly commands: readonly Command[] }> {
   const machine = makeMachine();
   const commands: Command[] = [];
   const host = { ...machine.env.host, addresses: () => ['192.0.2.11'] };
-  const run = async (command: Command): Promise<Outcome> => {
+  const run = async (command: Command): Promise<CommandOutcome> => {
     commands.push(command);
     return outcome;
   };

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterHealth } from '../../../src/health/rules/health.ts';
-import { decideMessages, NO_TIMES, type NotifyFacts } from '../../../src/notify/rules.ts';
+import { decideMessages, NO_PROBLEM_TIMES, type NotifyFacts } from '../../../src/notify/rules.ts';
 import type { Problem } from '../../../src/problems/problem.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 import type { Logbook } from '../../../src/report/records.ts';
@@ -24,7 +24,7 @@ function run(
   given: Partial<NotifyFacts> = {},
   failures: Logbook['failures'] = [],
 ) {
-  let state = { logbook: { failures, crashes: [], messages: [] } as Logbook, times: NO_TIMES };
+  let state = { logbook: { failures, crashes: [], messages: [] } as Logbook, times: NO_PROBLEM_TIMES };
   let nowMs = 0;
   for (const [seconds, health] of phases) {
     for (const endMs = nowMs + seconds * 1_000; nowMs < endMs; nowMs += 20_000) {

@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { NOTIFY_DIR } from '../../../src/env/paths.ts';
 import { DeliveryTask, NotifyTask } from '../../../src/notify/task.ts';
-import { OwnLogbook } from '../../../src/report/logbook.ts';
+import { LocalLogbook } from '../../../src/report/logbook.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { messageOf } from '../report/records.ts';
@@ -19,7 +19,7 @@ it('a failing receiver is no longer a problem as soon as it is removed', async (
     run: async () => ({ kind: 'exited', code: 1, stdout: '', stderr: '', durationMs: 1 }),
   };
   env.files.write(`${NOTIFY_DIR}/pager`, '#!/bin/sh\n', 0o700);
-  const logbook = new OwnLogbook(env);
+  const logbook = new LocalLogbook(env);
   const message = messageOf('a', { atMs: env.clock.now() - 3_600_000, waitsFor: ['pager'] });
   logbook.replace({ ...logbook.content, messages: [message] });
   const notify = new NotifyTask(

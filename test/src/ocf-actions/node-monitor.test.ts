@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Files } from '../../../src/env/env.ts';
-import { PROBLEMS_DIR, UNCHANGED_FILE } from '../../../src/env/paths.ts';
-import { type Problem, remedyOf } from '../../../src/problems/problem.ts';
+import { LAST_IDLE_PASS_FILE, PROBLEMS_DIR } from '../../../src/env/paths.ts';
+import { getRemedy, type Problem } from '../../../src/problems/problem.ts';
 import { formatRemedy } from '../../../src/problems/remedy.ts';
-import { NODE_MONITOR } from '../../../src/state/problems.ts';
+import { NODE_MONITOR_SOURCE } from '../../../src/state/problems.ts';
 import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';
 import type { World } from '../../simulator/world/world.ts';
@@ -17,8 +17,8 @@ async function listPublished(commands: string, ofPass: readonly Problem[] = []) 
   const watch = (files: Files): Files => ({
     ...files,
     write: (path, text, mode) => {
-      if (path === `${PROBLEMS_DIR}/${NODE_MONITOR}.json`) published.push(JSON.parse(text).problems);
-      if (path !== UNCHANGED_FILE) return files.write(path, text, mode);
+      if (path === `${PROBLEMS_DIR}/${NODE_MONITOR_SOURCE}.json`) published.push(JSON.parse(text).problems);
+      if (path !== LAST_IDLE_PASS_FILE) return files.write(path, text, mode);
       return files.write(path, JSON.stringify({ ...JSON.parse(text), problems: ofPass }));
     },
   });
@@ -45,5 +45,5 @@ it('another node that is still offline does not hide a stale ConfD', async () =>
 it('during a pause, the remedy for a stopped daemon is to finish the work, not to restart it', async () => {
   const published = await listPublished('10s gnt-ha h1 pause\n15s stop-daemon h2 noded\n70s end\n');
   const problem = published.flat().find(({ code }) => code === 'GNH201');
-  assert.equal(problem && formatRemedy(remedyOf(problem)), 'When the work is done, run: gnt-ha resume');
+  assert.equal(problem && formatRemedy(getRemedy(problem)), 'When the work is done, run: gnt-ha resume');
 });

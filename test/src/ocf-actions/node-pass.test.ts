@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import { realEnv } from '../../../src/env/real.ts';
+import { createRealEnv } from '../../../src/env/real.ts';
 import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import { reportBlockedNodes } from '../../../src/nodes/report.ts';
 import { isTemporaryBlock } from '../../../src/nodes/rules/offline.ts';
@@ -17,7 +17,7 @@ import { onMachine } from '../ganeti/on-machine.ts';
 
 it('an internal error in a pass is returned as a reason and logged, not thrown', async () => {
   const logged: string[] = [];
-  const real = realEnv({}, (_level, message) => logged.push(message));
+  const real = createRealEnv({}, (_level, message) => logged.push(message));
   const files = {
     ...real.files,
     list: () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { fencedByNotification, readCall, readNotification } from '../../../src/ocf/call.ts';
+import { listNotifiedFencings, readCall, readNotification } from '../../../src/ocf/call.ts';
 
 const META = 'OCF_RESKEY_CRM_meta_';
 
@@ -97,12 +97,12 @@ function vars(values: Readonly<Record<string, string>>): Record<string, string> 
 const FENCED = { type: 'post', operation: 'stop', key_operation: 'stonith', stop_uname: 'h3' };
 
 function fenced(changes: Readonly<Record<string, string>> = {}): readonly string[] {
-  return fencedByNotification(readNotification(vars({ ...FENCED, ...changes })));
+  return listNotifiedFencings(readNotification(vars({ ...FENCED, ...changes })));
 }
 
 test('without notify variables there is no notification', () => {
   assert.equal(readNotification({}), undefined);
-  assert.deepEqual(fencedByNotification(undefined), []);
+  assert.deepEqual(listNotifiedFencings(undefined), []);
 });
 
 test('a node that is listed twice is returned once', () =>

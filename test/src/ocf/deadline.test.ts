@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { describe, it } from 'node:test';
 import type { Clock, Env } from '../../../src/env/env.ts';
-import { boundedEnv, deadlineIn, NOT_BEGUN } from '../../../src/ocf/deadline.ts';
+import { DEADLINE_PASSED_CODE, limitEnvToDeadline, startDeadline } from '../../../src/ocf/deadline.ts';
 import { NEVER_MS, promptly } from '../env/results.ts';
 import { loopback } from '../ganeti/machine.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -14,19 +14,20 @@ let monotonicMs = 1000;
 const clock: Clock = { now: () => Math.random() * 1e12, monotonic: () => monotonicMs, sleep: async () => {} };
 
 it('the deadline is two seconds, or another margin, before the timeout of Pacemaker', () => {
-  assert.equal(deadlineIn(clock, 20_000).left(), 18_000);
-  assert.equal(deadlineIn(clock, 300_000, 5_000).left(), 295_000);
+  assert.equal(startDeadline(clock, 20_000).remainingMs(), 18_000);
+  assert.equal(startDeadline(clock, 300_000, 5_000).remainingMs(), 295_000);
 });
 
-it('only half of a short timeout is used', () => assert.equal(deadlineIn(clock, 3_000).left(), 1_500));
+it('only half of a short timeout is used', () =>
+  assert.equal(startDeadline(clock, 3_000).remainingMs(), 1_500));
 
 it('the remaining time shrinks, is never negative and limits each step', () => {
-  const deadline = deadlineIn(clock, 20_000);
+  const deadline = startDeadline(clock, 20_000);
   assert.equal(deadline.cap(5_000), 5_000);
   monotonicMs += 15_000;
   assert.equal(deadline.cap(5_000), 3_000);
   monotonicMs += 60_000;
-  assert.deepEqual([deadline.left(), deadline.cap(5_000)], [0, 0]);
+  assert.deepEqual([deadline.remainingMs(), deadline.cap(5_000)], [0, 0]);
 });
 
 describe('within a deadline', () => {
@@ -36,7 +37,7 @@ describe('within a deadline', () => {
 
   function envEndingIn(ms: number): Env {
     // Without a margin, the deadline is exactly `ms`.
-    return boundedEnv(machine.env, deadlineIn(machine.env.clock, ms, 0));
+    return limitEnvToDeadline(machine.env, startDeadline(machine.env.clock, ms, 0));
   }
 
   it('a command is killed at the deadline, not at its own longer timeout', async () => {
@@ -57,7 +58,10 @@ describe('within a deadline', () => {
       for (let step = 0; step < 4; step += 1) {
         const answer = await env.net.httpGet(`http://${address(1)}:1811/`, NEVER_MS);
         // The first request ends at the deadline. The others never start, which must not look like an unresponsive server.
-        assert.equal(answer.kind === 'failed' && answer.code, step === 0 ? 'ETIMEDOUT' : NOT_BEGUN);
+        assert.equal(
+          answer.kind === 'failed' && answer.code,
+          step === 0 ? 'ETIMEDOUT' : DEADLINE_PASSED_CODE,
+        );
         assert.equal(
           (await env.run({ program: 'crm_mon', args: [], timeoutMs: NEVER_MS })).kind,
           'timed-out',

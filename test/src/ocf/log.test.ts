@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Command, Env, Log } from '../../../src/env/env.ts';
-import { bufferedLog } from '../../../src/ocf/log.ts';
+import { createBufferedLog } from '../../../src/ocf/log.ts';
 import { promptly } from '../env/results.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { printed } from '../pacemaker/fixtures.ts';
@@ -14,7 +14,7 @@ const machine = scopedMachine();
 async function send(vars: Env['vars'], say: (log: Log) => void, { isTerminal = false, logger = '' } = {}) {
   const written: string[] = [];
   const calls: Command[] = [];
-  const buffered = bufferedLog({ isTerminal: () => isTerminal, write: (text) => written.push(text) });
+  const buffered = createBufferedLog({ isTerminal: () => isTerminal, write: (text) => written.push(text) });
   if (logger) machine.program('logger', logger);
   const run = async (command: Command) => {
     calls.push(command);

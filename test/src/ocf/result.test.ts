@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import { exitReasonLine, MAX_EXIT_REASON_BYTES } from '../../../src/ocf/result.ts';
-import { formatProblem, type Problem, remedyOf } from '../../../src/problems/problem.ts';
+import { formatExitReason, MAX_EXIT_REASON_BYTES } from '../../../src/ocf/result.ts';
+import { formatProblem, getRemedy, type Problem } from '../../../src/problems/problem.ts';
 import { isReasonCode, REASONS } from '../../../src/problems/reasons.ts';
 import { advise, formatRemedy } from '../../../src/problems/remedy.ts';
 
@@ -12,7 +12,7 @@ const PREFIX = 'ocf-exit-reason:';
 
 test('an exit reason is one line that starts with its code', () => {
   assert.equal(
-    exitReasonLine({
+    formatExitReason({
       code: 'GNH108',
       text: 'The role was moved.\n',
       remedy: advise('  Let Pacemaker\tfollow. '),
@@ -36,13 +36,13 @@ test('only the reason of a simulation starts with SIMULATED, whatever the text o
 
 test('a long reason keeps its code and its remedy', () => {
   const text = `${'What happened, at length, '.repeat(10)}was bad; nothing was done.`;
-  const line = exitReasonLine({ code: 'GNH006', text, remedy: advise('Run', 'gnt-cluster redist-conf') });
+  const line = formatExitReason({ code: 'GNH006', text, remedy: advise('Run', 'gnt-cluster redist-conf') });
   assert.match(line, /^ocf-exit-reason:GNH006 What happened.*\.\.\. Run: gnt-cluster redist-conf$/);
 });
 
 test('a remedy with two parts is kept complete', () => {
   const text = `${'At length '.repeat(20)}.`;
-  const line = exitReasonLine({
+  const line = formatExitReason({
     code: 'GNH109',
     text,
     remedy: advise('It heals by itself; else run on h2', 'gnt-cluster redist-conf'),
@@ -64,7 +64,7 @@ test('further codes are inserted before the remedy, so that they are not copied 
 
 test('further codes stay, even if the remedy has to give way to a pointer', () => {
   const reported = (command: string): string =>
-    exitReasonLine({
+    formatExitReason({
       code: 'GNH303',
       text: 'It is bad '.repeat(20),
       furtherCodes: ['GNH204'],
@@ -86,7 +86,7 @@ test('an exit reason is always one line and never longer than the limit of Pacem
   );
   fc.assert(
     fc.property(fc.array(words, { maxLength: 30 }), (parts) => {
-      const line = exitReasonLine({ code: 'GNH011', text: parts.join(' ') });
+      const line = formatExitReason({ code: 'GNH011', text: parts.join(' ') });
       assert.ok(line.startsWith(PREFIX));
       assert.ok(!/[\n\r]/.test(line));
       const reason = line.slice(PREFIX.length);
@@ -109,14 +109,14 @@ describe('the default remedy of each code', () => {
     }));
 
   test('is one line that names the subject of the problem', () => {
-    for (const remedy of problems.map(remedyOf).map(formatRemedy)) {
+    for (const remedy of problems.map(getRemedy).map(formatRemedy)) {
       assert.match(remedy, /^[A-Z].{15,}$/);
       assert.doesNotMatch(remedy, /NODE|INSTANCE|JOB/);
     }
   });
 
   test('names no command that gives up data', () => {
-    for (const remedy of problems.map(remedyOf).map(formatRemedy)) {
+    for (const remedy of problems.map(getRemedy).map(formatRemedy)) {
       assert.doesNotMatch(
         remedy,
         /reinstall|--accept-old|--no-voting|--offline|resume-io|lvremove|evidence:lost/,
@@ -125,15 +125,15 @@ describe('the default remedy of each code', () => {
   });
 
   test('is complete in the exit reason, with a node name of 20 characters', () => {
-    const isCut = (problem: Problem) => !exitReasonLine(problem).endsWith(formatRemedy(remedyOf(problem)));
-    assert.deepEqual(problems.filter(isCut).map(remedyOf), []);
+    const isCut = (problem: Problem) => !formatExitReason(problem).endsWith(formatRemedy(getRemedy(problem)));
+    assert.deepEqual(problems.filter(isCut).map(getRemedy), []);
   });
 });
 
 test('an exit reason leaves out a remedy that does not fit, and never cuts its command', () => {
   const remedy = advise('Run', `gnt-ha readmit ${'h'.repeat(120)}`);
   assert.match(
-    exitReasonLine({ code: 'GNH433', text: 'db is down', instances: ['db'], remedy }),
+    formatExitReason({ code: 'GNH433', text: 'db is down', instances: ['db'], remedy }),
     /db is down\.+ See: gnt-ha status$/,
   );
 });

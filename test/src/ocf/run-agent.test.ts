@@ -5,7 +5,7 @@ import { chmodSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { parseStringPromise } from 'xml2js';
 import type { Env } from '../../../src/env/env.ts';
-import { type AgentDescription, metadataXml } from '../../../src/ocf/metadata.ts';
+import { type AgentDescription, formatMetadataXml } from '../../../src/ocf/metadata.ts';
 import { degraded, NOT_RUNNING, SUCCESS } from '../../../src/ocf/result.ts';
 import { type ActionHandler, type Agent, type AgentOutput, runAgent } from '../../../src/ocf/run-agent.ts';
 import { advise } from '../../../src/problems/remedy.ts';
@@ -139,7 +139,7 @@ const AGENT: AgentDescription = {
 };
 
 describe('metadata XML', () => {
-  const xml = metadataXml(AGENT);
+  const xml = formatMetadataXml(AGENT);
 
   it('has no encoding declaration, because crmsh 4.4.1 cannot parse one', () => {
     assert.match(xml, /^<\?xml version="1.0"\?>\n/);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { chmodSync, chownSync, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs';
 import { describe, type TestOptions, test } from 'node:test';
-import { CONDITIONS, readSimulations, type Simulations } from '../../../src/ocf/simulation.ts';
+import { readSimulations, SIMULATED_CONDITIONS, type Simulations } from '../../../src/ocf/simulation.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
@@ -89,7 +89,7 @@ test('a file for another agent and a hidden file are ignored and not reported', 
   const machine = machineWith(`${FOLDER}/ganeti-master.monitor-fails`);
   machine.put(`${FOLDER}/.ganeti-node.monitor-fails.swp`, '');
   const simulations = read(machine);
-  for (const condition of CONDITIONS) assert.equal(simulations.active(condition), undefined);
+  for (const condition of SIMULATED_CONDITIONS) assert.equal(simulations.active(condition), undefined);
   assert.deepEqual(simulations.refused, []);
 });
 
@@ -101,7 +101,7 @@ for (const name of [
 ]) {
   test(`a file with the unknown name ${name} has no effect and is reported`, () => {
     const simulations = read(machineWith(`${FOLDER}/${name}`));
-    for (const condition of CONDITIONS) assert.equal(simulations.active(condition), undefined);
+    for (const condition of SIMULATED_CONDITIONS) assert.equal(simulations.active(condition), undefined);
     assert.equal(simulations.refused.length, 1);
     assert.ok(
       simulations.refused[0]?.startsWith(`${FOLDER}/${name} is not the name of a condition; known: `),
@@ -111,7 +111,7 @@ for (const name of [
 
 test('no condition simulates a fenced or lost node', () => {
   assert.deepEqual(
-    CONDITIONS.filter((condition) => /dead|fenced|lost|offline|proven$/.test(condition)),
+    SIMULATED_CONDITIONS.filter((condition) => /dead|fenced|lost|offline|proven$/.test(condition)),
     ['fencing-unproven'],
   );
 });

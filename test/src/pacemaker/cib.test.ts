@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Command, Outcome } from '../../../src/env/env.ts';
+import type { Command, CommandOutcome } from '../../../src/env/env.ts';
 import { deleteAttributeOf } from '../../../src/pacemaker/changes/attributes.ts';
 import {
   CIB_FILE,
   findPacemakerMasters,
   isMasterConfigured,
-  permanentGanetiNames,
   queryPlacement,
-  roleConfiguration,
+  readAgentConfiguration,
+  readPermanentGanetiNames,
 } from '../../../src/pacemaker/cib.ts';
-import { listUsableDevices, queryFencing } from '../../../src/pacemaker/fencing.ts';
+import { listUsableDevices, queryFencingReport } from '../../../src/pacemaker/fencing.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, placementIn, printed } from './fixtures.ts';
 
@@ -21,7 +21,7 @@ const machine = scopedMachine();
 describe('the configuration of the roles', () => {
   it('is read from the CIB on disk through templates and groups when Pacemaker is stopped', async () => {
     machine.put(CIB_FILE, capture('cib/templates.xml').replace(/<clone id="old-clone">.*?<\/clone>/s, ''));
-    const roles = await roleConfiguration(machine.env);
+    const roles = await readAgentConfiguration(machine.env);
     assert.partialDeepStrictEqual(roles, {
       notify: true,
       hasRemoteNodes: false,
@@ -40,9 +40,9 @@ describe('the configuration of the roles', () => {
 it('the permanent attribute ganeti-name is unknown when the CIB is truncated, empty or missing', async () => {
   for (const text of [capture('cib/ganeti-name.xml').slice(0, -200), '']) {
     machine.put(CIB_FILE, text);
-    assert.deepEqual(await permanentGanetiNames(machine.env), new Map());
+    assert.deepEqual(await readPermanentGanetiNames(machine.env), new Map());
   }
-  assert.deepEqual(await permanentGanetiNames(scopedMachine().env), new Map());
+  assert.deepEqual(await readPermanentGanetiNames(scopedMachine().env), new Map());
 });
 
 it('an attribute is deleted on the named node', async ({ mock }) => {
@@ -82,14 +82,14 @@ describe('the fence devices', () => {
     <resource id="fence-h1" resource_agent="stonith:fence_lab" role="Started" failed="false"/>
     <group id="g"><resource id="fence-h2" resource_agent="stonith:fence_lab" role="Stopped" failed="false"/></group>
     <resource id="x" resource_agent="ocf:ganeti:ganeti-master" role="Started"/></resources></pacemaker-result>`;
-  const answering = (list: Outcome) => ({
+  const answering = (list: CommandOutcome) => ({
     ...machine.env,
     run: async ({ program }: Command) => (program === 'crm_mon' ? printed(RESOURCES) : list),
   });
 
   it('have the state that Pacemaker reports, also inside a group', async () => {
     const list = printed('<list><item name="device">fence-h1</item></list>');
-    const answer = await queryFencing(answering(list), 1_000);
+    const answer = await queryFencingReport(answering(list), 1_000);
     assert.ok(answer.kind === 'ok');
     const devices = Object.fromEntries(answer.value.devices);
     assert.deepEqual(devices, { 'fence-h1': 'started', 'fence-h2': 'stopped' });

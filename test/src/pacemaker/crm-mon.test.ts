@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Outcome } from '../../../src/env/env.ts';
-import { parseClusterState, parseCompleted, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
+import type { CommandOutcome } from '../../../src/env/env.ts';
+import { parseClusterState, parseCompletionTime, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
 import { goneNode } from '../cluster/rules/offline-node.ts';
 import { summary } from '../env/results.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -101,7 +101,8 @@ describe('invalid crm_mon output', () => {
 
 describe('the query with crm_mon on this host', () => {
   const machine = scopedMachine();
-  const query = (outcome: Outcome) => queryClusterState({ ...machine.env, run: async () => outcome }, 500);
+  const query = (outcome: CommandOutcome) =>
+    queryClusterState({ ...machine.env, run: async () => outcome }, 500);
 
   it('adds the ganeti-name of an offline node from the CIB, because crm_mon leaves it out', async () => {
     machine.put('/var/lib/pacemaker/cib/cib.xml', capture('cib/ganeti-name.xml'));
@@ -192,7 +193,7 @@ describe('the fencing history', () => {
 });
 
 it('the time of a fencing is undefined when it cannot be parsed', () => {
-  assert.equal(parseCompleted('Sat Nov 21 02:34:50 2026'), undefined);
-  assert.equal(parseCompleted('2026-11-21 02:34:50'), undefined);
-  assert.equal(parseCompleted('2026-13-45 02:34:50Z'), undefined);
+  assert.equal(parseCompletionTime('Sat Nov 21 02:34:50 2026'), undefined);
+  assert.equal(parseCompletionTime('2026-11-21 02:34:50'), undefined);
+  assert.equal(parseCompletionTime('2026-13-45 02:34:50Z'), undefined);
 });

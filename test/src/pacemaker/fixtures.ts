@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Outcome } from '../../../src/env/env.ts';
-import { realEnv } from '../../../src/env/real.ts';
+import type { CommandOutcome } from '../../../src/env/env.ts';
+import { createRealEnv } from '../../../src/env/real.ts';
 import { queryPlacement } from '../../../src/pacemaker/cib.ts';
 import { type ClusterState, parseClusterState } from '../../../src/pacemaker/crm-mon.ts';
 
@@ -24,11 +24,11 @@ export async function recordedState(name: string): Promise<ClusterState> {
   return answer.value;
 }
 
-export function printed(stdout: string, code = 0, stderr = ''): Outcome {
+export function printed(stdout: string, code = 0, stderr = ''): CommandOutcome {
   return { kind: 'exited', code, stdout, stderr, durationMs: 1 };
 }
 
 /** Returns where resources run, if crm_mon prints this. */
 export function placementIn(xml: string, code = 0): ReturnType<typeof queryPlacement> {
-  return queryPlacement({ ...realEnv({}, () => {}), run: async () => printed(xml, code) }, 1_000);
+  return queryPlacement({ ...createRealEnv({}, () => {}), run: async () => printed(xml, code) }, 1_000);
 }

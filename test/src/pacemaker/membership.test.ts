@@ -3,14 +3,18 @@
 import assert from 'node:assert/strict';
 import { rmSync, utimesSync } from 'node:fs';
 import { describe, it } from 'node:test';
-import { COROSYNC_CONF, type CorosyncConf, readCorosyncConf } from '../../../src/pacemaker/corosync-conf.ts';
 import {
-  cibIdentity,
-  corosyncMembers,
+  COROSYNC_CONF_FILE,
+  type CorosyncConf,
+  readCorosyncConf,
+} from '../../../src/pacemaker/corosync-conf.ts';
+import {
   parseNodeList,
+  queryCorosyncMembers,
   queryQuorum,
-  ringIdentity,
-  ringSequence,
+  readCibFingerprint,
+  readRingFingerprint,
+  readRingSequence,
 } from '../../../src/pacemaker/membership.ts';
 import { summary } from '../env/results.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -35,7 +39,7 @@ describe('the query with crm_node', () => {
   it('reports an empty list as a failure, not as an empty cluster', async () => {
     machine.program('crm_node', 'crm-node');
     machine.put('/answers/members', '');
-    assert.equal((await corosyncMembers(machine.env, 5_000)).kind, 'failed');
+    assert.equal((await queryCorosyncMembers(machine.env, 5_000)).kind, 'failed');
   });
 
   it('returns the quorum, although Pacemaker 2.1.5 exits with 106 if there is none', async () => {
@@ -48,7 +52,7 @@ describe('the query with crm_node', () => {
   for (const behaviour of ['exits-1', 'hangs', 'prints-garbage']) {
     it(`returns neither members nor quorum from a crm_node that ${behaviour}`, async () => {
       machine.program('crm_node', behaviour);
-      assert.equal((await corosyncMembers(machine.env, 500)).kind, 'failed');
+      assert.equal((await queryCorosyncMembers(machine.env, 500)).kind, 'failed');
       assert.equal((await queryQuorum(machine.env, 500)).kind, 'unavailable');
     });
   }
@@ -62,29 +66,29 @@ describe('change detection from the files of corosync and Pacemaker', () => {
   const ring = (hex: string): void => machine.put(RING, Buffer.from(hex, 'hex'));
 
   it('returns nothing when corosync and Pacemaker never ran', () => {
-    assert.equal(ringIdentity(machine.env), undefined);
-    assert.equal(ringSequence(machine.env), undefined);
-    assert.equal(cibIdentity(machine.env), undefined);
+    assert.equal(readRingFingerprint(machine.env), undefined);
+    assert.equal(readRingSequence(machine.env), undefined);
+    assert.equal(readCibFingerprint(machine.env), undefined);
   });
 
   it('reads the ring sequence number', () => {
     ring('0d00000000000000');
-    assert.equal(ringSequence(machine.env), 13);
+    assert.equal(readRingSequence(machine.env), 13);
     ring('0001000000000000');
-    assert.equal(ringSequence(machine.env), 256);
+    assert.equal(readRingSequence(machine.env), 256);
   });
 
   it('detects a new ring', () => {
     ring('0900000000000000');
-    const before = ringIdentity(machine.env);
-    assert.equal(ringIdentity(machine.env), before);
+    const before = readRingFingerprint(machine.env);
+    assert.equal(readRingFingerprint(machine.env), before);
     ring('0d00000000000000');
-    assert.notEqual(ringIdentity(machine.env), before);
+    assert.notEqual(readRingFingerprint(machine.env), before);
   });
 
   it('returns no sequence number when the file is truncated', () => {
     ring('0d00');
-    assert.equal(ringSequence(machine.env), undefined);
+    assert.equal(readRingSequence(machine.env), undefined);
   });
 
   it('uses the newest of several ring files, and none when it is unclear which is the newest', () => {
@@ -99,19 +103,19 @@ describe('change detection from the files of corosync and Pacemaker', () => {
     ] as const) {
       utimesSync(machine.root + RING, nowS - 10, nowS - 10);
       utimesSync(machine.root + otherRingFile, seconds, seconds);
-      assert.equal(ringSequence(machine.env), sequence, `${seconds - nowS} s`);
+      assert.equal(readRingSequence(machine.env), sequence, `${seconds - nowS} s`);
     }
     utimesSync(machine.root + otherRingFile, nowS - 5, nowS - 5);
-    assert.equal(ringSequence(machine.env), 0);
+    assert.equal(readRingSequence(machine.env), 0);
     rmSync(machine.root + otherRingFile);
   });
 
   it('detects a changed CIB of the same size', () => {
     machine.put(CIB, '<cib/>');
     utimesSync(machine.root + CIB, 1000, 1000);
-    const before = cibIdentity(machine.env);
+    const before = readCibFingerprint(machine.env);
     utimesSync(machine.root + CIB, 1000, 1001);
-    assert.notEqual(cibIdentity(machine.env), before);
+    assert.notEqual(readCibFingerprint(machine.env), before);
   });
 });
 
@@ -119,7 +123,7 @@ describe('the configuration of corosync', () => {
   function read(totem: string, quorum: string, nodes = 3): CorosyncConf {
     const members = Array.from({ length: nodes }, (_, index) => `  node {\n    nodeid: ${index + 1}\n  }\n`);
     machine.put(
-      COROSYNC_CONF,
+      COROSYNC_CONF_FILE,
       `# token: 1\ntotem {\n${totem}\n}\nquorum {\n${quorum}\n}\nnodelist {\n${members.join('')}}\n`,
     );
     const answer = readCorosyncConf(machine.env);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { AgentInstance } from '../../../src/pacemaker/cib.ts';
-import { parseSchedule } from '../../../src/pacemaker/scheduler.ts';
+import { parseSchedulerPrediction } from '../../../src/pacemaker/scheduler.ts';
 
 const AGENTS = [
   ['ganeti-node', ['nodes']],
@@ -24,7 +24,7 @@ Revised Cluster Status:
       * Started: [ h2 h3 ]
       * Stopped: [ h1 ]
 ${lines.join('\n')}`;
-  return parseSchedule(text, AGENTS);
+  return parseSchedulerPrediction(text, AGENTS);
 }
 
 it('the schedule has the fenced node, and the resources after the failure', () => {
@@ -53,5 +53,5 @@ it("a stopped role, and another administrator's clone, make no master", () => {
 });
 
 it('a text without the revised status is no answer', () => {
-  assert.equal(parseSchedule('Current cluster status:\n', AGENTS), undefined);
+  assert.equal(parseSchedulerPrediction('Current cluster status:\n', AGENTS), undefined);
 });

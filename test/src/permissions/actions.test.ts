@@ -16,7 +16,7 @@ import * as nodes from '../../../src/permissions/nodes.ts';
 import * as pacemaker from '../../../src/permissions/pacemaker.ts';
 import * as power from '../../../src/permissions/power.ts';
 import * as queue from '../../../src/permissions/queue.ts';
-import { setAttributeOf, setAttributeOfAny } from '../../../src/permissions/records.ts';
+import { setAttributeOf, setMemberOrRemoteAttribute } from '../../../src/permissions/records.ts';
 import { MAX_SITUATION_AGE_MS } from '../../../src/permissions/rules/conditions.ts';
 import type { Situation } from '../../../src/permissions/rules/table.ts';
 import { JUST_OBSERVED, situationWith } from './situations.ts';
@@ -75,10 +75,12 @@ const ACTIONS: Readonly<
   restartOwnDaemon: [(given) => nodes.restartOwnDaemon(env, given, 'ganeti-noded', 1)],
   endGuest: [(given) => nodes.endGuest(NODED, given, 'end-guest', guest)],
   removeVolume: [(given) => nodes.removeVolume(NODED, given, 'vg/lv'), 'person'],
-  orderGuestsHook: [(given) => nodes.orderGuestsHook(NODED, given, { kind: 'end-backup', instance: 'web' })],
+  orderGuestsHook: [
+    (given) => nodes.sendGuestsHookOrder(NODED, given, { kind: 'end-backup', instance: 'web' }),
+  ],
   callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' })],
   continueAlone: [(given) => power.continueAlone(env, given), 'person'],
-  tryQueue: [(given) => jobs.tryQueue(call, env, given, 1), 'person'],
+  tryQueue: [(given) => jobs.submitTrialJob(call, env, given, 1), 'person'],
   drainForSwitchover: [(given) => queue.drainForSwitchover(call, env, given)],
   claimVoteOf: [(given) => master.claimVoteOf(NODED, given, 'h1')],
   giveUpConfiguration: [
@@ -91,7 +93,7 @@ const ACTIONS: Readonly<
   removeIncompleteBackup: [(given) => nodes.removeIncompleteBackup(NODED, given, 'web')],
   configurePacemaker: [(given) => pacemaker.configurePacemaker(env, given, ['cibadmin']), 'person'],
   disconnectPeer: [(given) => drbd.disconnectPeer(env, given, { local: 'a', remote: 'b' })],
-  leaveMirror: [(given) => drbd.leaveMirror(env, given, 0, 1)],
+  leaveMirror: [(given) => drbd.takeDeviceDown(env, given, 0, 1)],
   loadRuleset: [(given) => firewall.loadRuleset(env, given, 'block-dead-node', '')],
   dropNodedConnections: [(given) => firewall.dropNodedConnections(env, given, [NODED.address])],
 };
@@ -136,7 +138,7 @@ it('an old situation permits only the steps with which the master role starts an
 });
 
 it("the functions that write records without a permission refuse Pacemaker's own attributes", async () => {
-  for (const set of [setAttributeOf, setAttributeOfAny]) {
+  for (const set of [setAttributeOf, setMemberOrRemoteAttribute]) {
     assert.equal((await set(env, 'h2', 'terminate', 'true')).kind, 'failed');
     await assert.rejects(set(env, 'h2', 'ganeti-sick', 'true'), TOUCHED);
   }

@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DONE } from '../../../src/env/attempt.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { disconnectPeer, leaveMirror } from '../../../src/permissions/drbd.ts';
+import { disconnectPeer, takeDeviceDown } from '../../../src/permissions/drbd.ts';
 import { loadRuleset } from '../../../src/permissions/firewall.ts';
-import { assessMode } from '../../../src/permissions/guard.ts';
+import { assessSituationFromTags } from '../../../src/permissions/guard.ts';
 import { runHbal } from '../../../src/permissions/jobs.ts';
 import {
   followMaster,
@@ -83,7 +83,7 @@ const COMMANDS: readonly (readonly [string, (env: Env) => Promise<unknown>, stri
     (env) => disconnectPeer(env, ALLOWED, { local: 'here', remote: 'there' }),
     'drbdsetup disconnect here there --force',
   ],
-  ['leaving a mirror', (env) => leaveMirror(env, ALLOWED, 4, 1_000), 'drbdsetup down resource4'],
+  ['leaving a mirror', (env) => takeDeviceDown(env, ALLOWED, 4, 1_000), 'drbdsetup down resource4'],
   ['loading a ruleset', (env) => loadRuleset(env, ALLOWED, 'shun', 'RULES'), 'nft -f - RULES'],
   ['balancing', (env) => runHbal(env, ALLOWED, ['-L'], 1_000), 'hbal -L'],
 ];
@@ -99,7 +99,7 @@ for (const [title, act, command] of COMMANDS) {
 
 it('the cluster tags decide whether ganeti-ha only observes', async () => {
   const cluster = await idleCluster({ tags: ['ocf:observe-only'] });
-  const situation = await cluster.on('h2', (env) => assessMode(env));
+  const situation = await cluster.on('h2', (env) => assessSituationFromTags(env));
   assert.equal(findRefusal(situation, 'control-drbd')?.kind, 'observe-only');
 });
 
@@ -246,13 +246,13 @@ describe('the stored overrides', () => {
     await cluster.on('h1', (env) => writePause(env, { ...pause, sinceMs: 0 }));
     assert.deepEqual(await cluster.on('h2', readOverrides), {
       kind: 'ok',
-      value: { pauses: [pause], releases: [] },
+      value: { pauses: [pause], liftedLimits: [] },
     });
 
     await cluster.on('h1', (env) => endPause(env, 'p1'));
     assert.deepEqual(await cluster.on('h2', readOverrides), {
       kind: 'ok',
-      value: { pauses: [], releases: [] },
+      value: { pauses: [], liftedLimits: [] },
     });
   });
 
@@ -260,8 +260,11 @@ describe('the stored overrides', () => {
     const cluster = await idleCluster();
     const nowMs = await cluster.on('h1', ({ clock }) => clock.now());
     await cluster.on('h1', (env) => writeLiftedLimit(env, 'h3', 'ann'));
-    const releases = [{ node: 'h3', who: 'ann', untilMs: nowMs + 600_000 }];
-    assert.deepEqual(await cluster.on('h2', readOverrides), { kind: 'ok', value: { pauses: [], releases } });
+    const liftedLimits = [{ node: 'h3', who: 'ann', untilMs: nowMs + 600_000 }];
+    assert.deepEqual(await cluster.on('h2', readOverrides), {
+      kind: 'ok',
+      value: { pauses: [], liftedLimits },
+    });
   });
 
   it('are unknown, and not empty, if the CIB does not answer', async () => {

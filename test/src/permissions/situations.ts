@@ -2,7 +2,11 @@
 
 import type { Env } from '../../../src/env/env.ts';
 import { type Condition, FORBIDDING_CONDITIONS } from '../../../src/permissions/rules/conditions.ts';
-import { assessSituation, type Findings, withConditions } from '../../../src/permissions/rules/situation.ts';
+import {
+  assessSituation,
+  type ConditionFindings,
+  withConditions,
+} from '../../../src/permissions/rules/situation.ts';
 import type { Situation } from '../../../src/permissions/rules/table.ts';
 import { NO_OVERRIDES } from '../cluster/rules/small-snapshot.ts';
 
@@ -11,7 +15,7 @@ const NEVER_EXPIRES = Number.MAX_SAFE_INTEGER;
 
 /** The situation of an automatic action, in which exactly the given conditions hold. */
 export function situationWith(
-  clauses: Partial<Findings<Condition>> = {},
+  clauses: Partial<ConditionFindings<Condition>> = {},
   rest: Partial<Situation> = {},
 ): Situation {
   const none = Object.fromEntries(Object.keys(FORBIDDING_CONDITIONS).map((kind) => [kind, false]));
@@ -22,7 +26,7 @@ export function situationWith(
     conditions: [],
     fenced: [],
   } as const;
-  return withConditions({ ...blank, ...rest }, { ...none, ...clauses } as Findings<Condition>);
+  return withConditions({ ...blank, ...rest }, { ...none, ...clauses } as ConditionFindings<Condition>);
 }
 
 /** The situation that follows from these pauses, and from the quorum. */

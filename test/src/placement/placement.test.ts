@@ -2,16 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Env, Outcome } from '../../../src/env/env.ts';
+import type { CommandOutcome, Env } from '../../../src/env/env.ts';
 import type { NodeResources } from '../../../src/ganeti/capacity.ts';
-import type { Equipment, Survey } from '../../../src/ganeti/needs.ts';
+import type { RequirementsReport, RequirementsSurvey } from '../../../src/ganeti/requirements.ts';
 import { SOFT_RULES } from '../../../src/placement/facts.ts';
 import { buildLayout } from '../../../src/placement/rules/layout.ts';
 import { formatProblem } from '../../../src/problems/problem.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import { askHailAbout } from '../../../src/repair/load-places.ts';
-import { planAhead } from '../../../src/repair/rules/plan.ts';
-import { assumeFailure, predictInstances } from '../../../src/repair/rules/prediction.ts';
+import { askHailAboutRepairs } from '../../../src/repair/load-placement.ts';
+import { planTagsAndSteps } from '../../../src/repair/rules/plan.ts';
+import { assumeNodeFailure, predictInstances } from '../../../src/repair/rules/prediction.ts';
 import { readText } from '../../docs/project.ts';
 import { clusterOf, instance, P, planned } from '../repair/small-cluster.ts';
 
@@ -121,10 +121,10 @@ describe('the evacuation of a node', () => {
 
 it('a hail that hangs or is missing gives no advice, and a line for the log', async () => {
   const size = { mtotal: 16_384, mnode: 700, ctotal: 8, cnos: 1 };
-  const facts = assumeFailure(cluster([dns('dns1', 'a')], { size }), ['a']);
+  const facts = assumeNodeFailure(cluster([dns('dns1', 'a')], { size }), ['a']);
   for (const kind of ['timed-out', 'not-found']) {
-    const env = { run: async () => ({ kind, program: 'hail' }) as Outcome } as unknown as Env;
-    const { advice, problem = '' } = await askHailAbout(env, facts);
+    const env = { run: async () => ({ kind, program: 'hail' }) as CommandOutcome } as unknown as Env;
+    const { advice, problem = '' } = await askHailAboutRepairs(env, facts);
     assert.equal(advice, undefined);
     assert.match(
       problem && formatProblem(problem),
@@ -149,8 +149,8 @@ describe('nodes that differ', () => {
   /** b has more free memory than c, so it is chosen if nothing speaks against it. */
   function surveyed(
     instances: readonly RepairInstance[],
-    answers: Record<string, Equipment>,
-    more: Partial<Survey> = {},
+    answers: Record<string, RequirementsReport>,
+    more: Partial<RequirementsSurvey> = {},
   ) {
     const needs = {
       ofInstances: new Map(instances.map(({ name }) => [name, [ISO]])),
@@ -182,9 +182,9 @@ describe('nodes that differ', () => {
   });
 
   it('with hooks of the site, which may provide the file, such a node is the last resort', () => {
-    const place = (answers: Record<string, Equipment>) => {
-      const facts = assumeFailure(surveyed([guest('web')], answers, { mayBePrepared: true }), ['a']);
-      const { action } = planned(facts, planAhead).instances[0] ?? {};
+    const place = (answers: Record<string, RequirementsReport>) => {
+      const facts = assumeNodeFailure(surveyed([guest('web')], answers, { mayBePrepared: true }), ['a']);
+      const { action } = planned(facts, planTagsAndSteps).instances[0] ?? {};
       return action?.kind === 'repair' ? action.target : action?.kind;
     };
     assert.deepEqual([place({ b: LACKS, c: HAS }), place({ b: LACKS, c: LACKS })], ['c', 'b']);

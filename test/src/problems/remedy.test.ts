@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { remedyHtml } from '../../../src/monitoring/html.ts';
-import { remedyOf } from '../../../src/problems/problem.ts';
+import { renderRemedy } from '../../../src/monitoring/html.ts';
+import { getRemedy } from '../../../src/problems/problem.ts';
 import { advise, formatRemedy, formatWithRemedy, THE_MASTER } from '../../../src/problems/remedy.ts';
 
 const REMEDY = [
@@ -30,13 +30,13 @@ it('the terminal shows each command on its own line', () => {
 
 it('the status page marks exactly the command, whatever words it contains', () => {
   assert.equal(
-    remedyHtml(advise('Run', 'gnt-node power on <h3>', 'h1')).html,
+    renderRemedy(advise('Run', 'gnt-node power on <h3>', 'h1')).html,
     'Run on h1: <code>gnt-node power on &lt;h3&gt;</code>',
   );
 });
 
 it('a default remedy names the node of the problem in its text and in its command', () => {
-  assert.deepEqual(remedyOf({ code: 'GNH376', node: 'h3' }), [
+  assert.deepEqual(getRemedy({ code: 'GNH376', node: 'h3' }), [
     { text: 'Boot h3, then run', command: 'gnt-ha readmit --bring-back h3', host: THE_MASTER },
   ]);
 });

@@ -38,7 +38,7 @@ async function stallFailover(machine: Machine, conditions: readonly Refusal[] = 
       },
       plan: { instances: [] },
       submitted: [{ job: 7, step: 'failover', on: { name: 'web' } }],
-      observation: { cluster: { maxRunningJobs: 20, tags: [] } },
+      instancesSnapshot: { cluster: { maxRunningJobs: 20, tags: [] } },
     },
   } as unknown as Parameters<typeof task.follow>[0]);
   return async (): Promise<number> => {

@@ -2,7 +2,7 @@
 // action.
 
 import { type InstancePlan, REPAIR_TYPES } from '../../../src/repair/facts.ts';
-import { isBlockedByObservation } from '../../../src/repair/rules/observed.ts';
+import { isBlockedByGuestState } from '../../../src/repair/rules/observed.ts';
 import { type Case, everyCase, NOW_S, type Placed, type TagCase } from './every-case.ts';
 
 export const PLACED_COLUMNS = ['template', 'primary', 'secondary', 'admin state', 'the nodes say'] as const;
@@ -77,7 +77,7 @@ function withoutNodes(diagnosis: InstancePlan['diagnosis']): string {
 }
 
 function baseName(diagnosis: InstancePlan['diagnosis']): string {
-  if (isBlockedByObservation(diagnosis)) return 'not healthy';
+  if (isBlockedByGuestState(diagnosis)) return 'not healthy';
   if (diagnosis.kind !== 'broken') return diagnosis.kind;
   const { step, type } = diagnosis;
   if (diagnosis.escape?.kind === 'impossible') return `${step} (${type}), no move`;

@@ -3,6 +3,8 @@
 
 import {
   type InstancePlan,
+  KNOWN_DISK_TEMPLATES,
+  type KnownDiskTemplate,
   REPAIR_NODE_STATES,
   REPAIR_TYPES,
   type RepairFacts,
@@ -10,8 +12,6 @@ import {
   type RepairJob,
   type RepairNodeState,
   type RepairType,
-  TEMPLATES,
-  type Template,
 } from '../../../src/repair/facts.ts';
 import { planPass } from '../../../src/repair/rules/plan.ts';
 import { clusterOf, INSTANCE_STATES, instance, job, P, withObserved } from './small-cluster.ts';
@@ -110,7 +110,7 @@ function result(type: string, outcome: string): string {
 }
 
 export interface Placed {
-  readonly template: Template | 'unknown';
+  readonly template: KnownDiskTemplate | 'unknown';
   readonly primary: RepairNodeState;
   /** Only for DRBD. */
   readonly secondary: RepairNodeState | undefined;
@@ -174,7 +174,7 @@ const SIGHTED: readonly Placed[] = (['online', 'drained', 'dead'] as const).flat
 );
 
 /** All possible locations of an instance. */
-const PLACED: readonly Placed[] = [...TEMPLATES, 'unknown' as const].flatMap((template) =>
+const PLACED: readonly Placed[] = [...KNOWN_DISK_TEMPLATES, 'unknown' as const].flatMap((template) =>
   REPAIR_NODE_STATES.flatMap((primary) =>
     (template === 'drbd' ? REPAIR_NODE_STATES : [undefined]).flatMap((secondary) =>
       ADMIN_STATES.map((admin) => ({ template, primary, secondary, admin, nodesSay: AS_EXPECTED })),

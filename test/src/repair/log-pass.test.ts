@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { RepairPlan } from '../../../src/repair/facts.ts';
 import { logPass } from '../../../src/repair/log.ts';
-import type { PassAttempt } from '../../../src/repair/submit.ts';
+import type { SubmissionResult } from '../../../src/repair/submit.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
@@ -12,7 +12,7 @@ import { clusterOf, instance, P, planned, STATES } from './small-cluster.ts';
 const POLICY = { clusterTags: [`${P}failover`] };
 
 /** Returns attempts as if luxid had accepted a tag job for each instance of the plan. */
-function tagged(plan: RepairPlan): readonly PassAttempt[] {
+function tagged(plan: RepairPlan): readonly SubmissionResult[] {
   return plan.instances.map(({ instance: name }, index) => ({
     on: { object: 'instance', name },
     job: index + 1,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { acceptOldCopies } from '../../../src/repair/old-copies.ts';
-import { readPublications } from '../../../src/state/problems.ts';
+import { readPublishedProblems } from '../../../src/state/problems.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { clusterOf, INSTANCE_STATES, instance, NOW, P, passOf, withObserved } from './small-cluster.ts';
 
@@ -33,7 +33,7 @@ for (const [title, hasConsent] of [
     const snapshot = { ...pass, plan: { ...pass.plan, instances } };
     assert.equal(snapshot.plan.instances[0]?.action.kind, 'repair');
     const { plan } = await acceptOldCopies(env, snapshot, () => assert.fail('no writes are given up'));
-    const codes = readPublications(env).flatMap(({ problems }) => problems.map(({ code }) => code));
+    const codes = readPublishedProblems(env).flatMap(({ problems }) => problems.map(({ code }) => code));
     assert.deepEqual([plan.instances, codes], [[], hasConsent ? ['GNH406'] : []]);
   });
 }

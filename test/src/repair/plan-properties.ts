@@ -9,7 +9,7 @@ import {
   type RepairInstance,
   type RepairPlan,
 } from '../../../src/repair/facts.ts';
-import { planAhead, planPass } from '../../../src/repair/rules/plan.ts';
+import { planPass, planTagsAndSteps } from '../../../src/repair/rules/plan.ts';
 import { checkLimits, checkPlan } from './invariants.ts';
 import { anyTag, randomCluster } from './random-cluster.ts';
 import { planned } from './small-cluster.ts';
@@ -93,7 +93,7 @@ export const PROPERTIES = {
     randomCluster,
     course,
     (facts, drawnCourse) => {
-      const rest = runToEnd(facts, drawnCourse, planAhead, (current, plan) => {
+      const rest = runToEnd(facts, drawnCourse, planTagsAndSteps, (current, plan) => {
         assert.deepEqual([...checkPlan(current, plan), ...checkLimits(current, plan)], []);
       });
       assert.ok(rest !== undefined, 'the passes never end');

@@ -4,15 +4,15 @@ import fc from 'fast-check';
 import type { ConfiguredGroup } from '../../../src/ganeti/instances.ts';
 import type { InstanceState } from '../../../src/instances/facts.ts';
 import {
+  KNOWN_DISK_TEMPLATES,
   REPAIR_NODE_STATES,
   REPAIR_TYPES,
   type RepairFacts,
   type RepairInstance,
   type RepairJob,
   type RepairNode,
-  TEMPLATES,
 } from '../../../src/repair/facts.ts';
-import { OUTCOMES } from '../../../src/repair/tags.ts';
+import { REPAIR_OUTCOMES } from '../../../src/repair/tags.ts';
 import { situationWith } from '../permissions/situations.ts';
 import { INSTANCE_STATES, NOW, observeAsExpected, P } from './small-cluster.ts';
 
@@ -47,7 +47,7 @@ export const agreeingPendingTag = fc
   .map(([repairId, ...rest]) => `${P}pending:failover:${repairId}:${rest.join(':')}`);
 
 export const resultTag = fc
-  .tuple(type, id, seconds, fc.constantFrom(...OUTCOMES), jobs)
+  .tuple(type, id, seconds, fc.constantFrom(...REPAIR_OUTCOMES), jobs)
   .map((fields) => `${P}result:${fields.join(':')}`);
 
 const brokenRecordTag = fc.constantFrom(
@@ -153,7 +153,7 @@ function withOldCopy(given: RepairInstance, kind: DrawnInstance['oldCopy']): Rep
 const instance = (name: string): fc.Arbitrary<DrawnInstance> =>
   fc
     .record({
-      template: fc.constantFrom('drbd', 'drbd', 'drbd', 'drbd', 'plain', ...TEMPLATES, 'unknown'),
+      template: fc.constantFrom('drbd', 'drbd', 'drbd', 'drbd', 'plain', ...KNOWN_DISK_TEMPLATES, 'unknown'),
       adminState: fc.constantFrom('up', 'up', 'up', 'down', 'down', 'offline'),
       both: fc.oneof(
         { weight: 9, arbitrary: fc.shuffledSubarray(NODES, { minLength: 2, maxLength: 2 }) },

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { type RepairTagState, readRepairTagState, readTag } from '../../../src/repair/tags.ts';
+import { parseRepairTag, type RepairTagState, readRepairTagState } from '../../../src/repair/tags.ts';
 import { agreeingPendingTag, anyTag, forAll, resultTag, startTag } from './random-cluster.ts';
 import { P } from './small-cluster.ts';
 
@@ -143,7 +143,7 @@ describe('the repairs in random tags', () => {
       const ids = [records.active, ...records.later].flatMap((pending) => pending?.id ?? []);
       assert.equal(new Set(ids).size, ids.length);
       const ended = tags.flatMap((tag) => {
-        const read = readTag(tag);
+        const read = parseRepairTag(tag);
         return read?.kind === 'result' ? [read.result.id] : [];
       });
       assert.deepEqual(

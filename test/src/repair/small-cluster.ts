@@ -169,7 +169,7 @@ export function plans(facts: RepairFacts, plan = planPass): Readonly<Record<stri
   );
 }
 
-export const NO_OBSERVATION: RepairPassReport['observation'] = {
+export const NO_OBSERVATION: RepairPassReport['instancesSnapshot'] = {
   cluster: {
     tags: [],
     groups: [],
@@ -200,6 +200,6 @@ export function passOf(facts: RepairFacts): RepairPassReport {
     failures: [],
     reconciled: { events: [], isOpen: false },
     membership: { states: new Map(), needsFencingProof: false },
-    observation: NO_OBSERVATION,
+    instancesSnapshot: NO_OBSERVATION,
   };
 }

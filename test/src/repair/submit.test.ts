@@ -7,10 +7,10 @@ import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import { failover } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairType, StepKind } from '../../../src/repair/facts.ts';
 import { toRepairJob } from '../../../src/repair/load-jobs.ts';
-import { findTagFailures } from '../../../src/repair/rules/jobs.ts';
-import { planAhead } from '../../../src/repair/rules/plan.ts';
+import { findTagJobBackoffs } from '../../../src/repair/rules/jobs.ts';
+import { planTagsAndSteps } from '../../../src/repair/rules/plan.ts';
 import { buildStepOpcodes } from '../../../src/repair/step-opcodes.ts';
-import { type JobRequest, submitAll, submitPlan } from '../../../src/repair/submit.ts';
+import { type JobRequest, submitJobRequests, submitPlan } from '../../../src/repair/submit.ts';
 import { JUST_OBSERVED, situationWith } from '../permissions/situations.ts';
 import { clusterOf, instance, job, NOW_MS, offliningBy, P, planned } from './small-cluster.ts';
 
@@ -45,7 +45,7 @@ async function submitted(
       return dies ? undefined : [true, 100 + sent.length];
     });
   };
-  const plan = planned(facts, planAhead);
+  const plan = planned(facts, planTagsAndSteps);
   const options = { reason: undefined, failing: new Map(), isUnattended };
   await submitPlan(call, JUST_OBSERVED, { facts, plan, tagging: new Set() }, options);
   return sent;
@@ -113,7 +113,7 @@ function jobRequest(name: string): JobRequest {
   };
 }
 
-function shown(attempts: Awaited<ReturnType<typeof submitAll>>): readonly unknown[] {
+function shown(attempts: Awaited<ReturnType<typeof submitJobRequests>>): readonly unknown[] {
   return attempts.map((attempt) =>
     'job' in attempt ? [attempt.on.name, attempt.job] : [attempt.on.name, attempt.known, attempt.text],
   );
@@ -133,7 +133,7 @@ describe('several jobs', () => {
         [true, 12],
       ];
     };
-    assert.deepEqual(shown(await submitAll(call, JUST_OBSERVED, ['a', 'b', 'c'].map(jobRequest))), [
+    assert.deepEqual(shown(await submitJobRequests(call, JUST_OBSERVED, ['a', 'b', 'c'].map(jobRequest))), [
       ['a', 11],
       ['b', true, 'no such instance'],
       ['c', 12],
@@ -145,7 +145,7 @@ describe('several jobs', () => {
     const call: LuxiCall = async (_, [jobs]) =>
       (jobs as readonly unknown[]).map((__, index) => [true, index + 1]);
     const [first, second] = shown(
-      await submitAll(call, JUST_OBSERVED, [jobRequest('two names'), jobRequest('b')]),
+      await submitJobRequests(call, JUST_OBSERVED, [jobRequest('two names'), jobRequest('b')]),
     );
     assert.deepEqual(first, ['b', 1]);
     assert.match(String(second), /^two names,true,.*Nothing was sent to Ganeti/);
@@ -157,7 +157,7 @@ describe('several jobs', () => {
       if (jobs?.length !== 1 || JSON.stringify(args).includes('"b"')) throw refused(method);
       return [[true, 7]];
     };
-    assert.deepEqual(shown(await submitAll(call, JUST_OBSERVED, ['a', 'b', 'c'].map(jobRequest))), [
+    assert.deepEqual(shown(await submitJobRequests(call, JUST_OBSERVED, ['a', 'b', 'c'].map(jobRequest))), [
       ['a', 7],
       ['b', true, 'ganeti-luxid refused SubmitManyJobs: GenericError: no'],
       ['c', 7],
@@ -168,7 +168,7 @@ describe('several jobs', () => {
     const call: LuxiCall = async (method) => {
       throw new LuxiError('closed', 'ganeti-luxid closed the connection', method);
     };
-    const attempts = await submitAll(call, JUST_OBSERVED, ['a', 'b'].map(jobRequest));
+    const attempts = await submitJobRequests(call, JUST_OBSERVED, ['a', 'b'].map(jobRequest));
     assert.deepEqual(
       attempts.map((attempt) => 'known' in attempt && attempt.known),
       [false, false],
@@ -177,7 +177,7 @@ describe('several jobs', () => {
 
   it('cause no call to luxid if there are none', async () => {
     const call: LuxiCall = () => assert.fail('asked');
-    assert.deepEqual(await submitAll(call, JUST_OBSERVED, []), []);
+    assert.deepEqual(await submitJobRequests(call, JUST_OBSERVED, []), []);
   });
 });
 
@@ -206,7 +206,7 @@ function failed(...secondsAgo: readonly number[]): readonly InstanceJob[] {
   }));
 }
 
-const waits = (jobs: readonly InstanceJob[]): boolean => findTagFailures(jobs, NOW_MS).has('web1');
+const waits = (jobs: readonly InstanceJob[]): boolean => findTagJobBackoffs(jobs, NOW_MS).has('web1');
 
 describe('after jobs have failed to write tags', () => {
   for (const [agesSeconds, isWaiting] of [
@@ -231,7 +231,7 @@ describe('after jobs have failed to write tags', () => {
 
   it('the tags of a node group wait, too', () => {
     const jobs = failed(2, 1).map((job) => ({ ...job, instances: [], others: ['nodegroup default'] }));
-    assert.deepEqual([...findTagFailures(jobs, NOW_MS).keys()], ['nodegroup default']);
+    assert.deepEqual([...findTagJobBackoffs(jobs, NOW_MS).keys()], ['nodegroup default']);
   });
 });
 

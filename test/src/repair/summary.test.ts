@@ -4,14 +4,14 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { formatProblem } from '../../../src/problems/problem.ts';
 import type {
-  NotSubmitted,
+  FailedSubmission,
   RepairFacts,
   RepairInstance,
   RepairNodeState,
-  Submitted,
+  SubmittedRepairJob,
 } from '../../../src/repair/facts.ts';
 import type { PassRefusal, RepairPassReport } from '../../../src/repair/pass.ts';
-import { nextPassIn, summarizePass } from '../../../src/repair/summary.ts';
+import { computeNextPassDelayMs, summarizePass } from '../../../src/repair/summary.ts';
 import { NO_REPAIRS, type RepairState } from '../../../src/state/repair-state.ts';
 import { situationWith } from '../permissions/situations.ts';
 import { clusterOf, instance, job, NOW_MS, P, passOf, STATES } from './small-cluster.ts';
@@ -23,8 +23,8 @@ const PAUSED = { ...POLICY, situation: situationWith({ pause: 'paused: p1 by roo
 const FULL = new Map(['h3.lab.test', 'h4.lab.test'].map((name) => [name, { memory: 0, disk: 0 }]));
 
 const WEB = { object: 'instance', name: 'web1' } as const;
-const REJECTED: NotSubmitted = { on: WEB, text: 'full', known: true };
-const UNCONFIRMED: NotSubmitted = { on: WEB, text: 'no answer', known: false };
+const REJECTED: FailedSubmission = { on: WEB, text: 'full', known: true };
+const UNCONFIRMED: FailedSubmission = { on: WEB, text: 'no answer', known: false };
 
 /** The node of web1 is h1. */
 const h1Is = (state: RepairNodeState): Readonly<Record<string, RepairNodeState>> => ({
@@ -41,7 +41,7 @@ function passOver(
   return passOf(clusterOf([instance('web1', given)], rest, states));
 }
 
-function reasonsOf(pass: RepairPassReport, failures: readonly NotSubmitted[] = []): readonly string[] {
+function reasonsOf(pass: RepairPassReport, failures: readonly FailedSubmission[] = []): readonly string[] {
   return summarizePass(
     { ...NO_REPAIRS, atMs: 0 },
     { kind: 'ok', value: { ...pass, failures } },
@@ -184,9 +184,9 @@ it('a pass that finds another one running keeps the problems, and notes since wh
 });
 
 describe('after a complete pass', () => {
-  const submitted: readonly Submitted[] = [{ on: WEB, job: 7 }];
+  const submitted: readonly SubmittedRepairJob[] = [{ on: WEB, job: 7 }];
   const DB = { ...WEB, name: 'db1' };
-  const nineFailovers = (on: Submitted['on']): readonly Submitted[] =>
+  const nineFailovers = (on: SubmittedRepairJob['on']): readonly SubmittedRepairJob[] =>
     Array.from({ length: 9 }, (_, id) => ({ on, step: 'failover', job: id }));
   const running = job(7, { status: 'unfinished', repair: 'once', endedMs: undefined });
   const cases: readonly (readonly [string, boolean, number, RepairPassReport])[] = [
@@ -210,7 +210,7 @@ describe('after a complete pass', () => {
   for (const [title, isOpen, waitMs, pass] of cases) {
     it(`the next one is due after ${waitMs / 1_000} s if ${title}`, () => {
       const state = summarizePass(LAST, { kind: 'ok', value: pass }, NOW_MS);
-      assert.deepEqual([state.open, nextPassIn(state, pass)], [isOpen, waitMs]);
+      assert.deepEqual([state.open, computeNextPassDelayMs(state, pass)], [isOpen, waitMs]);
     });
   }
 
@@ -232,5 +232,5 @@ describe('after a complete pass', () => {
 });
 
 it('after a refused pass the next one is due after 5 s', () => {
-  assert.equal(nextPassIn(summarizePass(LAST, NO_REPLY, NOW_MS), undefined), 5_000);
+  assert.equal(computeNextPassDelayMs(summarizePass(LAST, NO_REPLY, NOW_MS), undefined), 5_000);
 });

@@ -6,21 +6,21 @@ import fc from 'fast-check';
 import { REPAIR_TYPES } from '../../../src/repair/facts.ts';
 import {
   AUTOREPAIR_PREFIX,
-  formatPending,
-  formatResult,
+  formatPendingTag,
+  formatResultTag,
   formatStartTag,
   MAX_ID_LENGTH,
-  OUTCOMES,
+  parseRepairTag,
+  REPAIR_OUTCOMES,
   type RepairTag,
   readStartTag,
-  readTag,
 } from '../../../src/repair/tags.ts';
 import { anyTag, forAll } from './random-cluster.ts';
 
 const UUID = '0d8b1d7e-1e2f-4e7c-9d5a-1f6f7d0c2b3a';
 
 function read(rest: string): RepairTag | undefined {
-  return readTag(AUTOREPAIR_PREFIX + rest);
+  return parseRepairTag(AUTOREPAIR_PREFIX + rest);
 }
 
 function because(rest: string): string {
@@ -39,7 +39,7 @@ describe('an autorepair tag', () => {
       'ganeti:watcher:autorepair',
       'ocf:repair:off',
     ]) {
-      assert.equal(readTag(foreignTag), undefined);
+      assert.equal(parseRepairTag(foreignTag), undefined);
     }
   });
 
@@ -112,7 +112,7 @@ describe('an invalid autorepair tag', () => {
   it('is recognized by its prefix, like a valid one', () => {
     const prefixed = fc.string().map((text) => AUTOREPAIR_PREFIX + text);
     forAll([fc.oneof(anyTag, prefixed)], (tag) => {
-      const read = readTag(tag);
+      const read = parseRepairTag(tag);
       const kept = read?.kind === 'pending' ? read.pending : read?.kind === 'result' ? read.result : read;
       assert.equal(kept?.tag, tag.startsWith(AUTOREPAIR_PREFIX) ? tag : undefined);
     });
@@ -133,29 +133,29 @@ const result = fc.record({
   type: record.type,
   id: record.id,
   at: record.seconds,
-  outcome: fc.constantFrom(...OUTCOMES),
+  outcome: fc.constantFrom(...REPAIR_OUTCOMES),
   jobs: record.jobs,
 });
 
 describe('a pending tag', () => {
   it('keeps the newest jobs if not all of them fit', () => {
     const jobs = [1_000_001, 1_000_002, 1_000_003, 1_000_004, 1_000_005];
-    const tag = formatPending({ type: 'fix-storage', id: UUID, since: 1_700_000_000, jobs });
+    const tag = formatPendingTag({ type: 'fix-storage', id: UUID, since: 1_700_000_000, jobs });
     assert.ok(tag.endsWith(':1700000000:1000002+1000003+1000004+1000005'), tag);
   });
 
   it('uses all of the 128 possible characters', () => {
     const id = 'i'.repeat(38);
     const full = { type: 'fix-storage', id, since: 1_700_000_000, jobs: [9, 1e15, 1e14] } as const;
-    assert.equal(formatPending(full).length, 128);
-    assert.ok(formatPending(full).endsWith(`:${1e15}+${1e14}`));
+    assert.equal(formatPendingTag(full).length, 128);
+    assert.ok(formatPendingTag(full).endsWith(`:${1e15}+${1e14}`));
   });
 
   it('can be read back unchanged, except for the oldest jobs', () => {
     forAll([pending], (drawn) => {
-      const tag = formatPending(drawn);
+      const tag = formatPendingTag(drawn);
       assert.ok(tag.length <= 128 && TAG.test(tag), tag);
-      const read = readTag(tag);
+      const read = parseRepairTag(tag);
       assert.ok(read?.kind === 'pending');
       const { jobs, ...rest } = read.pending;
       const { jobs: given, ...others } = drawn;
@@ -172,7 +172,7 @@ describe('a pending tag', () => {
     const jobs = [111_111_111, 222_222_222, 333_333_333];
     const id = 'i'.repeat(MAX_ID_LENGTH);
     const longest = { type: 'fix-storage', id, since: 99_999_999_999, jobs: [7, ...jobs] } as const;
-    const read = readTag(formatPending(longest));
+    const read = parseRepairTag(formatPendingTag(longest));
     assert.deepEqual(read?.kind === 'pending' && read.pending.jobs, jobs);
   });
 });
@@ -180,9 +180,9 @@ describe('a pending tag', () => {
 describe('a result tag', () => {
   it('can be read back unchanged, except for the oldest jobs, and always has the newest one', () => {
     forAll([result], (drawn) => {
-      const tag = formatResult(drawn);
+      const tag = formatResultTag(drawn);
       assert.ok(tag.length <= 128 && TAG.test(tag), tag);
-      const read = readTag(tag);
+      const read = parseRepairTag(tag);
       assert.ok(read?.kind === 'result');
       const { jobs, ...rest } = read.result;
       const { jobs: given, ...others } = drawn;
@@ -198,6 +198,6 @@ describe('the start tag of an instance that must run again after its repair', ()
     assert.equal(formatStartTag(UUID), `ocf:repair:start:${UUID}`);
     assert.equal(readStartTag(formatStartTag(UUID)), UUID);
     assert.equal(readStartTag('ocf:repair:priority:9'), undefined);
-    assert.equal(readTag(formatStartTag(UUID)), undefined);
+    assert.equal(parseRepairTag(formatStartTag(UUID)), undefined);
   });
 });

@@ -41,7 +41,7 @@ function mistake(kind: InstanceState['kind'], state: InstanceState, message: Reg
   return {
     file: 'rules/observed.ts',
     replace: {
-      applyObservation: (real) => (expected, instance, primary) => {
+      applyGuestState: (real) => (expected, instance, primary) => {
         const isMistaken = instance.observed.state.kind === kind;
         const seen = isMistaken ? { ...instance, observed: { ...instance.observed, state } } : instance;
         return real(expected, seen, primary);
@@ -70,7 +70,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'an instance fails over although it still runs on its offline node': {
     file: 'rules/observed.ts',
     replace: {
-      applyObservation: (real) => (expected, instance, primary) => {
+      applyGuestState: (real) => (expected, instance, primary) => {
         const isRunning = instance.observed.state.kind === 'running';
         return real(expected, instance, isRunning ? { ...primary, state: 'online' } : primary);
       },
@@ -80,7 +80,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'an instance fails over to an old copy without consent': {
     file: 'rules/observed.ts',
     replace: {
-      applyObservation: (real) => (expected, instance, primary) =>
+      applyGuestState: (real) => (expected, instance, primary) =>
         real(expected, { ...instance, mayUseOldCopy: true }, primary),
     },
     caughtBy: [SAFE, /failover to an old copy without consent/],
@@ -88,7 +88,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'a stopped instance moves from its good copy to an old one': {
     file: 'rules/observed.ts',
     replace: {
-      applyObservation: (real) => (expected, instance, primary) =>
+      applyGuestState: (real) => (expected, instance, primary) =>
         real(
           expected,
           primary.state === 'dead'
@@ -101,20 +101,25 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   },
   'a drained secondary counts as lost, as in harep': {
     file: 'rules/table.ts',
-    replace: { MIRRORED: ({ dead, ...others }) => ({ ...others, dead: { ...dead, drained: dead.dead } }) },
+    replace: {
+      MIRRORED_DECISIONS: ({ dead, ...others }) => ({ ...others, dead: { ...dead, drained: dead.dead } }),
+    },
     caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
   },
   'a plain instance is reinstalled because its node is drained, as in harep': {
     file: 'rules/table.ts',
     replace: {
-      ON_ONE_NODE: ({ local, ...others }) => ({ ...others, local: { ...local, drained: local.dead } }),
+      UNMIRRORED_DECISIONS: ({ local, ...others }) => ({
+        ...others,
+        local: { ...local, drained: local.dead },
+      }),
     },
     caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
   },
   'the secondary is replaced although the primary has failed': {
     file: 'rules/table.ts',
     replace: {
-      MIRRORED: ({ dead, online, ...others }) => ({
+      MIRRORED_DECISIONS: ({ dead, online, ...others }) => ({
         ...others,
         online,
         dead: { ...dead, drained: online.drained },
@@ -151,7 +156,10 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   },
   'a repair does more than is allowed': {
     file: 'rules/policy.ts',
-    replace: { permits: () => () => true, mayStart: () => (policy) => policy.kind === 'allowed' },
+    replace: {
+      permitsRepairType: () => () => true,
+      mayStartRepair: () => (policy) => policy.kind === 'allowed',
+    },
     caughtBy: [SAFE, /although only \S+ is allowed|which policy does not allow/],
   },
   'repairs start while the cluster is paused': {
@@ -210,7 +218,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     replace: {
       RunningRepairs: (real) =>
         class extends real {
-          override full(): undefined {}
+          override findExceededLimit(): undefined {}
         },
     },
     caughtBy: [LIMITS, /\d+ may run|repairs start on/],
@@ -226,9 +234,11 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
             if (this.#asked) super.add(nodes);
           }
 
-          override full(nodes: readonly string[]): ReturnType<tags.RunningRepairs['full']> {
+          override findExceededLimit(
+            nodes: readonly string[],
+          ): ReturnType<tags.RunningRepairs['findExceededLimit']> {
             this.#asked = true;
-            return super.full(nodes);
+            return super.findExceededLimit(nodes);
           }
         },
     },
@@ -236,7 +246,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   },
   'the order of repairs depends on the order in which Ganeti lists the instances': {
     file: 'rules/policy.ts',
-    replace: { moreImportantFirst: () => (left, right) => right.priority - left.priority },
+    replace: { compareByImportance: () => (left, right) => right.priority - left.priority },
     caughtBy: [ORDER, /deep-equal/],
   },
   'an unreadable tag of one instance blocks all repairs, as in harep': {

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { InstanceJob } from '../../../src/ganeti/instances.ts';
-import { decideMessages, NO_TIMES } from '../../../src/notify/rules.ts';
+import { decideMessages, NO_PROBLEM_TIMES } from '../../../src/notify/rules.ts';
 import type { CrashRecord, Logbook } from '../../../src/report/records.ts';
 import {
   type Crash,
   findCrash,
   findRepeatedCrashes,
-  noteCrashes,
+  updateCrashRecords,
 } from '../../../src/report/rules/crashes.ts';
 import { mergeLogbooks } from '../../../src/report/rules/logbook.ts';
 import { instance } from '../repair/small-cluster.ts';
@@ -24,7 +24,7 @@ const crashOf = (name: string, atMs: number): Crash => ({ ...SEEN, instance: nam
 
 /** The guest crashes, and runs again at once. */
 function crash(before: readonly CrashRecord[], name: string, atMs: number): CrashRecord[] {
-  return noteCrashes(before, [crashOf(name, atMs)], new Map([[name, SEEN]]), atMs);
+  return updateCrashRecords(before, [crashOf(name, atMs)], new Map([[name, SEEN]]), atMs);
 }
 
 describe('the end of a process', () => {
@@ -106,7 +106,7 @@ describe('restarts are told', () => {
         health: undefined,
         isMaster: true,
       };
-      logbook = decideMessages({ ...logbook, crashes }, NO_TIMES, facts).logbook;
+      logbook = decideMessages({ ...logbook, crashes }, NO_PROBLEM_TIMES, facts).logbook;
     }
     return logbook.messages.map(({ subject }) => subject);
   }

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ObservedMirror } from '../../../src/instances/facts.ts';
 import type { FailureRecord } from '../../../src/report/records.ts';
-import { followFailures } from '../../../src/report/rules/follow.ts';
 import { makeReport } from '../../../src/report/rules/report.ts';
+import { updateFailureRecords } from '../../../src/report/rules/track-failures.ts';
 import { snapshotOf } from '../cluster/rules/small-snapshot.ts';
 import { clusterOf, INSTANCE_STATES, NO_OBSERVATION, planned } from '../repair/small-cluster.ts';
 import { DIED_MS, failedNodeOf, failureOf } from './records.ts';
@@ -18,7 +18,7 @@ function follow(record: FailureRecord, givenUp?: ObservedMirror['givenUp']): Fai
   const web = { state: INSTANCE_STATES.running, mirror: 'behind', guests: [], unseenOn: [] } as const;
   const instances = new Map([['web', { ...web, ...(givenUp && { givenUp }) }]]);
   const facts = clusterOf([]);
-  const [followed] = followFailures([record], {
+  const [followed] = updateFailureRecords([record], {
     ...snapshotOf(),
     ssconf: { nodeList: [], offlineNodes: [] },
     nowMs: DIED_MS + 3_600_000,
@@ -28,7 +28,7 @@ function follow(record: FailureRecord, givenUp?: ObservedMirror['givenUp']): Fai
     detectionMs: undefined,
     reasons: new Map(),
     jobEnds: new Map(),
-    pass: { facts, plan: planned(facts), observation: { ...NO_OBSERVATION, instances } },
+    pass: { facts, plan: planned(facts), instancesSnapshot: { ...NO_OBSERVATION, instances } },
   });
   return followed ?? assert.fail();
 }

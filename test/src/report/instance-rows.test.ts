@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { InstanceHealth } from '../../../src/health/rules/instances.ts';
-import { failureSection } from '../../../src/monitoring/page-failure.ts';
-import type { HitInstance } from '../../../src/report/records.ts';
+import { renderFailureSection } from '../../../src/monitoring/page-failure.ts';
+import type { AffectedInstance } from '../../../src/report/records.ts';
 import { formatReport, makeReport } from '../../../src/report/rules/report.ts';
 import { clusterView, lineOf } from '../monitoring/views.ts';
 import { DIED_MS, failureOf } from './records.ts';
 
 /** `vm0` runs after 30 s, and each other one a second later. They take turns on the nodes `n0`, `n1` and so on. */
-function started(count: number, nodes: number): readonly HitInstance[] {
+function started(count: number, nodes: number): readonly AffectedInstance[] {
   return Array.from({ length: count }, (_, index) => ({
     instance: `vm${index}`,
     from: 'b',
@@ -19,12 +19,15 @@ function started(count: number, nodes: number): readonly HitInstance[] {
   }));
 }
 
-function lost(instance: string): HitInstance {
+function lost(instance: string): AffectedInstance {
   return { instance, from: 'b', to: null, runningMs: null };
 }
 
 /** `changed`: what is true of some instances now. All others are as the recovery has left them. */
-function observe(instances: readonly HitInstance[], changed: Record<string, Partial<InstanceHealth>> = {}) {
+function observe(
+  instances: readonly AffectedInstance[],
+  changed: Record<string, Partial<InstanceHealth>> = {},
+) {
   const lines = instances.map(({ instance, from, to }) =>
     lineOf(instance, { node: to ?? from, state: to === null ? 'down' : 'running', ...changed[instance] }),
   );
@@ -68,11 +71,13 @@ describe('the report of a failure', () => {
 });
 
 describe('the timeline of the page', () => {
-  const draw = (instances: readonly HitInstance[]): readonly string[] => {
+  const draw = (instances: readonly AffectedInstance[]): readonly string[] => {
     const [failure, health] = observe(instances);
-    return failureSection({ ...clusterView(), failures: [failure], health }, String, DIED_MS).html.split(
-      '<details',
-    );
+    return renderFailureSection(
+      { ...clusterView(), failures: [failure], health },
+      String,
+      DIED_MS,
+    ).html.split('<details');
   };
 
   it('has a bar for each group, and folds the bars of the single instances', () => {

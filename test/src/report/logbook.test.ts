@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { LOGBOOK_FILE } from '../../../src/env/paths.ts';
-import { answerWithLogbook, readLogbook } from '../../../src/report/logbook.ts';
+import { answerLogbookExchange, readLogbook } from '../../../src/report/logbook.ts';
 import type { Logbook } from '../../../src/report/records.ts';
-import { MAX_INSTANCES } from '../../../src/report/rules/follow.ts';
 import { mergeLogbooks } from '../../../src/report/rules/logbook.ts';
 import { formatReport, makeReport } from '../../../src/report/rules/report.ts';
+import { MAX_INSTANCES_PER_FAILURE } from '../../../src/report/rules/track-failures.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 import { clusterView, lineOf } from '../monitoring/views.ts';
 import { DIED_MS, failedNodeOf, failureOf, fencingBy, messageOf } from './records.ts';
@@ -62,7 +62,7 @@ describe('of two copies of the logbook', () => {
 
 describe('the hook of a candidate', () => {
   it('sends the largest logbook in one variable of a process', () => {
-    const instances = Array.from({ length: MAX_INSTANCES }, (_, index) => ({
+    const instances = Array.from({ length: MAX_INSTANCES_PER_FAILURE }, (_, index) => ({
       instance: `customer-${(index * 2_654_435_761) % 4_294_967_296}.vm.example.org`,
       from: `node${index % 7}.dc1.example.org`,
       to: `node${index % 97}.dc1.example.org`,
@@ -71,15 +71,15 @@ describe('the hook of a candidate', () => {
     const failures = Array.from({ length: 20 }, (_, index) => failureOf({ id: `${index}`, instances }));
     const files = makeDisk(() => 0);
     files.put(LOGBOOK_FILE, JSON.stringify(logbookOf({ failures })));
-    assert.ok(answerWithLogbook({ files, vars: {} }).length < 120_000);
-    assert.equal(readLogbook({ files }).failures.at(-1)?.instances?.length, MAX_INSTANCES);
+    assert.ok(answerLogbookExchange({ files, vars: {} }).length < 120_000);
+    assert.equal(readLogbook({ files }).failures.at(-1)?.instances?.length, MAX_INSTANCES_PER_FAILURE);
   });
 
   it('keeps its logbook if the request is garbage', () => {
     const files = makeDisk(() => 0);
     const logbook = logbookOf({ failures: [failureOf()] });
     files.put(LOGBOOK_FILE, JSON.stringify(logbook));
-    answerWithLogbook({ files, vars: { GANETI_MAINTD_REQUEST: 'garbage' } });
+    answerLogbookExchange({ files, vars: { GANETI_MAINTD_REQUEST: 'garbage' } });
     assert.deepEqual(readLogbook({ files }), logbook);
   });
 });

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type Logbook, MESSAGE_EVENTS, parseLogbook } from '../../../src/report/records.ts';
+import { type Logbook, NOTIFICATION_EVENTS, parseLogbook } from '../../../src/report/records.ts';
 import { failedNodeOf, failureOf, fencingBy, messageOf } from './records.ts';
 
 const LOGBOOK: Logbook = {
@@ -14,7 +14,7 @@ const LOGBOOK: Logbook = {
     { ...fencingBy('(null).ganeti-ha-rehearsal.606'), id: 'second', instances: null },
   ],
   crashes: [],
-  messages: MESSAGE_EVENTS.map((event) => messageOf(event, { event })),
+  messages: NOTIFICATION_EVENTS.map((event) => messageOf(event, { event })),
 };
 
 describe('the logbook', () => {

@@ -1,6 +1,6 @@
 // Builds records of failures and messages for tests.
 
-import type { FailedNode, FailureRecord, Message } from '../../../src/report/records.ts';
+import type { FailedNode, FailureRecord, NotificationRecord } from '../../../src/report/records.ts';
 
 export const DIED_MS = Date.UTC(2026, 10, 21, 3, 0, 0);
 
@@ -38,7 +38,7 @@ export function failureOf(given: Partial<FailureRecord> = {}): FailureRecord {
   };
 }
 
-export function messageOf(id: string, given: Partial<Message> = {}): Message {
+export function messageOf(id: string, given: Partial<NotificationRecord> = {}): NotificationRecord {
   const texts = { cluster: 'small', subject: `small: ${id}`, text: '', problems: [] };
   return {
     severity: 'warning',

@@ -6,12 +6,12 @@ import { mkdtempSync, rmSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { describeSetup, readEdits } from '../../../src/cli/setup-options.ts';
-import type { Command, Env, Files, Outcome } from '../../../src/env/env.ts';
-import { realFiles } from '../../../src/env/real.ts';
+import { defineSetupCommand, toSettingEdits } from '../../../src/cli/setup-options.ts';
+import type { Command, CommandOutcome, Env, Files } from '../../../src/env/env.ts';
+import { createRealFiles } from '../../../src/env/real.ts';
 import { reportHost } from '../../../src/setup/observe.ts';
-import { planCopies } from '../../../src/setup/rules/copies.ts';
 import type { SetupFacts, SetupStep } from '../../../src/setup/rules/facts.ts';
+import { planFileDistribution } from '../../../src/setup/rules/shared-files.ts';
 import { loadSettings, type SetupSettings } from '../../../src/setup/settings.ts';
 import { facts } from './rules/hosts.ts';
 
@@ -34,7 +34,7 @@ export class Site {
   }
 
   #filesOf(node: string): Files {
-    return realFiles(join(this.#folder, node.split('.')[0] ?? ''));
+    return createRealFiles(join(this.#folder, node.split('.')[0] ?? ''));
   }
 
   write(host: string, path: string, text: string): void {
@@ -69,7 +69,7 @@ export class Site {
 
   /** Its clock stands still, and ssh is its only program. */
   #envOf(host: string): Env {
-    const run = async ({ program, args }: Command): Promise<Outcome> => {
+    const run = async ({ program, args }: Command): Promise<CommandOutcome> => {
       if (program !== 'ssh') return { kind: 'not-found', program };
       const [node = ''] = /h\d\.lab\.test/.exec(args.join()) ?? [];
       const stdout = `Welcome${this.#shell(node, args.at(-1) ?? '')}`;
@@ -96,12 +96,12 @@ export class Site {
 
   async #load(line: string): ReturnType<typeof loadSettings> {
     const words = line === '' ? [] : line.split(' ').map((word) => (word === "''" ? '' : word));
-    const command = describeSetup().exitOverride().parse(words, { from: 'user' });
+    const command = defineSetupCommand().exitOverride().parse(words, { from: 'user' });
     const env = this.#envOf(this.master);
     return await loadSettings(
       env,
       await this.observe(),
-      readEdits(env, command.opts()),
+      toSettingEdits(env, command.opts()),
       line === '--nodes-only',
     );
   }
@@ -112,12 +112,12 @@ export class Site {
   }
 
   /** Carries out the steps for the files. */
-  async setUp(line = ''): Promise<SetupSettings & ReturnType<typeof planCopies>> {
+  async setUp(line = ''): Promise<SetupSettings & ReturnType<typeof planFileDistribution>> {
     const settings = await this.#load(line);
     if (settings.kind === 'failed') assert.fail(settings.message);
     const observed = await this.observe();
     const remote = observed.nodes.filter(({ report }) => this.remote.includes(report?.hostname ?? ''));
-    const plan = planCopies(observed, settings, settings.entries.devices.length > 0, remote);
+    const plan = planFileDistribution(observed, settings, settings.entries.devices.length > 0, remote);
     for (const step of plan.steps) this.#carryOut(step);
     return { ...settings, ...plan };
   }

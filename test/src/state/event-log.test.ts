@@ -5,7 +5,7 @@ import { appendFileSync, writeFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { DONE } from '../../../src/env/attempt.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
-import { pendingJobs } from '../../../src/nodes/rules/jobs.ts';
+import { listPendingJobs } from '../../../src/nodes/rules/jobs.ts';
 import {
   appendEvents,
   type LogEntry,
@@ -26,7 +26,7 @@ const OFFLINE: LogEvent = {
 const BLOCKED = { event: 'blocked', node: 'h4', rule: 'limit', text: 'too many' } as const;
 
 function jobs(entries: readonly LogEntry[]): readonly number[] {
-  return pendingJobs(entries).map(({ job }) => job);
+  return listPendingJobs(entries).map(({ job }) => job);
 }
 
 onMachine('entries are read oldest first, with time and trigger', (machine) => {

@@ -1,7 +1,7 @@
 // A process that competes for the pass lock, for lock.test.ts.
 
 import { appendFileSync } from 'node:fs';
-import { realEnv } from '../../../src/env/real.ts';
+import { createRealEnv } from '../../../src/env/real.ts';
 import { withPassLock } from '../../../src/state/lock.ts';
 
 /**
@@ -9,7 +9,7 @@ import { withPassLock } from '../../../src/state/lock.ts';
  * it releases it. With HOLD_MS `for-ever` it prints `held` and waits until it is killed.
  */
 const [times = '1', hold = '0'] = process.argv.slice(2);
-const env = realEnv(process.env, () => {});
+const env = createRealEnv(process.env, () => {});
 const diary = `${process.env.GANETI_HA_ROOT}/diary`;
 
 for (let count = 0; count < Number(times); count++) {

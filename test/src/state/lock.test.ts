@@ -5,8 +5,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { utimesSync } from 'node:fs';
 import { join } from 'node:path';
-import { PASS_LOCK } from '../../../src/env/paths.ts';
-import { ownerLine } from '../../../src/env/process.ts';
+import { NODE_PASS_LOCK_FILE } from '../../../src/env/paths.ts';
+import { formatProcessIdentity } from '../../../src/env/process.ts';
 import { withLock, withPassLock } from '../../../src/state/lock.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
@@ -36,12 +36,12 @@ onMachine('the result is returned and the lock is removed, even if the work thro
     withPassLock(machine.env, 0, () => Promise.reject(new RangeError('no'))),
     RangeError,
   );
-  assert.equal(machine.read(PASS_LOCK), undefined);
+  assert.equal(machine.read(NODE_PASS_LOCK_FILE), undefined);
 });
 
 onMachine('a second pass gives up after its timeout while the first one runs', async (machine) => {
   await withPassLock(machine.env, 0, async () => {
-    assert.match(machine.read(PASS_LOCK) ?? '', new RegExp(`^${process.pid} \\d+\n$`));
+    assert.match(machine.read(NODE_PASS_LOCK_FILE) ?? '', new RegExp(`^${process.pid} \\d+\n$`));
     assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), undefined);
     const started = performance.now();
     assert.equal(await withPassLock(machine.env, 200, async () => 'ran'), undefined);
@@ -72,9 +72,9 @@ onMachine('three processes never have the lock at the same time', async (machine
 
 onMachine('the lock of a killed process is taken over at once', async (machine) => {
   await killedHolder(machine);
-  assert.notEqual(machine.read(PASS_LOCK), undefined);
+  assert.notEqual(machine.read(NODE_PASS_LOCK_FILE), undefined);
   assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), 'ran');
-  assert.equal(machine.read(PASS_LOCK), undefined);
+  assert.equal(machine.read(NODE_PASS_LOCK_FILE), undefined);
 });
 
 onMachine('only one process at a time takes over the lock of a killed process', async (machine) => {
@@ -92,25 +92,26 @@ onMachine('only one process at a time takes over the lock of a killed process', 
 });
 
 onMachine('a process does not remove a new lock that has replaced an abandoned one', async (machine) => {
-  machine.put(PASS_LOCK, '999999999 1\n');
+  machine.put(NODE_PASS_LOCK_FILE, '999999999 1\n');
   // Another process takes over the lock after this process has read it, and before this process removes it.
   let reads = 0;
   const files = {
     ...machine.env.files,
     read: (path: string) => {
       const seen = machine.env.files.read(path);
-      if (path === PASS_LOCK && ++reads === 1) machine.put(PASS_LOCK, ownerLine(machine.env));
+      if (path === NODE_PASS_LOCK_FILE && ++reads === 1)
+        machine.put(NODE_PASS_LOCK_FILE, formatProcessIdentity(machine.env));
       return seen;
     },
   };
   assert.equal(await withPassLock({ ...machine.env, files }, 0, async () => 'ran'), undefined);
-  assert.equal(machine.read(PASS_LOCK), ownerLine(machine.env));
+  assert.equal(machine.read(NODE_PASS_LOCK_FILE), formatProcessIdentity(machine.env));
 });
 
 // The last one names an ended process whose pid a new process has now.
 for (const text of ['', 'garbage', '0 0', '-1 0', '1.5 0', `${process.pid}`, `${process.pid} 1`]) {
   onMachine(`a lock file with the text “${text}” has no owner`, async (machine) => {
-    machine.put(PASS_LOCK, `${text}\n`);
+    machine.put(NODE_PASS_LOCK_FILE, `${text}\n`);
     assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), 'ran');
   });
 }
@@ -119,15 +120,15 @@ onMachine('a lock stays valid while its process runs, even if the clock is chang
   await withPassLock(machine.env, 0, async () => {
     for (const hours of [-24, 24]) {
       const time = Date.now() / 1000 + hours * 3600;
-      utimesSync(machine.root + PASS_LOCK, time, time);
+      utimesSync(machine.root + NODE_PASS_LOCK_FILE, time, time);
       assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), undefined);
     }
   });
 });
 
 onMachine('a guard file that a crash has left only delays the next pass', async (machine) => {
-  machine.put(PASS_LOCK, '999999999 1\n');
-  machine.put(`${PASS_LOCK}.guard`, '999999999 1\n');
+  machine.put(NODE_PASS_LOCK_FILE, '999999999 1\n');
+  machine.put(`${NODE_PASS_LOCK_FILE}.guard`, '999999999 1\n');
   assert.equal(await withPassLock(machine.env, 2_000, async () => 'ran'), 'ran');
 });
 
@@ -139,7 +140,7 @@ onMachine(
     const env = { ...machine.env, log: (_: string, message: string) => logged.push(message) };
     assert.equal(await withPassLock(env, 0, async () => 'ran'), 'ran');
     assert.match(logged.join('\n'), /pass lock not taken/);
-    assert.equal(await withLock(env, PASS_LOCK, 0, async () => 'ran', true), undefined);
+    assert.equal(await withLock(env, NODE_PASS_LOCK_FILE, 0, async () => 'ran', true), undefined);
     assert.match(logged.at(-1) ?? '', /pass lock not taken .*; nothing is done/);
   },
 );

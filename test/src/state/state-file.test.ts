@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { remember } from '../../../src/drbd/memory.ts';
+import { updateLocalDrbdState } from '../../../src/drbd/local-state.ts';
 import type { Env } from '../../../src/env/env.ts';
 import * as paths from '../../../src/env/paths.ts';
-import { ReportCopies } from '../../../src/incidents/kept-reports.ts';
+import { FaultReportStore } from '../../../src/incidents/report-store.ts';
 import { deleteDrainRecord, writeDrainRecord } from '../../../src/master/queue-drain.ts';
-import { OwnLogbook, removeLogbook } from '../../../src/report/logbook.ts';
-import { reportRecord } from '../../../src/setup/observe.ts';
+import { LocalLogbook, removeLogbook } from '../../../src/report/logbook.ts';
+import { reportSetupRecord } from '../../../src/setup/observe.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
-import { logEntryText } from '../../../src/state/event-texts.ts';
-import { readPublications } from '../../../src/state/problems.ts';
-import { forgetOffline, rememberOffline } from '../../../src/state/run-state.ts';
+import { describeLogEntry } from '../../../src/state/event-texts.ts';
+import { readPublishedProblems } from '../../../src/state/problems.ts';
+import { clearConfigOutdated, markConfigOutdated } from '../../../src/state/run-state.ts';
 import type { SetupRecord } from '../../../src/state/setup-record.ts';
 import { writeShunEntries } from '../../../src/state/shunned-nodes.ts';
 import { type Disk, makeDisk } from '../../simulator/world/disk.ts';
@@ -30,45 +30,47 @@ interface Writer {
 const WRITERS: Readonly<Record<string, Writer>> = {
   [paths.LOGBOOK_FILE]: {
     write: (env, serial) =>
-      new OwnLogbook(env).replace({
+      new LocalLogbook(env).replace({
         failures: [failureOf({ serial })],
         crashes: [],
         messages: [messageOf('x', { event: 'restarted' })],
       }),
     remove: removeLogbook,
   },
-  [paths.KEPT_REPORTS]: {
+  [paths.INCIDENT_REPORTS_FILE]: {
     write: (env, number) =>
-      new ReportCopies(env).add([{ uuid: `${number}`, script: 'raid', action: 'evacuate', original: {} }]),
+      new FaultReportStore(env).add([
+        { uuid: `${number}`, script: 'raid', action: 'evacuate', original: {} },
+      ]),
   },
-  [paths.SHUNNED_FILE]: {
+  [paths.SHUNNED_NODES_FILE]: {
     write: (env, serial) =>
       writeShunEntries(env, [{ node: 'b', addresses: ['192.0.2.2'], state: 'free', serial }]),
   },
-  [paths.QUEUE_DRAINED]: {
+  [paths.QUEUE_DRAINED_FILE]: {
     write: (env, number) => writeDrainRecord(env, { why: 'switchover', leaving: number === 1 }),
     remove: deleteDrainRecord,
   },
   // Setup asks each node for its report, and then copies the new record there.
-  [paths.SETUP_RECORD]: {
+  [paths.SETUP_RECORD_FILE]: {
     write: (env, timeMs) => {
-      reportRecord(env);
+      reportSetupRecord(env);
       const copies = { [paths.SETUP_FILE]: { source: paths.SETUP_FILE, hash: 'a' } };
       const record: SetupRecord = { cluster: 'gnt', timeMs, copies, optionNames: [], tags: [] };
-      env.files.write(paths.SETUP_RECORD, JSON.stringify(record));
+      env.files.write(paths.SETUP_RECORD_FILE, JSON.stringify(record));
     },
   },
-  [paths.DRBD_STATE]: {
-    write: (env, number) => remember(env, { duty: { kind: 'all', except: [`${number}`] } }),
+  [paths.DRBD_STATE_FILE]: {
+    write: (env, number) => updateLocalDrbdState(env, { duty: { kind: 'all', except: [`${number}`] } }),
   },
-  [paths.KNOWN_OFFLINE]: { write: rememberOffline, remove: forgetOffline },
+  [paths.KNOWN_OFFLINE_FILE]: { write: markConfigOutdated, remove: clearConfigOutdated },
 };
 
 /** Lines are only added to the logs. The record of a repair command is never replaced. The probe holds nothing. */
 const NEVER_REPLACED: readonly string[] = [
   paths.EVENT_LOG_FILE,
   paths.OLD_EVENT_LOG_FILE,
-  paths.REHEARSAL_LOG,
+  paths.REHEARSAL_LOG_FILE,
   paths.NODE_REPAIRS_DIR,
 ];
 
@@ -153,7 +155,7 @@ it('a problem with the code of a newer version counts as not known', () => {
     env.files.put(`${paths.PROBLEMS_DIR}/${code}.json`, JSON.stringify(publication));
   }
   assert.deepEqual(
-    readPublications(env).map(({ source }) => source),
+    readPublishedProblems(env).map(({ source }) => source),
     ['GNH201'],
   );
 });
@@ -161,7 +163,7 @@ it('a problem with the code of a newer version counts as not known', () => {
 it('an event of a kind that only a newer version knows is printed as it was logged', () => {
   const env = newHost();
   env.files.put(paths.EVENT_LOG_FILE, '{"at":1,"trigger":"maintd","event":"newer","jobs":[68]}\n');
-  assert.deepEqual(readEntriesSince(env, 0).map(logEntryText), [
+  assert.deepEqual(readEntriesSince(env, 0).map(describeLogEntry), [
     '{"at":1,"trigger":"maintd","event":"newer","jobs":[68]}',
   ]);
 });

@@ -2,31 +2,36 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Readiness } from '../../../../src/check/node-hook.ts';
+import type { ReadinessReport } from '../../../../src/check/node-hook.ts';
 import type { PacemakerSetup } from '../../../../src/check/read-cib.ts';
-import { answerQuestions, CHECK_QUESTIONS, listCauses, toVerdict } from '../../../../src/check/rules/all.ts';
+import {
+  ALL_CHECKS,
+  evaluateChecks,
+  groupResultsByCause,
+  toVerdict,
+} from '../../../../src/check/rules/all.ts';
 import { assessDrbd } from '../../../../src/check/rules/drbd.ts';
-import type { Answer, CheckFacts, MasterFacts } from '../../../../src/check/rules/facts.ts';
+import type { Answer, CheckFacts, MasterOnlyFacts } from '../../../../src/check/rules/facts.ts';
 import type { CheckStatus } from '../../../../src/check/rules/finding.ts';
 import { assessLinks } from '../../../../src/check/rules/links.ts';
 import { predictFailure, predictRecovery } from '../../../../src/check/rules/prediction.ts';
 import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
-import { DRBD_HELPER } from '../../../../src/env/paths.ts';
+import { DRBD_HELPER_PATH } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
-import { RESTORE_HOOKS } from '../../../../src/ganeti/hooks.ts';
-import type { Equipment, Needs } from '../../../../src/ganeti/needs.ts';
+import { RESTORE_HOOKS_REMEDY } from '../../../../src/ganeti/hooks.ts';
 import type { VerifyReport } from '../../../../src/ganeti/noded.ts';
+import type { NodeRequirements, RequirementsReport } from '../../../../src/ganeti/requirements.ts';
 import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
-import { noteCopied } from '../../../../src/pacemaker/corosync-conf.ts';
+import { withGanetiAddressesComment } from '../../../../src/pacemaker/corosync-conf.ts';
 import { setting } from '../../../../src/pacemaker/corosync-syntax.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
-import type { Schedule } from '../../../../src/pacemaker/scheduler.ts';
+import type { SchedulerPrediction } from '../../../../src/pacemaker/scheduler.ts';
 import type { Problem } from '../../../../src/problems/problem.ts';
 import { advise, formatRemedy } from '../../../../src/problems/remedy.ts';
 import type { RepairInstance } from '../../../../src/repair/facts.ts';
-import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { FAULTS } from '../../../lab/drills/check-faults.ts';
 import { goneNode } from '../../cluster/rules/offline-node.ts';
 import { joinAnswer, NOW, type SnapshotChanges, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
@@ -59,7 +64,9 @@ function known<T>(value: T): Answer<T> {
   return { kind: 'ok', value };
 }
 
-function reports(b: Partial<VerifyReport & { programSize: number | 'missing' }> = {}): MasterFacts['nodes'] {
+function reports(
+  b: Partial<VerifyReport & { programSize: number | 'missing' }> = {},
+): MasterOnlyFacts['nodes'] {
   const good = { clockMs: 20, release: '3.0.2', certificate: undefined, programSize: 100 };
   return new Map(NODES.map((node) => [node, known({ ...good, ...(node === 'b' ? b : {}) })]));
 }
@@ -94,12 +101,16 @@ const REPORT = {
   featureSets: new Map(NODES.map((node) => [node, '3.16.1'])),
 };
 
-type Trial = Readiness['trials'][number]['result'];
+type Trial = ReadinessReport['trials'][number]['result'];
 
 const ON: Trial = { kind: 'on', durationMs: 500 };
 
 /** What a node answers. `ofB`: the devices that it could use against `b`, and the result of their trials. */
-function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = ON): Readiness & Equipment {
+function readinessOf(
+  me: string,
+  ofB: readonly string[] = ['fence-b'],
+  result = ON,
+): ReadinessReport & RequirementsReport {
   const usable = NODES.filter((node) => node !== me).map(
     (node) => [node, node === 'b' ? [...ofB] : [`fence-${node}`]] as const,
   );
@@ -122,19 +133,21 @@ function readinessOf(me: string, ofB: readonly string[] = ['fence-b'], result = 
   };
 }
 
-function answersOf(answer: (node: string) => Readiness & Equipment): MasterFacts['readiness'] {
+function answersOf(
+  answer: (node: string) => ReadinessReport & RequirementsReport,
+): MasterOnlyFacts['readiness'] {
   return new Map(NODES.map((node) => [node, known(answer(node))]));
 }
 
 /** `web` runs on `b`. */
-function repairsWith(web: Partial<RepairInstance> = {}, freeMiB = 4_096): MasterFacts['repairs'] {
+function repairsWith(web: Partial<RepairInstance> = {}, freeMiB = 4_096): MasterOnlyFacts['repairs'] {
   const observed = { state: { kind: 'running', hasRuntime: true }, mirror: 'none' } as const;
   const freeResources = new Map(NODES.map((node) => [node, { memory: freeMiB, disk: 0 }]));
   const instances = [repairInstance('web', { primary: 'b', tags: [`${P}failover`], observed, ...web })];
   return known(clusterOf([], { instances, freeResources }, { a: 'online', b: 'online', c: 'online' }));
 }
 
-const NEEDS: Needs = {
+const NEEDS: NodeRequirements = {
   serial: 7,
   ofMaster: ['/eth0'],
   ofInstances: new Map([['web', ['/br0']]]),
@@ -142,7 +155,7 @@ const NEEDS: Needs = {
   notAscii: [],
 };
 
-const MASTER: MasterFacts = {
+const MASTER: MasterOnlyFacts = {
   nodes: reports(),
   readiness: answersOf((node) => readinessOf(node)),
   bmcAddresses: new Map([['fence-b', ['192.0.2.2']]]),
@@ -163,10 +176,10 @@ const PLACEMENT = {
 };
 
 /** The scheduler's answers. `changes`: of that for the failure of the master. */
-function schedulesWith(changes: Partial<Schedule> = {}): CheckFacts['schedules'] {
+function schedulesWith(changes: Partial<SchedulerPrediction> = {}): CheckFacts['schedules'] {
   return NODES.map((node) => {
     const withNodeRole = NODES.filter((other) => other !== node);
-    const schedule: Schedule = {
+    const schedule: SchedulerPrediction = {
       fenced: [node],
       masters: withNodeRole.slice(0, 1),
       withNodeRole,
@@ -178,7 +191,7 @@ function schedulesWith(changes: Partial<Schedule> = {}): CheckFacts['schedules']
   });
 }
 
-const ISOLATED: Schedule = { fenced: [], masters: [], withNodeRole: [] };
+const ISOLATED: SchedulerPrediction = { fenced: [], masters: [], withNodeRole: [] };
 
 const VOTES: QuorumVotes = {
   total: 3,
@@ -238,7 +251,7 @@ const corosync = (nodes: number, twoNode: boolean, others: readonly string[] = [
 
 const setup = (changes: Partial<typeof SETUP>): Changes => ({ setup: { ...SETUP, ...changes } });
 
-const master = (changes: Partial<MasterFacts>): Changes => ({ master: { ...MASTER, ...changes } });
+const master = (changes: Partial<MasterOnlyFacts>): Changes => ({ master: { ...MASTER, ...changes } });
 
 const fencing = (changes: Partial<typeof REPORT>): Changes => ({
   fencing: { kind: 'ok', value: { ...REPORT, ...changes } },
@@ -278,7 +291,7 @@ function deviceOfB(changes: Partial<ConfiguredDevice>): Changes {
   });
 }
 
-function answering(nodes: string, changes: Partial<Readiness & Equipment>): Changes {
+function answering(nodes: string, changes: Partial<ReadinessReport & RequirementsReport>): Changes {
   return master({
     readiness: answersOf((node) => ({ ...readinessOf(node), ...(nodes.includes(node) && changes) })),
   });
@@ -654,10 +667,10 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
 ];
 
 function verdictOf(facts: CheckFacts): ReturnType<typeof toVerdict> {
-  return toVerdict({ ...facts, master: facts.master ?? MASTER }, answerQuestions(facts));
+  return toVerdict({ ...facts, master: facts.master ?? MASTER }, evaluateChecks(facts));
 }
 
-function recoveryWith(changes: Partial<MasterFacts>, failure: CheckFacts['schedules'][number]) {
+function recoveryWith(changes: Partial<MasterOnlyFacts>, failure: CheckFacts['schedules'][number]) {
   return predictRecovery({ ...HEALTHY, master: { ...MASTER, ...changes } }, failure);
 }
 
@@ -677,7 +690,7 @@ describe('an instance on a node whose BMC is distrusted', () => {
   it('is protected by a watchdog, although the check is critical', () => {
     const changes = distrust(withSbd({}, [], [['fence-b'], ['watchdog']]));
     assert.equal(protectionWith(changes), 'protected');
-    assert.equal(answerQuestions({ ...HEALTHY, ...changes }).status, 'critical');
+    assert.equal(evaluateChecks({ ...HEALTHY, ...changes }).status, 'critical');
   });
 });
 
@@ -717,7 +730,7 @@ describe('an instance that the planner would fail over', () => {
 });
 
 describe('the line drbd', () => {
-  type Report = NonNullable<Readiness['drbd']>;
+  type Report = NonNullable<ReadinessReport['drbd']>;
 
   interface Given extends Partial<Report> {
     /** Of the one device of `b`. */
@@ -744,10 +757,10 @@ describe('the line drbd', () => {
       protocol: 'C',
       splitBrainPolicies: ['discard-zero-changes', 'consensus'],
     };
-    const report: Report = { helper: DRBD_HELPER, devices: [good] };
+    const report: Report = { helper: DRBD_HELPER_PATH, devices: [good] };
     const changed = isSilent ? undefined : { ...report, devices: [{ ...good, ...device }], ...ofB };
     const readiness = answersOf((node) => ({ ...readinessOf(node), drbd: node === 'b' ? changed : report }));
-    const drbd = { isEnabled: true, helper: DRBD_HELPER, diskOptions: [{ group: undefined, options }] };
+    const drbd = { isEnabled: true, helper: DRBD_HELPER_PATH, diskOptions: [{ group: undefined, options }] };
     const ssconf = { ...HEALTHY.snapshot.ssconf, clusterTags: isObserving ? ['ocf:observe-only'] : [] };
     const facts = { ...HEALTHY, snapshot: { ...HEALTHY.snapshot, ssconf } };
     const guarded = [...readiness.keys()].filter((node) => isGuarded || node !== 'b');
@@ -831,7 +844,9 @@ describe('the line links', () => {
   /** Corosync reaches `b` at `PRIMARY` and `OLD`. `copied`: what Ganeti had at the last setup. */
   function assess(copied: readonly string[], secondary: string, changes: Changes = {}) {
     const links = [setting('ring0_addr', PRIMARY), setting('ring1_addr', OLD)];
-    const corosyncNodes = [{ name: 'b', id: 2, addresses: [PRIMARY, OLD], items: noteCopied(links, copied) }];
+    const corosyncNodes = [
+      { name: 'b', id: 2, addresses: [PRIMARY, OLD], items: withGanetiAddressesComment(links, copied) },
+    ];
     const { snapshot } = { ...HEALTHY, ...changes };
     const addresses = { primaryIps: new Map([['b', PRIMARY]]), secondaryIps: new Map([['b', secondary]]) };
     const ssconf = { ...snapshot.ssconf, ...addresses };
@@ -878,7 +893,7 @@ describe('the check of a cluster', () => {
 
   for (const [title, changes, expected, questions] of CASES) {
     it(`is ${expected} with ${title}`, () => {
-      const { results } = answerQuestions({ ...HEALTHY, ...changes });
+      const { results } = evaluateChecks({ ...HEALTHY, ...changes });
       const bad = results.filter(({ status, isConsequence }) => status !== 'ok' && isConsequence !== true);
       assert.deepEqual(bad.map(({ id }) => id).sort(), questions?.split(' ').sort() ?? []);
       for (const { id, status } of bad) assert.equal(status, expected, id);
@@ -887,7 +902,7 @@ describe('the check of a cluster', () => {
 
   it('does not say that no instance runs while the only one is down with its node', () => {
     const repairs = known(clusterOf([repairInstance('web')]));
-    const { results } = answerQuestions({ ...HEALTHY, ...master({ repairs }) });
+    const { results } = evaluateChecks({ ...HEALTHY, ...master({ repairs }) });
     const { status, text } = results.find(({ id }) => id === 'instances') ?? {};
     assert.deepEqual(
       [status, text],
@@ -914,7 +929,7 @@ describe('the check of a cluster', () => {
     const ssconf = { ...HEALTHY.snapshot.ssconf, clusterTags: ['ocf:observe-only'] };
     const remedyWith = (fencing: Partial<PacemakerSetup['fencing']>) => {
       const setup = { ...SETUP, fencing: { ...SETUP.fencing, ...fencing } };
-      const { results } = answerQuestions({ ...HEALTHY, setup, snapshot: { ...HEALTHY.snapshot, ssconf } });
+      const { results } = evaluateChecks({ ...HEALTHY, setup, snapshot: { ...HEALTHY.snapshot, ssconf } });
       return formatRemedy(results.find(({ id }) => id === 'fencing')?.remedy ?? []);
     };
     assert.match(remedyWith({}), /setup --mode armed$/);
@@ -924,7 +939,7 @@ describe('the check of a cluster', () => {
 
   it('warns of a configuration file that was edited and not applied', () => {
     const readiness = answersOf((node) => ({ ...readinessOf(node), isFileEdited: node === 'b' }));
-    const { results } = answerQuestions({ ...HEALTHY, ...master({ readiness }) });
+    const { results } = evaluateChecks({ ...HEALTHY, ...master({ readiness }) });
     assert.match(results.find(({ status }) => status === 'warning')?.text ?? '', /file on b has changes/);
   });
 
@@ -934,9 +949,7 @@ describe('the check of a cluster', () => {
         ...readinessOf(node),
         ...(node === 'b' ? { setupMs: 2, setupTags: newest } : { setupMs: 1, setupTags: older }),
       }));
-      return answerQuestions({ ...HEALTHY, ...master({ readiness }) }).results.find(
-        ({ id }) => id === 'tags',
-      );
+      return evaluateChecks({ ...HEALTHY, ...master({ readiness }) }).results.find(({ id }) => id === 'tags');
     };
     const same = [...HEALTHY.snapshot.ssconf.clusterTags];
     const other = [...same, 'ocf:balance:on'];
@@ -960,11 +973,15 @@ describe('the check of a cluster', () => {
   });
 
   it('gives one advice for all that is not known because the hooks are purged', () => {
-    const purged = { kind: 'unknown', message: 'the hook gives no answer', remedy: RESTORE_HOOKS } as const;
+    const purged = {
+      kind: 'unknown',
+      message: 'the hook gives no answer',
+      remedy: RESTORE_HOOKS_REMEDY,
+    } as const;
     const readiness = new Map(NODES.map((node) => [node, purged]));
-    const report = answerQuestions({ ...HEALTHY, ...master({ readiness }) });
-    const [first] = listCauses(report);
-    assert.equal(first?.remedy, RESTORE_HOOKS);
+    const report = evaluateChecks({ ...HEALTHY, ...master({ readiness }) });
+    const [first] = groupResultsByCause(report);
+    assert.equal(first?.remedy, RESTORE_HOOKS_REMEDY);
     assert.ok(first.ids.includes('versions'));
     assert.doesNotMatch(JSON.stringify(report), /ganeti-noded/);
   });
@@ -989,7 +1006,7 @@ describe('the check of a cluster', () => {
       const answer = readinessOf(node);
       return { ...answer, trials: answer.trials.map((trial) => ({ ...trial, result })) };
     });
-    const causes = listCauses(answerQuestions({ ...HEALTHY, ...master({ readiness }) }));
+    const causes = groupResultsByCause(evaluateChecks({ ...HEALTHY, ...master({ readiness }) }));
     assert.deepEqual(
       causes.map(({ ids, text }) => [ids.join(), text]),
       [
@@ -1002,14 +1019,14 @@ describe('the check of a cluster', () => {
   });
 
   it("does not call two nodes well set up while Pacemaker's configuration cannot be read", () => {
-    const { results } = answerQuestions({ ...HEALTHY, ...corosync(2, true), setup: undefined });
+    const { results } = evaluateChecks({ ...HEALTHY, ...corosync(2, true), setup: undefined });
     assert.equal(results.find(({ id }) => id === 'two-nodes')?.status, 'unknown');
   });
 
   it('has no good answer about Pacemaker while Pacemaker does not answer', () => {
     const snapshot = snapshotOf();
     const answer = { kind: 'unavailable', message: 'no answer in time' } as const;
-    const { status, results } = answerQuestions({
+    const { status, results } = evaluateChecks({
       ...HEALTHY,
       placement: undefined,
       roleHolders: null,
@@ -1028,7 +1045,7 @@ describe('the check of a cluster', () => {
       { peer: 'c', report: { kind: 'answered', master: 'a', serial: 7 } },
     ] as const;
     const snapshot = { ...HEALTHY.snapshot, peers: { peerAnswers, mySerial: undefined } };
-    const line = answerQuestions({ ...HEALTHY, snapshot }).results.find(({ id }) => id === 'successor');
+    const line = evaluateChecks({ ...HEALTHY, snapshot }).results.find(({ id }) => id === 'successor');
     assert.deepEqual(
       [line?.status, line?.remedy],
       ['critical', advise('Correct the wrong clock', 'timedatectl')],
@@ -1037,15 +1054,15 @@ describe('the check of a cluster', () => {
   });
 
   it('names the questions that only the master can answer', () => {
-    const { status, onlyOnMaster } = answerQuestions({ ...HEALTHY, master: undefined });
+    const { status, onlyOnMaster } = evaluateChecks({ ...HEALTHY, master: undefined });
     assert.equal(status, 'unknown');
     assert.ok(onlyOnMaster.includes('instances'));
   });
 
   it('counts a node in maintenance as off, and names it', () => {
-    const { results } = answerQuestions({
+    const { results } = evaluateChecks({
       ...HEALTHY,
-      ...withSnapshot({ node: { tags: [maintenanceTag] } }),
+      ...withSnapshot({ node: { tags: [MAINTENANCE_TAG] } }),
       ...reporting('GNH335'),
     });
     const statuses = Object.fromEntries(results.map(({ id, status }) => [id, status]));
@@ -1079,7 +1096,7 @@ describe('the check of a cluster', () => {
 });
 
 it('each line has a fault that the drill causes in a real cluster', () => {
-  assert.deepEqual(new Set(FAULTS.map(({ id }) => id)), new Set(Object.keys(CHECK_QUESTIONS)));
+  assert.deepEqual(new Set(FAULTS.map(({ id }) => id)), new Set(Object.keys(ALL_CHECKS)));
 });
 
 it('the predicted node stays the same while free memory changes a little', () => {
@@ -1108,7 +1125,9 @@ it('a Pacemaker that does not answer is one cause, however many answers are miss
     isolated: NO_REPLY,
     placement: undefined,
   };
-  const causes = listCauses(answerQuestions({ ...HEALTHY, ...missing, snapshot: { ...snapshot, cluster } }));
+  const causes = groupResultsByCause(
+    evaluateChecks({ ...HEALTHY, ...missing, snapshot: { ...snapshot, cluster } }),
+  );
   assert.deepEqual(
     causes.map(({ text }) => text),
     ['Pacemaker does not answer: not connected'],

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { type DeviceFacts, planDistrust } from '../../../../src/check/rules/wrong-devices.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
-import type { DeviceFault, Distrust } from '../../../../src/pacemaker/distrust.ts';
+import type { DeviceFault, DistrustedDevice } from '../../../../src/pacemaker/distrust.ts';
 import { SBD } from '../../setup/rules/hosts.ts';
 
 type Power = 'on' | 'off' | 'no-answer';
@@ -30,7 +30,7 @@ function trialOf(target: string, device: string, kind: Power) {
   return { target, device, result: { kind, durationMs: 1, message: '' } };
 }
 
-function factsOf(given: Given, distrusted: readonly Distrust[]): DeviceFacts {
+function factsOf(given: Given, distrusted: readonly DistrustedDevice[]): DeviceFacts {
   const { state, answers = ['on'], level = ['bmc-b'], hasWatchdog = true } = given;
   const { resolved = ['10.0.9.2'], ownAddresses = resolved } = given;
   const unrelated = [trialOf('a', 'bmc-b', 'off'), trialOf('b', 'strip', 'on')];
@@ -52,11 +52,11 @@ function factsOf(given: Given, distrusted: readonly Distrust[]): DeviceFacts {
   return { setup: { devices }, methods, readiness, bmcAddresses: new Map([['bmc-b', resolved]]), distrusted };
 }
 
-function plan(given: Given, ...distrusted: readonly Distrust[]) {
+function plan(given: Given, ...distrusted: readonly DistrustedDevice[]) {
   return planDistrust(factsOf(given, distrusted), given.state === 'removed' ? ['a'] : ['a', 'b']);
 }
 
-function recordOf(fault: DeviceFault, node = 'b'): Distrust {
+function recordOf(fault: DeviceFault, node = 'b'): DistrustedDevice {
   return { fault, node, device: fault === 'no-reset' ? 'watchdog' : `bmc-${node}` };
 }
 

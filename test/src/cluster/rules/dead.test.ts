@@ -6,11 +6,11 @@ import { hasRebootedEmpty, isDead } from '../../../../src/cluster/rules/dead.ts'
 import {
   countTolerableFailures,
   keepsQuorumWithout,
-  listMayBeOff,
+  listNodesThatMayBeOff,
 } from '../../../../src/cluster/rules/quorum.ts';
 import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
-import { findMode, OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
-import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+import { findMode, OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
+import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { clusterOf, pacemakerNode, snapshotOf, stateOf } from './small-snapshot.ts';
 
 describe('a silent node', () => {
@@ -66,7 +66,7 @@ const STATES = [
   stateOf('c', 'lost online'),
 ];
 const ARMED = { clusterTags: [] };
-const OBSERVING = { clusterTags: [OBSERVE_ONLY] };
+const OBSERVING = { clusterTags: [OBSERVE_ONLY_TAG] };
 
 it('the mode follows from the tag, and otherwise from what Pacemaker says about fencing', () => {
   const modes = [{}, { stonithEnabled: false }, 'silent' as const].map((given) =>
@@ -116,9 +116,11 @@ describe('the quorum', () => {
 
   it('counts a node in maintenance as off, and without the tags a node in standby', () => {
     const nodes = [pacemakerNode('a'), pacemakerNode('c', { standby: true })];
-    const { ganeti } = snapshotOf({ node: { tags: [maintenanceTag] } });
-    assert.deepEqual(listMayBeOff({ ganeti, cluster: clusterOf(STATES, { nodes }) }), ['b']);
-    assert.deepEqual(listMayBeOff({ ganeti: undefined, cluster: clusterOf(STATES, { nodes }) }), ['c']);
-    assert.deepEqual(listMayBeOff({ ganeti: undefined, cluster: clusterOf(STATES, 'silent') }), []);
+    const { ganeti } = snapshotOf({ node: { tags: [MAINTENANCE_TAG] } });
+    assert.deepEqual(listNodesThatMayBeOff({ ganeti, cluster: clusterOf(STATES, { nodes }) }), ['b']);
+    assert.deepEqual(listNodesThatMayBeOff({ ganeti: undefined, cluster: clusterOf(STATES, { nodes }) }), [
+      'c',
+    ]);
+    assert.deepEqual(listNodesThatMayBeOff({ ganeti: undefined, cluster: clusterOf(STATES, 'silent') }), []);
   });
 });

@@ -5,11 +5,11 @@ import { describe, it } from 'node:test';
 import {
   addObservation,
   type FencingEvidence,
+  type FencingObservations,
   type FencingSnapshot,
   findFencingEvidence,
-  type KnownEvent,
-  markAnswered,
-  type Observations,
+  markAnsweredAfterFencing,
+  type RememberedFencing,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
 import { parseObservations } from '../../../../src/cluster/rules/parse-observations.ts';
 
@@ -48,12 +48,12 @@ function snapshotOf([, ring, x, events = [], changes]: Seen): FencingSnapshot {
   };
 }
 
-function observe(previous: Observations | undefined, seen: Seen): Observations {
+function observe(previous: FencingObservations | undefined, seen: Seen): FencingObservations {
   return addObservation(previous, snapshotOf(seen), T0 + seen[0] * 1000);
 }
 
 function evidenceAfter(...history: readonly Seen[]): FencingEvidence {
-  let saved: Observations | undefined;
+  let saved: FencingObservations | undefined;
   // Between two calls of an agent, the observations are stored as JSON.
   for (const seen of history) saved = parseObservations(JSON.stringify(observe(saved, seen)));
   return findFencingEvidence(saved, 'x');
@@ -236,7 +236,7 @@ describe('the saved observations', () => {
   it('keep the time of a fencing after which the node has rejoined', () => {
     const history: Seen[] = [MEMBER, FENCED, [90, 18, 'online', [18]], [99, 18, 'online', [18]]];
     assert.equal(
-      history.reduce(observe, undefined as Observations | undefined)?.nodes.x?.rejoinedAfterFencingMs,
+      history.reduce(observe, undefined as FencingObservations | undefined)?.nodes.x?.rejoinedAfterFencingMs,
       T0 + 20_000,
     );
   });
@@ -288,14 +288,14 @@ it('unobserved changes of the ring do not matter for a remote node, which is not
   assert.equal(evidenceAfter(member, [200, 22, 'offline', [30], remote(false)]).kind, 'proof');
 });
 
-const off = (id: string, firstSeenMs: number): KnownEvent => ({
+const off = (id: string, firstSeenMs: number): RememberedFencing => ({
   id,
   action: 'off',
   firstSeenMs,
   wasObserved: true,
   goneSince: true,
 });
-const memory = (...events: readonly KnownEvent[]): Observations => ({
+const memory = (...events: readonly RememberedFencing[]): FencingObservations => ({
   version: 1,
   atMs: 90,
   nodes: { h2: { member: false, olderEvents: [], events }, h3: { member: false, olderEvents: [], events } },
@@ -303,24 +303,31 @@ const memory = (...events: readonly KnownEvent[]): Observations => ({
 
 describe('a fenced node that answers over the network', () => {
   it('contradicts the fencings that were known by then', () => {
-    const marked = markAnswered(memory(off('a', 80), { ...off('b', 85), wasObserved: false }), ['h3'], 80);
+    const marked = markAnsweredAfterFencing(
+      memory(off('a', 80), { ...off('b', 85), wasObserved: false }),
+      ['h3'],
+      80,
+    );
     assert.equal(findFencingEvidence(marked, 'h3').kind, 'contradicted');
   });
 
   it('does not change the fencing proof of another node', () => {
-    assert.equal(findFencingEvidence(markAnswered(memory(off('a', 10)), ['h3'], 80), 'h2').kind, 'proof');
+    assert.equal(
+      findFencingEvidence(markAnsweredAfterFencing(memory(off('a', 10)), ['h3'], 80), 'h2').kind,
+      'proof',
+    );
   });
 
   it('is proven fenced again by a newer fencing, and only that one is listed', () => {
-    const marked = markAnswered(memory(off('a', 10), off('b', 85)), ['h3'], 80);
+    const marked = markAnsweredAfterFencing(memory(off('a', 10), off('b', 85)), ['h3'], 80);
     const evidence = findFencingEvidence(marked, 'h3');
     assert.equal(evidence.kind, 'proof');
     assert.deepEqual(evidence.kind === 'proof' && evidence.events.map(({ id }) => id), ['b']);
   });
 
   it('keeps the time of its first answer', () => {
-    const marked = markAnswered(memory(off('a', 10)), ['h3'], 80);
-    assert.equal(markAnswered(marked, ['h3'], 99), marked);
+    const marked = markAnsweredAfterFencing(memory(off('a', 10)), ['h3'], 80);
+    assert.equal(markAnsweredAfterFencing(marked, ['h3'], 99), marked);
   });
 });
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listForks } from '../../../../src/cluster/rules/forks.ts';
 import type { RivalConfiguration } from '../../../../src/cluster/rules/votes.ts';
-import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
+import { OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { snapshotOf } from './small-snapshot.ts';
 
@@ -51,7 +51,7 @@ test('without a working master the advice keeps the copy with more changes', () 
 
 test('in observe mode the administrator switches the other side off', () => {
   assert.match(
-    advise({ lead: 3, role: OFFLINE }, 'stopped', [OBSERVE_ONLY]),
+    advise({ lead: 3, role: OFFLINE }, 'stopped', [OBSERVE_ONLY_TAG]),
     /power off a, then run on b: gnt-ha recover a /,
   );
 });

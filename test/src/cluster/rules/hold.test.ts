@@ -10,7 +10,7 @@ import {
 } from '../../../../src/cluster/rules/hold.ts';
 import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
 import type { ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
-import { ATTEMPT_MS, type Hold } from '../../../../src/pacemaker/holds.ts';
+import { type FencingHold, HOLD_PER_ATTEMPT_MS } from '../../../../src/pacemaker/holds.ts';
 import { clusterStateOf, pacemakerNode } from './small-snapshot.ts';
 
 const ASKED: ClusterState['fenceEvents'][number] = {
@@ -134,7 +134,7 @@ describe('a node', () => {
 });
 
 describe('the time that was waited for a node', () => {
-  const HOLD: Hold = {
+  const HOLD: FencingHold = {
     state: 'held',
     reason: 'answers',
     writtenMs: 500_000,
@@ -146,7 +146,7 @@ describe('the time that was waited for a node', () => {
     ['is unknown without a record', undefined, 8, 0, undefined],
     ['starts again after its return', { ...HOLD, state: 'returned' }, 8, 500_000, undefined],
     ['grows while it is held', HOLD, 12, 501_000, 1_007],
-    ['grows by one attempt in the same ring, whatever the clock says', HOLD, 8, 0, ATTEMPT_MS + 7],
+    ['grows by one attempt in the same ring, whatever the clock says', HOLD, 8, 0, HOLD_PER_ATTEMPT_MS + 7],
     ['starts again in another ring', HOLD, 12, 900_000, undefined],
   ] as const) {
     it(title, () => assert.equal(findWaitedMs(hold, ring, nowMs), expected));

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  type ConditionRecord,
-  healthySinceMs,
+  findHealthySinceMs,
+  type HealthySinceRecord,
   isHealthy,
-  updateConditions,
+  updateHealthySince,
 } from '../../../../src/cluster/rules/members.ts';
 import { type StateText, stateOf } from './small-snapshot.ts';
 
@@ -41,30 +41,33 @@ describe('the health of a node', () => {
 
 const HEALTHY = ['a'];
 
-function observe(previous: ConditionRecord | undefined, atMs: number, ring = 8): ConditionRecord {
-  return updateConditions(previous, HEALTHY, ring, atMs);
+function observe(previous: HealthySinceRecord | undefined, atMs: number, ring = 8): HealthySinceRecord {
+  return updateHealthySince(previous, HEALTHY, ring, atMs);
 }
 
 it('an unchanged condition counts from the first observation', () => {
   const last = observe(observe(observe(undefined, 1_000), 21_000), 41_000);
-  assert.equal(healthySinceMs(last, 'a'), 1_000);
-  assert.equal(healthySinceMs(last, 'b'), undefined);
+  assert.equal(findHealthySinceMs(last, 'a'), 1_000);
+  assert.equal(findHealthySinceMs(last, 'b'), undefined);
 });
 
-const breaks: readonly [string, (first: ConditionRecord) => ConditionRecord][] = [
+const breaks: readonly [string, (first: HealthySinceRecord) => HealthySinceRecord][] = [
   ['a node joined or left', (first) => observe(first, 21_000, 12)],
   [
     'the ring number was unknown in between',
-    (first) => observe(updateConditions(first, HEALTHY, undefined, 11_000), 21_000),
+    (first) => observe(updateHealthySince(first, HEALTHY, undefined, 11_000), 21_000),
   ],
   ['the cluster was not observed for more than three minutes', (first) => observe(first, 201_001)],
   ['the clock was set back', (first) => observe(observe(first, 500), 1_500)],
-  ['the node was not healthy in between', (first) => observe(updateConditions(first, [], 8, 11_000), 21_000)],
+  [
+    'the node was not healthy in between',
+    (first) => observe(updateHealthySince(first, [], 8, 11_000), 21_000),
+  ],
 ];
 for (const [title, observeAgain] of breaks) {
   it(`the time of a condition starts again if ${title}`, () => {
     const last = observeAgain(observe(undefined, 1_000));
-    assert.notEqual(healthySinceMs(last, 'a'), 1_000);
-    assert.ok((healthySinceMs(last, 'a') ?? Number.POSITIVE_INFINITY) <= last.atMs);
+    assert.notEqual(findHealthySinceMs(last, 'a'), 1_000);
+    assert.ok((findHealthySinceMs(last, 'a') ?? Number.POSITIVE_INFINITY) <= last.atMs);
   });
 }

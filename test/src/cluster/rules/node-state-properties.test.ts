@@ -5,8 +5,8 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
   addObservation,
-  type KnownEvent,
-  type Observations,
+  type FencingObservations,
+  type RememberedFencing,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
 import { type CrmMonNode, determineNodeStates } from '../../../../src/cluster/rules/node-state.ts';
 import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
@@ -147,7 +147,7 @@ const anyHistory = fc.array(fc.record({ step: anyStep, isObserved: fc.boolean() 
 
 /** Returns a host that keeps its observations. Each call observes the world, and returns each node's state. */
 function hostIn(world: World, { observe = addObservation, membersOf = members }: Observer) {
-  let observations: Observations | undefined;
+  let observations: FencingObservations | undefined;
   return () => {
     const nodes = crmMonNodes(world);
     const state = { ...HEALTHY_CLUSTER, quorum: hasQuorum(world), nodes, fenceEvents: world.history };
@@ -210,7 +210,10 @@ function holds<T>(details: fc.RunDetails<T>): void {
   assert.ok(!details.failed, fc.defaultReportMessage(details) ?? '');
 }
 
-function withEvents(memory: Observations, change: (events: readonly KnownEvent[]) => KnownEvent[]) {
+function withEvents(
+  memory: FencingObservations,
+  change: (events: readonly RememberedFencing[]) => RememberedFencing[],
+) {
   const nodes = Object.entries(memory.nodes).map(
     ([name, nodeObservations]) =>
       [name, { ...nodeObservations, events: change(nodeObservations.events) }] as const,
@@ -218,7 +221,7 @@ function withEvents(memory: Observations, change: (events: readonly KnownEvent[]
   return { ...memory, nodes: Object.fromEntries(nodes) };
 }
 
-function wasObserved(memory: Observations): Observations {
+function wasObserved(memory: FencingObservations): FencingObservations {
   return withEvents(memory, (events) => events.map((event) => ({ ...event, wasObserved: true })));
 }
 
@@ -253,7 +256,7 @@ describe('these properties fail for a host', () => {
 
   it('that forgets a proof when the fencing history is cleared', () => {
     const observe: Observe = (old, seen, nowMs) => {
-      const isListed = ({ id }: KnownEvent) => seen.fenceEvents.some((event) => event.id === id);
+      const isListed = ({ id }: RememberedFencing) => seen.fenceEvents.some((event) => event.id === id);
       return withEvents(addObservation(old, seen, nowMs), (events) => events.filter(isListed));
     };
     assert.ok(alwaysRecognised({ observe }).failed);

@@ -10,16 +10,16 @@ import {
   collectNodeFacts,
   determineNodeState,
   determineNodeStates,
-  type HistoryEvent,
+  type FenceHistoryEntry,
   hasVanished,
-  isUnproven,
+  hasVanishedWithoutProof,
   type NodeFacts,
   type NodeStateInput,
   type ObservedNodeState,
 } from '../../../../src/cluster/rules/node-state.ts';
-import { mapNames } from '../../../../src/ganeti/names.ts';
+import { mapGanetiToPacemakerNames } from '../../../../src/ganeti/names.ts';
 import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
-import { HOLD_TEXTS } from '../../../../src/pacemaker/holds.ts';
+import { HOLD_REASON_TEXTS } from '../../../../src/pacemaker/holds.ts';
 import { parseNodeList } from '../../../../src/pacemaker/membership.ts';
 import { capture, recordedState } from '../../pacemaker/fixtures.ts';
 import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
@@ -60,7 +60,7 @@ async function inputFrom(recording: string, scene: Scene = {}): Promise<NodeStat
   return {
     nowMs: nowMs + 1_000,
     ganetiNodes: GANETI,
-    names: mapNames(state.nodes, GANETI).byGaneti,
+    names: mapGanetiToPacemakerNames(state.nodes, GANETI).byGaneti,
     cluster: { kind: 'ok', value: state },
     corosyncMembers,
     observations: addObservation(before, { ...snapshot, notifiedFenced }, nowMs),
@@ -112,7 +112,11 @@ describe('the node state from recorded output of a real cluster', () => {
 
   it('is unknown for all nodes if Pacemaker does not answer', async () => {
     const input = await inputFrom('fenced', { notifiedFenced: ['h3'] });
-    const states = determineNodeStates({ ...input, ...NO_ANSWER, names: mapNames([], GANETI).byGaneti });
+    const states = determineNodeStates({
+      ...input,
+      ...NO_ANSWER,
+      names: mapGanetiToPacemakerNames([], GANETI).byGaneti,
+    });
     const shown = states.map(({ state, reasons }) => `${state} ${reasons[0]?.rule}`);
     assert.deepEqual(shown, Array(3).fill('unknown no-cluster-state'));
   });
@@ -233,7 +237,7 @@ it('a node has a further reason for each of its flags, and for no other', () => 
 
 it('a node in maintenance mode is unproven only if it is gone', () =>
   assert.deepEqual(
-    [stateOf('x', 'member maintenance'), stateOf('x', 'unknown maintenance')].map(isUnproven),
+    [stateOf('x', 'member maintenance'), stateOf('x', 'unknown maintenance')].map(hasVanishedWithoutProof),
     [false, true],
   ));
 
@@ -241,12 +245,12 @@ describe('the facts about a node', () => {
   const event = { id: '', action: 'off', firstSeenMs: 0, wasObserved: true, goneSince: true };
   const factsOf = (
     flags: Partial<typeof SEEN>,
-    fenceEvents: readonly HistoryEvent[],
+    fenceEvents: readonly FenceHistoryEntry[],
     events = [event],
   ): NodeFacts =>
     collectNodeFacts('x', {
       ganetiNodes: ['x'],
-      names: mapNames([{ name: 'x', attributes: {} }], ['x']).byGaneti,
+      names: mapGanetiToPacemakerNames([{ name: 'x', attributes: {} }], ['x']).byGaneti,
       cluster: { kind: 'ok', value: { ...HEALTHY_CLUSTER, nodes: [{ ...SEEN, ...flags }], fenceEvents } },
       corosyncMembers: [],
       observations: { version: 1, atMs: 0, nodes: { x: { member: false, olderEvents: [], events } } },
@@ -293,7 +297,7 @@ describe('the facts about a node', () => {
       events.map((own) => ({ id: '', target: 'x', action: 'off', ...own })),
     );
     assert.equal(openFencing?.kind, 'first-try');
-    assert.ok(openFencing.text.endsWith(HOLD_TEXTS.pause), openFencing.text);
+    assert.ok(openFencing.text.endsWith(HOLD_REASON_TEXTS.pause), openFencing.text);
   });
 });
 
@@ -384,7 +388,7 @@ it('a doubtful fencing leaves a node unproven only if its watchdog is known not 
   const input = await inputFrom('fenced', { fencing: 'unobserved' });
   const listUnproven = (broken: string): readonly string[] =>
     determineNodeStates({ ...input, brokenWatchdogs: [broken] })
-      .filter(isUnproven)
+      .filter(hasVanishedWithoutProof)
       .map(({ node }) => node);
 
   assert.deepEqual(listUnproven('h3'), ['h3.lab.test']);

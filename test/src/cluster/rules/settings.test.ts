@@ -5,17 +5,17 @@ import { it } from 'node:test';
 import fc from 'fast-check';
 import {
   isFullMode,
+  type NodePassSettings,
+  readShutdownFencingDelayMs,
+  readShutdownMigrationTimeoutMs,
   resolveSettings,
-  type Settings,
-  shutdownFencingMs,
-  shutdownMigrationMs,
 } from '../../../../src/cluster/rules/pass-settings.ts';
 import type { SettingValue } from '../../../../src/cluster/rules/setting-tags.ts';
 import {
+  encodeSettingAsTags,
+  filterTagsOfSetting,
   listIgnoredTags,
   readSetting,
-  tagsForSetting,
-  tagsOfSetting,
 } from '../../../../src/cluster/rules/setting-tags.ts';
 import type { Setting, SettingKey } from '../../../../src/cluster/rules/settings.ts';
 import { SETTINGS } from '../../../../src/cluster/rules/settings.ts';
@@ -34,7 +34,7 @@ const THIRD = { kind: 'fraction', numerator: 1, denominator: 3 } as const;
 
 const tagOf = (text: string): string => `ocf:node-offline:${text}`;
 
-function resolve(tags: readonly string[], nodeCount = 5): Settings {
+function resolve(tags: readonly string[], nodeCount = 5): NodePassSettings {
   return resolveSettings(tags, nodeCount);
 }
 
@@ -62,7 +62,7 @@ it('the defaults apply without tags, and tags of other programs change nothing',
 });
 
 /** A tag, what it sets, and riskier or invalid tags that have no effect beside it. */
-const TAGS: readonly [string, Partial<Settings>, string[]?][] = [
+const TAGS: readonly [string, Partial<NodePassSettings>, string[]?][] = [
   ['use-poweroff', { usePoweroff: true }],
   ['evidence:lost', { evidence: 'lost' }],
   ['evidence:fenced', { evidence: 'fenced' }, ['evidence:lost']],
@@ -105,7 +105,7 @@ it('a count is smaller than a fraction if there are enough nodes', () => {
 
 it('on-shutdown selects what its one timeout limits, and the safest of several values counts', () => {
   const timesWith = (...words: string[]) =>
-    [shutdownMigrationMs, shutdownFencingMs].map((read) => read(words.map(tagOf)));
+    [readShutdownMigrationTimeoutMs, readShutdownFencingDelayMs].map((read) => read(words.map(tagOf)));
   assert.deepEqual(timesWith('shutdown-timeout:120'), [undefined, undefined]);
   assert.deepEqual(timesWith('on-shutdown:migrate', 'on-shutdown:failover'), [600_000, undefined]);
   assert.deepEqual(timesWith('on-shutdown:migrate', 'shutdown-timeout:3600'), [1_500_000, undefined]);
@@ -117,9 +117,9 @@ it('on-shutdown selects what its one timeout limits, and the safest of several v
 
 it('a node that was shut down is not fenced after the default time if its timeout is invalid', () => {
   const failover = tagOf('on-shutdown:failover');
-  assert.equal(shutdownFencingMs([failover]), 600_000);
+  assert.equal(readShutdownFencingDelayMs([failover]), 600_000);
   for (const time of ['2h', '90000', '30']) {
-    assert.equal(shutdownFencingMs([failover, tagOf(`shutdown-timeout:${time}`)]), undefined, time);
+    assert.equal(readShutdownFencingDelayMs([failover, tagOf(`shutdown-timeout:${time}`)]), undefined, time);
   }
 });
 
@@ -140,11 +140,11 @@ function listExamples(key: SettingKey): readonly SettingValue[] {
 for (const key of KEYS) {
   it(`each value of ${key} is read back from its tags, which belong to no other setting`, () => {
     for (const value of listExamples(key)) {
-      const tags = tagsForSetting(key, value);
+      const tags = encodeSettingAsTags(key, value);
       assert.deepEqual(readSetting(tags, key), value);
       assert.deepEqual(listIgnoredTags(tags), []);
       assert.deepEqual(
-        KEYS.flatMap((other) => tagsOfSetting(tags, other)),
+        KEYS.flatMap((other) => filterTagsOfSetting(tags, other)),
         tags,
       );
     }
@@ -152,7 +152,7 @@ for (const key of KEYS) {
 }
 
 it('a suspension of repairs is no tag of the policy', () => {
-  assert.deepEqual(tagsOfSetting(['ganeti:watcher:autorepair:suspend'], 'repairs.policy'), []);
+  assert.deepEqual(filterTagsOfSetting(['ganeti:watcher:autorepair:suspend'], 'repairs.policy'), []);
 });
 
 const prefix = fc.constantFrom(tagOf('max:'), tagOf('evidence:'), 'ocf:ganeti-master:mode:', 'ocf:');

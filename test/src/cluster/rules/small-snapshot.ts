@@ -3,20 +3,20 @@
 import { type ClusterNode, toClusterNodes } from '../../../../src/cluster/rules/node.ts';
 import type {
   NodeStateName,
+  NodeStateReasonName,
   ObservedNodeState,
-  StateRule,
 } from '../../../../src/cluster/rules/node-state.ts';
-import { resolveSettings, type Settings } from '../../../../src/cluster/rules/pass-settings.ts';
+import { type NodePassSettings, resolveSettings } from '../../../../src/cluster/rules/pass-settings.ts';
 import type { ClusterSnapshot, NodesSnapshot } from '../../../../src/cluster/rules/snapshot.ts';
-import { mapNames } from '../../../../src/ganeti/names.ts';
+import { mapGanetiToPacemakerNames } from '../../../../src/ganeti/names.ts';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
-import type { ClusterAnswer, ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
+import type { ClusterState, ClusterStateAnswer, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import type { Overrides } from '../../../../src/permissions/rules/overrides.ts';
 import type { Evidence } from '../../../../src/state/event-log.ts';
 import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
 
-export const NO_OVERRIDES: Overrides = { kind: 'ok', value: { pauses: [], releases: [] } };
+export const NO_OVERRIDES: Overrides = { kind: 'ok', value: { pauses: [], liftedLimits: [] } };
 
 export const NOW = 1_800_000_000_000;
 
@@ -29,7 +29,7 @@ export interface SnapshotChanges extends Partial<NodesSnapshot> {
   /** Changes of `b` in Ganeti. Undefined: luxid was not asked. */
   readonly node?: Partial<GanetiNode> | undefined;
   readonly tags?: Partial<GanetiNode['ownershipTags']>;
-  readonly set?: Partial<Settings>;
+  readonly set?: Partial<NodePassSettings>;
   readonly quorum?: boolean;
   readonly maintenanceMode?: boolean;
   readonly queueDrained?: boolean;
@@ -46,7 +46,7 @@ const WITHOUT_ENTRY = ['no-cluster-state', 'not-mapped', 'ambiguous-name', 'not-
 
 /** Pacemaker's flags follow from the rules. */
 export function stateOf(node: string, text: StateText): ClusterNode {
-  const [state = 'unknown', ...rules] = text.split(' ') as [NodeStateName, ...StateRule[]];
+  const [state = 'unknown', ...rules] = text.split(' ') as [NodeStateName, ...NodeStateReasonName[]];
   const entry = pacemakerNode(node, {
     type: rules.includes('not-a-cluster-node') ? 'guest' : 'member',
     online: rules.includes('online'),
@@ -186,8 +186,8 @@ export function clusterOf(
 }
 
 /** The part of a snapshot that follows from this answer of Pacemaker, if the nodes have these states. */
-export function joinAnswer(answer: ClusterAnswer, states: readonly ObservedNodeState[]) {
-  const names = mapNames(
+export function joinAnswer(answer: ClusterStateAnswer, states: readonly ObservedNodeState[]) {
+  const names = mapGanetiToPacemakerNames(
     answer.kind === 'ok' ? answer.value.nodes : [],
     states.map(({ node }) => node),
   );

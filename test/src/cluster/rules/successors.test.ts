@@ -2,7 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { obstaclesText, successorsOf } from '../../../../src/cluster/rules/successors.ts';
+import {
+  describeSuccessorObstacles,
+  findMasterSuccessors,
+} from '../../../../src/cluster/rules/successors.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { capture, placementIn, recordedState } from '../../pacemaker/fixtures.ts';
@@ -29,10 +32,10 @@ async function targets(
     nodeList.map((node) => stateOf(node, 'member online')),
   );
   const ssconf = { nodeList, masterNode: 'h1', masterCandidates, offlineNodes: [] as string[] };
-  const successors = successorsOf(ssconf, view, found);
+  const successors = findMasterSuccessors(ssconf, view, found);
   if (successors === undefined) return undefined;
   const { able, unable, remedy } = successors;
-  const why = able.length > 0 && unable.length === 0 ? '' : ` (${obstaclesText(successors)})`;
+  const why = able.length > 0 && unable.length === 0 ? '' : ` (${describeSuccessorObstacles(successors)})`;
   return [`${able.join(', ') || 'no node'}${why}`, remedy && formatRemedy(remedy)];
 }
 

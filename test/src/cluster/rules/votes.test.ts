@@ -6,13 +6,13 @@ import fc from 'fast-check';
 import {
   canWinVote,
   checkPeerAgreement,
-  explainSilence,
+  describeVotesForOtherMaster,
+  explainSilentConfd,
   findNewerConfigurations,
   isDeposed,
-  listReports,
-  masterReportText,
-  mayBeReplaced,
-  otherOnlineCandidates,
+  listOtherOnlineCandidates,
+  listReportedMasters,
+  mayMasterBeReplaced,
   type PeerAgreement,
   type PeerAgreementInput,
   type PeerAnswer,
@@ -24,7 +24,7 @@ import { formatRemedy } from '../../../../src/problems/remedy.ts';
 const ME = 'h1';
 const NO_ROLE = { kind: 'unknown', reason: 'no answer' } as const;
 const listRivals = (answers: readonly PeerAnswer[]) =>
-  listReports(answers).filter(({ master }) => master !== ME);
+  listReportedMasters(answers).filter(({ master }) => master !== ME);
 
 function vote(peer: string, master: string, serial: number): PeerAnswer {
   return { peer, report: { kind: 'answered', master, serial } };
@@ -119,7 +119,7 @@ describe('a master with serial 10', () => {
   for (const [title, peerAnswers, ...expected] of cases) {
     it(title, () => {
       assert.deepEqual(
-        [mayBeReplaced(listRivals(peerAnswers), NO_ROLE, 10), state(peerAnswers).isReplaced],
+        [mayMasterBeReplaced(listRivals(peerAnswers), NO_ROLE, 10), state(peerAnswers).isReplaced],
         expected,
       );
     });
@@ -127,12 +127,12 @@ describe('a master with serial 10', () => {
 
   it('yields to any objection if it cannot read that serial', () => {
     const given = { peerAnswers: [vote('h2', 'h2', 1), AGREES], mySerial: undefined };
-    assert.ok(mayBeReplaced(listRivals(given.peerAnswers), NO_ROLE) && state([], given).isReplaced);
+    assert.ok(mayMasterBeReplaced(listRivals(given.peerAnswers), NO_ROLE) && state([], given).isReplaced);
   });
 
   it('refuses starts if a rival with a lower serial has marked it offline', () => {
     const by = (role: 'offline' | 'candidate') =>
-      mayBeReplaced(listRivals([vote('h2', 'h2', 9)]), { kind: 'ok', value: { role, serial: 9 } }, 10);
+      mayMasterBeReplaced(listRivals([vote('h2', 'h2', 9)]), { kind: 'ok', value: { role, serial: 9 } }, 10);
     assert.deepEqual([by('offline'), by('candidate')], [true, false]);
   });
 
@@ -203,10 +203,10 @@ describe('for all answers, the check', () => {
 
 it('a silent ConfD is explained by its clock, if that is known to be wrong', () => {
   const explain = (clockMs: number) =>
-    explainSilence([{ peer: 'h2', report: { kind: 'no-reply', reason: '', clockMs } }]).cause;
+    explainSilentConfd([{ peer: 'h2', report: { kind: 'no-reply', reason: '', clockMs } }]).cause;
   assert.equal(explain(400_000), 'the clock of h2 is 400 s ahead of the clock here');
   assert.equal(explain(-400_000), 'the clock of h2 is 400 s behind the clock here');
-  assert.match(formatRemedy(explainSilence([noReply('h2')]).remedy), /start ganeti-confd/);
+  assert.match(formatRemedy(explainSilentConfd([noReply('h2')]).remedy), /start ganeti-confd/);
 });
 
 it('the master asks neither itself nor offline candidates', () => {
@@ -215,7 +215,7 @@ it('the master asks neither itself nor offline candidates', () => {
     masterCandidates: [ME, 'h2', 'h3'],
     offlineNodes: ['h3'],
   };
-  assert.deepEqual(otherOnlineCandidates(ssconf as Ssconf), ['h2']);
+  assert.deepEqual(listOtherOnlineCandidates(ssconf as Ssconf), ['h2']);
 });
 
 describe('newer configurations', () => {
@@ -249,6 +249,6 @@ describe('a candidate that has not followed this master since its role started',
 });
 
 it('the text about another master agrees with the number of its voters', () => {
-  assert.equal(masterReportText({ by: ['h2'], master: 'h3' }), 'h2 names h3');
-  assert.equal(masterReportText({ by: ['h1', 'h2'], master: 'h3' }), 'h1, h2 name h3');
+  assert.equal(describeVotesForOtherMaster({ by: ['h2'], master: 'h3' }), 'h2 names h3');
+  assert.equal(describeVotesForOtherMaster({ by: ['h1', 'h2'], master: 'h3' }), 'h1, h2 name h3');
 });

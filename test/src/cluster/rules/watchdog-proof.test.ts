@@ -4,12 +4,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   addObservation,
+  type FencingObservations,
   findFencingEvidence,
-  type Observations,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
 import { parseObservations } from '../../../../src/cluster/rules/parse-observations.ts';
 import {
-  afterUnseenLeave,
+  distrustWatchdogUnlessJustLeft,
   findWatchdogDoubt,
   isWatchdogMemory,
   rememberWatchdog,
@@ -29,7 +29,7 @@ function evidenceAfter(
     [1_000, node, [{ ...event, status: 'pending' }]],
     [endMs, { expectedUp: false }, [{ ...event, status: 'success', completedMs: endMs, delegate }]],
   ] as const;
-  let memory: Observations | undefined;
+  let memory: FencingObservations | undefined;
   for (const [nowMs, flags, fenceEvents] of steps) {
     const nodes = [{ name: 'b', online: false, pending: false, ...flags }];
     const snapshot = { nodes, fenceEvents, fenceHistoryKnown: true, ring: 8, watchdogSeconds: 30 };
@@ -104,7 +104,7 @@ describe('what is remembered about the watchdog of a node', () => {
 
   it('holds after an unseen leave only for as long as the wait, or a monitor, takes', () => {
     const after = (watchdogSeconds: number, ringAgeMs: number) =>
-      afterUnseenLeave(BEFORE, { nodes, fenceEvents: [], watchdogSeconds, ringAgeMs });
+      distrustWatchdogUnlessJustLeft(BEFORE, { nodes, fenceEvents: [], watchdogSeconds, ringAgeMs });
     assert.deepEqual(
       [after(30, 29_999), after(10, 24_999), after(30, 30_000)],
       [BEFORE, BEFORE, { ...BEFORE, isArmed: false }],

@@ -3,13 +3,17 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  hasPeer,
-  isAhead,
+  hasConnectedSinceBoot,
+  markConnectionsLost,
+  updateConnectionHistories,
+} from '../../../../src/drbd/rules/connection-history.ts';
+import {
+  hasPeerAddress,
+  isAheadOfPeer,
   isInSync,
   parseDevices,
   parseSettings,
 } from '../../../../src/drbd/rules/device.ts';
-import { endWitnesses, hasMetPeer, updateWitnesses } from '../../../../src/drbd/rules/witness.ts';
 import { deviceOf, formatDevice, formatSettings, VOLUME } from '../devices.ts';
 
 describe('/proc/drbd', () => {
@@ -39,16 +43,16 @@ describe('/proc/drbd', () => {
     ['a primary in sync', 'primary', false],
   ] as const) {
     it(`shows that ${title} is ${expected ? '' : 'not '}ahead`, () =>
-      assert.equal(isAhead(deviceOf(state)), expected));
+      assert.equal(isAheadOfPeer(deviceOf(state)), expected));
   }
 
   it('shows that a copy which is not up to date is neither ahead nor in sync', () => {
-    assert.equal(isAhead({ ...deviceOf('alone'), disk: 'Inconsistent' }), false);
+    assert.equal(isAheadOfPeer({ ...deviceOf('alone'), disk: 'Inconsistent' }), false);
     assert.equal(isInSync(deviceOf('target')), false);
   });
 
   it('shows that a primary is ahead as soon as the disk of its peer fails', () =>
-    assert.ok(isAhead({ ...deviceOf('primary'), peerDisk: 'Failed' })));
+    assert.ok(isAheadOfPeer({ ...deviceOf('primary'), peerDisk: 'Failed' })));
 
   it('has the progress of a resync that has just begun', () =>
     assert.equal(parseDevices(formatDevice('source').replace('12.5', ' 2.5'))[0]?.percent, 2.5));
@@ -87,7 +91,7 @@ describe('the settings of a device', () => {
   it('have no link and no peer without both addresses', () => {
     for (const end of ['_this_host', '_remote_host']) {
       const settings = parse(SHOWN.replace(end, 'none'));
-      assert.deepEqual([settings.link, hasPeer(settings, '192.0.2.13')], [undefined, false]);
+      assert.deepEqual([settings.link, hasPeerAddress(settings, '192.0.2.13')], [undefined, false]);
     }
   });
 
@@ -104,7 +108,7 @@ describe('the settings of a device', () => {
     ['do not name a node whose address only begins the same', SHOWN, '192.0.2.1', false],
     ['name a peer with IPv6', SHOWN.replace('ipv4 192.0.2.13', 'ipv6 [2001:db8::3]'), '2001:db8::3', true],
   ] as const) {
-    it(title, () => assert.equal(hasPeer(parse(shown), address), expected));
+    it(title, () => assert.equal(hasPeerAddress(parse(shown), address), expected));
   }
 });
 
@@ -127,26 +131,34 @@ describe('the connection history of a device', () => {
     ['keeps the fencing while that connection is being ended', FENCED, 'secondary', [], FENCED],
   ] as const) {
     it(title, () =>
-      assert.deepEqual(updateWitnesses({ 0: before }, [deviceOf(state)], fenced, 9), { 0: expected }),
+      assert.deepEqual(updateConnectionHistories({ 0: before }, [deviceOf(state)], fenced, 9), {
+        0: expected,
+      }),
     );
   }
 
   it('forgets an earlier fencing with the next connection', () => {
-    const later = updateWitnesses({ 0: FENCED }, [deviceOf('secondary')], [], 60_000);
+    const later = updateConnectionHistories({ 0: FENCED }, [deviceOf('secondary')], [], 60_000);
     assert.deepEqual(later, { 0: { connectedMs: 60_000, end: undefined } });
   });
 
   it('keeps a fencing for five seconds after it was noted', () => {
     const endAt = (nowMs: number) =>
-      updateWitnesses({ 0: { ...FENCED, connectedMs: 60_000 } }, [deviceOf('secondary')], [], nowMs)[0]?.end;
+      updateConnectionHistories(
+        { 0: { ...FENCED, connectedMs: 60_000 } },
+        [deviceOf('secondary')],
+        [],
+        nowMs,
+      )[0]?.end;
     assert.deepEqual([endAt(64_999), endAt(65_000)], ['fenced', undefined]);
   });
 
   it('counts as lost when no monitor watches any more, unless it has seen the fencing', () =>
-    assert.deepEqual(endWitnesses({ 0: CONNECTED, 1: FENCED }), { 0: LOST, 1: FENCED }));
+    assert.deepEqual(markConnectionsLost({ 0: CONNECTED, 1: FENCED }), { 0: LOST, 1: FENCED }));
 
-  it('is enough to show that its node has met a peer', () => assert.ok(hasMetPeer([undefined, LOST])));
+  it('is enough to show that its node has met a peer', () =>
+    assert.ok(hasConnectedSinceBoot([undefined, LOST])));
 
   it('stays when the device is gone', () =>
-    assert.deepEqual(updateWitnesses({ 0: LOST }, [], [], 9), { 0: LOST }));
+    assert.deepEqual(updateConnectionHistories({ 0: LOST }, [], [], 9), { 0: LOST }));
 });

@@ -4,16 +4,16 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   type DrbdNodeFacts,
-  type Duty,
-  decideVerdict,
-  isWaiting,
+  decideFencePeerVerdict,
+  findGuardScope,
+  type GuardScope,
+  isAwaitingVerdict,
+  type LocalDevice,
+  listBlockingPeerRecords,
   listDueRecords,
-  listLastingRivals,
   listObsoleteRecords,
   listOwnRecords,
-  listUnrecorded,
-  type OwnDevice,
-  readDuty,
+  listUnrecordedWrites,
 } from '../../../../src/drbd/rules/node.ts';
 import type { AheadRecord } from '../../../../src/drbd/rules/records.ts';
 import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../devices.ts';
@@ -21,9 +21,9 @@ import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from
 const EARLIER_MS = SINCE_MS + 1_000;
 const NOW_MS = SINCE_MS + 90_000;
 
-function ownDevice(state: DeviceState, given: Partial<OwnDevice> = {}): OwnDevice {
+function ownDevice(state: DeviceState, given: Partial<LocalDevice> = {}): LocalDevice {
   const settings = { hasPolicy: true, allowsTwoPrimaries: false, splitBrainPolicies: [], link: undefined };
-  return { ...deviceOf(state), ...settings, volume: VOLUME, isAsking: false, ...given };
+  return { ...deviceOf(state), ...settings, volume: VOLUME, hasPendingCall: false, ...given };
 }
 
 /** `unrecordedMs`: since when the node remembers writes without a record. */
@@ -44,22 +44,22 @@ function factsOf(
 describe('a device', () => {
   for (const [title, state, given, expected] of [
     ['waits while it is suspended, also if its call was lost', 'suspended', {}, true],
-    ['waits if it asks for its promotion', 'waiting', { isAsking: true }, true],
+    ['waits if it asks for its promotion', 'waiting', { hasPendingCall: true }, true],
     ['does not wait as a secondary that has not asked', 'waiting', {}, false],
-    ['does not wait if it has connected since its call', 'primary', { isAsking: true }, false],
+    ['does not wait if it has connected since its call', 'primary', { hasPendingCall: true }, false],
     ['does not wait for us if it is suspended without the policy', 'suspended', { hasPolicy: false }, false],
     ['does not wait as a suspended secondary', 'waiting', { isSuspended: true }, false],
   ] as const) {
-    it(title, () => assert.equal(isWaiting(ownDevice(state, given)), expected));
+    it(title, () => assert.equal(isAwaitingVerdict(ownDevice(state, given)), expected));
   }
 });
 
 describe('a device without its peer', () => {
-  const ALL: Duty = { kind: 'all', except: [] };
-  const NONE: Duty = { kind: 'none' };
+  const ALL: GuardScope = { kind: 'all', except: [] };
+  const NONE: GuardScope = { kind: 'none' };
   const FAILURE = 'this node has no quorum';
 
-  for (const [title, state, ahead, duty, failure, expected] of [
+  for (const [title, state, ahead, guardScope, failure, expected] of [
     ['writes after its record is stored', 'suspended', [aheadOn('a')], ALL, undefined, 'allow'],
     ['stays suspended while its record cannot be stored', 'suspended', [], ALL, FAILURE, 'wait'],
     [
@@ -123,15 +123,15 @@ describe('a device without its peer', () => {
     ],
   ] as const) {
     it(title, () => {
-      const facts = { me: 'a', records: armedWith(...ahead), duty, failure };
-      const verdict = decideVerdict(ownDevice(state), facts);
+      const facts = { me: 'a', records: armedWith(...ahead), guardScope, failure };
+      const verdict = decideFencePeerVerdict(ownDevice(state), facts);
       const isOutdated = expected !== 'allow' && failure === undefined;
       assert.deepEqual([verdict.kind, 'isOutdated' in verdict && verdict.isOutdated], [expected, isOutdated]);
     });
   }
 });
 
-describe('the duty of a node', () => {
+describe('the guardScope of a node', () => {
   for (const [title, given, expected] of [
     [
       'follows from its promise, except for the volumes that prefer availability',
@@ -146,7 +146,7 @@ describe('the duty of a node', () => {
     ['ends when the promise is gone', { guards: new Map() }, { kind: 'none' }],
     ['ends when setup has removed the handler', { siteHelper: undefined }, { kind: 'none' }],
   ] as const) {
-    it(title, () => assert.deepEqual(readDuty({ ...armedWith(), ...given }, 'a'), expected));
+    it(title, () => assert.deepEqual(findGuardScope({ ...armedWith(), ...given }, 'a'), expected));
   }
 });
 
@@ -184,7 +184,7 @@ describe('writes without a record', () => {
     ['are noted although the other copy is ahead, too', 'alone', [aheadOn('b')], undefined, NOW_MS],
     ['stay given up after a boot', 'gone', [aheadOn('a', true)], EARLIER_MS, undefined],
   ] as const) {
-    it(title, () => assert.equal(listUnrecorded(factsOf(state, ahead, beforeMs))[VOLUME], expectedMs));
+    it(title, () => assert.equal(listUnrecordedWrites(factsOf(state, ahead, beforeMs))[VOLUME], expectedMs));
   }
 });
 
@@ -251,12 +251,15 @@ describe('while Pacemaker is stopped, a node', () => {
         listOwnRecords({ ...factsOf('gone', RECORDS), devices }),
         hasOwn ? { [VOLUME]: SINCE_MS } : {},
       );
-      assert.deepEqual(listLastingRivals('a', devices, RECORDS), hasRival ? [RIVAL] : []);
+      assert.deepEqual(listBlockingPeerRecords('a', devices, RECORDS), hasRival ? [RIVAL] : []);
     });
   }
 });
 
 it('writes that were given up stay so after a boot, also beside the device of another volume', () => {
   const devices = [ownDevice('primary', { volume: 'other' })];
-  assert.deepEqual(listUnrecorded({ ...factsOf('gone', [aheadOn('a', true)], EARLIER_MS), devices }), {});
+  assert.deepEqual(
+    listUnrecordedWrites({ ...factsOf('gone', [aheadOn('a', true)], EARLIER_MS), devices }),
+    {},
+  );
 });

@@ -4,23 +4,23 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   EXEMPT_PROPERTY,
-  formatAhead,
-  guardProperty,
+  formatAheadRecord,
   HANDLER_PROPERTY,
   isGuarded,
   NO_RECORDS,
   parseRecords,
+  toGuardPropertyName,
 } from '../../../../src/drbd/rules/records.ts';
 import { aheadOn, VOLUME } from '../devices.ts';
 
 describe('the records in the CIB', () => {
   it('are read as they were written, and two nodes do not overwrite each other', () => {
     const ahead = [aheadOn('a'), aheadOn('b', true), aheadOn('a', false, 'odd+name')];
-    assert.deepEqual(parseRecords(Object.fromEntries(ahead.map(formatAhead))).ahead, ahead);
+    assert.deepEqual(parseRecords(Object.fromEntries(ahead.map(formatAheadRecord))).ahead, ahead);
   });
 
   it('have the same form in all versions', () => {
-    assert.deepEqual(formatAhead(aheadOn('a')), [
+    assert.deepEqual(formatAheadRecord(aheadOn('a')), [
       'ganeti-ha-drbd-ahead-web.disk0_data-a',
       'ahead 2023-11-14T22:13:20Z web.disk0_data a',
     ]);
@@ -37,17 +37,21 @@ describe('the records in the CIB', () => {
 
 describe('the other nodes', () => {
   const HANDLER = { [HANDLER_PROPERTY]: '/bin/true' };
-  const GUARDED = { [guardProperty('a')]: 'guarded' };
+  const GUARDED = { [toGuardPropertyName('a')]: 'guarded' };
 
   for (const [title, properties, expected] of [
     ['rely on a node that has promised', { ...HANDLER, ...GUARDED }, true],
-    ['do not rely on a node without a promise', { ...HANDLER, [guardProperty('b')]: 'guarded' }, false],
+    ['do not rely on a node without a promise', { ...HANDLER, [toGuardPropertyName('b')]: 'guarded' }, false],
     [
       'do not rely on a promise that is being withdrawn',
-      { ...HANDLER, [guardProperty('a')]: 'releasing' },
+      { ...HANDLER, [toGuardPropertyName('a')]: 'releasing' },
       false,
     ],
-    ['do not rely on a promise of an unknown kind', { ...HANDLER, [guardProperty('a')]: 'later' }, false],
+    [
+      'do not rely on a promise of an unknown kind',
+      { ...HANDLER, [toGuardPropertyName('a')]: 'later' },
+      false,
+    ],
     ['do not rely on a promise after setup has removed the handler', GUARDED, false],
     [
       'do not rely on a promise for a volume that prefers availability',

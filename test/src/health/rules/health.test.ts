@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { withoutMaster } from '../../../../src/health/rules/health.ts';
+import { markMasterUnreachable } from '../../../../src/health/rules/health.ts';
 import { formatProblem, type Problem } from '../../../../src/problems/problem.ts';
 import { advise } from '../../../../src/problems/remedy.ts';
-import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
-import type { Publication } from '../../../../src/state/problems.ts';
+import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
+import type { PublishedProblems } from '../../../../src/state/problems.ts';
 import { NO_REPAIRS, type RepairState } from '../../../../src/state/repair-state.ts';
 import { NOW, type SnapshotChanges } from '../../cluster/rules/small-snapshot.ts';
 import { clusterView, type Given, lineOf } from '../../monitoring/views.ts';
@@ -20,7 +20,7 @@ const isActing = (given: Given, changes: SnapshotChanges = {}) => clusterView(ch
 
 const repairsOf = (given: Partial<RepairState>): RepairState => ({ ...NO_REPAIRS, atMs: NOW, ...given });
 
-function said(source: string, ...problems: readonly Problem[]): Publication {
+function said(source: string, ...problems: readonly Problem[]): PublishedProblems {
   return { source, untilMs: 0, problems };
 }
 
@@ -72,7 +72,7 @@ describe('the health of a cluster', () => {
   it('has one problem for a node that was shut down for its maintenance', () => {
     const found = [{ code: 'GNH335', node: 'b', text: 'x' }] as const;
     const left = { state: 'left clean-stop' } as const;
-    assert.deepEqual(assess({ found }, { ...left, node: { tags: [maintenanceTag] } }).problems, [
+    assert.deepEqual(assess({ found }, { ...left, node: { tags: [MAINTENANCE_TAG] } }).problems, [
       'GNH335 x. When the work is done, run: gnt-ha readmit b',
     ]);
     assert.match(assess({}, left).problems.join(), /GNH376 b was shut down/);
@@ -175,7 +175,7 @@ it('a node in the maintenance mode of Pacemaker is a problem', () => {
 });
 
 it('a node that has asked the master in vain does not say "healthy"', () => {
-  const { state, problems } = withoutMaster(clusterView().health, 'a');
+  const { state, problems } = markMasterUnreachable(clusterView().health, 'a');
   assert.deepEqual([state, problems.map(({ code }) => code)], ['unknown', ['GNH380']]);
 });
 

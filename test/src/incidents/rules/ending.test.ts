@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type Failure, failure } from '../../../../src/env/attempt.ts';
-import type { ReportedFaults } from '../../../../src/incidents/rules/common.ts';
-import { planDone } from '../../../../src/incidents/rules/ending.ts';
+import { planIncidentClosure } from '../../../../src/incidents/rules/ending.ts';
+import type { ReportedFaults } from '../../../../src/incidents/rules/faults.ts';
 import {
   findUnfixedFaults,
   formatFinalTag,
   formatIncidentId,
   formatOpenTag,
 } from '../../../../src/state/incident-tags.ts';
-import { maintenanceTag, wasDrainedTag } from '../../../../src/state/maintenance-tags.ts';
+import { MAINTENANCE_TAG, WAS_DRAINED_TAG } from '../../../../src/state/maintenance-tags.ts';
 
 const DISK = formatIncidentId('1'.repeat(40), 'evacuate');
 const BRIDGE = formatIncidentId('2'.repeat(40), 'live-repair');
@@ -31,7 +31,7 @@ function decide(
   flag: 'offline' | 'drained',
   answer: ReportedFaults | Failure = WELL,
 ) {
-  const ending = planDone(
+  const ending = planIncidentClosure(
     { name: 'h3', tags, offline: flag === 'offline', drained: flag === 'drained' },
     answer,
   );
@@ -41,12 +41,12 @@ function decide(
 describe('the end of the incidents of a node', () => {
   it('ends no drain that has another cause', () => {
     assert.equal(decide([MENDED], 'drained'), `nothing ${MENDED}`);
-    assert.equal(decide([FAILED, maintenanceTag], 'drained'), `nothing ${FAILED}`);
+    assert.equal(decide([FAILED, MAINTENANCE_TAG], 'drained'), `nothing ${FAILED}`);
   });
 
   it('lets a later maintenance end the drain of an evacuation, but no other drain', () => {
-    const later = [maintenanceTag, wasDrainedTag];
-    assert.equal(decide([FAILED, ...later], 'drained'), `nothing ${FAILED} ${wasDrainedTag}`);
+    const later = [MAINTENANCE_TAG, WAS_DRAINED_TAG];
+    assert.equal(decide([FAILED, ...later], 'drained'), `nothing ${FAILED} ${WAS_DRAINED_TAG}`);
     assert.equal(decide([MENDED, ...later], 'drained'), `nothing ${MENDED}`);
   });
 

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { decideIncidents, type IncidentFacts } from '../../../../src/incidents/rules/plan.ts';
 import type { RepairInstance, RepairNode } from '../../../../src/repair/facts.ts';
 import { type FaultReport, formatIncidentId, formatOpenTag } from '../../../../src/state/incident-tags.ts';
-import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { clusterOf, instance, NOW, passOf } from '../../repair/small-cluster.ts';
 
 const ID = formatIncidentId('0'.repeat(32), 'evacuate');
@@ -98,7 +98,7 @@ table('a node that has lost its storage', [
     'GNH450',
   ],
   ['is not fenced if the storage works on no other node', { reports: LOST, healthy: [] }, 'GNH452'],
-  ['is not fenced in a maintenance', { reports: LOST, nodes: { n1: { tags: [maintenanceTag] } } }, 'GNH452'],
+  ['is not fenced in a maintenance', { reports: LOST, nodes: { n1: { tags: [MAINTENANCE_TAG] } } }, 'GNH452'],
   [
     'is not fenced with local disks',
     { reports: LOST, instances: [instance('web', { template: 'plain', primary: 'n1', adminState: 'down' })] },

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  type CommandState,
-  commandKey,
   decideIncidents,
+  formatRepairCommandId,
   type IncidentDecision,
   type IncidentFacts,
+  type RepairCommandState,
 } from '../../../../src/incidents/rules/plan.ts';
 import type { NodeAnswer } from '../../../../src/instances/facts.ts';
 import type { RepairFacts, RepairInstance, RepairNodeState } from '../../../../src/repair/facts.ts';
@@ -51,7 +51,7 @@ interface Given {
   readonly tags?: readonly string[];
   /** Undefined: the node has not answered yet. */
   readonly reports?: readonly FaultReport[] | undefined;
-  readonly command?: CommandState;
+  readonly command?: RepairCommandState;
   readonly instances?: readonly RepairInstance[];
   readonly rest?: Partial<RepairFacts>;
   readonly tagging?: readonly string[];
@@ -69,17 +69,17 @@ function decideFor(given: Given): IncidentDecision | undefined {
     given.reports === undefined ? [] : [['h2.lab.test', given.reports]],
   );
   const commands = new Map(
-    given.command === undefined ? [] : [[commandKey({ uuid: ID, since: SINCE }), given.command]],
+    given.command === undefined ? [] : [[formatRepairCommandId({ uuid: ID, since: SINCE }), given.command]],
   );
   const problems = new Map([['h2.lab.test', given.problems ?? []]]);
-  const { observation, ...others } = passOf(facts);
+  const { instancesSnapshot, ...others } = passOf(facts);
   const answers = new Map([['h2.lab.test', given.answer ?? listing()]]);
   const known = new Map(
     instances.map(({ name, observed }) => [name, { ...observed, guests: [], unseenOn: [] }]),
   );
   const pass = {
     ...others,
-    observation: { ...observation, answers, instances: known },
+    instancesSnapshot: { ...instancesSnapshot, answers, instances: known },
     tagging: new Set(tagging),
   };
   return decideIncidents(pass, {

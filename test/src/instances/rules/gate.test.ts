@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Activity, BadCopy, Guest } from '../../../../src/instances/facts.ts';
+import type { BadCopy, Guest, GuestActivity } from '../../../../src/instances/facts.ts';
 import {
   findDanger,
   findDangerWithoutPacemaker,
   type GateFacts,
-  isDoubtful,
+  needsGateCheck,
   readOperation,
 } from '../../../../src/instances/rules/gate.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
@@ -21,7 +21,7 @@ const START: GateFacts = {
   skipsPrimary: false,
 };
 
-const on = (node: string, activity: Activity): Guest => ({ node, activity, detail: activity });
+const on = (node: string, activity: GuestActivity): Guest => ({ node, activity, detail: activity });
 
 const badOn = (node: string, kind: BadCopy['kind'] = 'outdated') =>
   ({ mirror: 'behind', badCopies: [{ node, kind, sinceMs: 0 }] }) as const;
@@ -150,7 +150,7 @@ const DOUBTS: readonly (readonly [string, Partial<GateFacts>, boolean])[] = [
 
 for (const [what, facts, expected] of DOUBTS) {
   test(`the hook ${expected ? 'asks' : 'need not ask'} the gate about a guest that ${what}`, () =>
-    assert.equal(isDoubtful({ ...START, state: { kind: 'down' }, ...facts }, 'h1'), expected));
+    assert.equal(needsGateCheck({ ...START, state: { kind: 'down' }, ...facts }, 'h1'), expected));
 }
 
 test('without Pacemaker the gate refuses for a process elsewhere, and for a silent target that is online', () => {

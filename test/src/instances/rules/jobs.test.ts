@@ -2,9 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { JOB_MARK } from '../../../../src/ganeti/conditions.ts';
-import type { Activity } from '../../../../src/instances/facts.ts';
-import { findUnfinishedWork, isRunningAtHome, listJobsSince } from '../../../../src/instances/rules/jobs.ts';
+import { MAINTD_JOB_MARK } from '../../../../src/ganeti/conditions.ts';
+import type { GuestActivity } from '../../../../src/instances/facts.ts';
+import {
+  findJobBehindPause,
+  isRunningOnlyOnPrimary,
+  listJobsSince,
+} from '../../../../src/instances/rules/jobs.ts';
 import { instanceJob } from '../sightings.ts';
 
 const SEEN = { job: 7, atMs: 1_000_000 };
@@ -22,7 +26,7 @@ for (const [title, job, counts] of [
   });
 }
 
-const on = (node: string, activity: Activity) => ({ node, activity, detail: activity });
+const on = (node: string, activity: GuestActivity) => ({ node, activity, detail: activity });
 
 for (const [title, guests, haveAllAnswered, isAtHome] of [
   ['a guest that runs on its primary node is at home', [on('a', 'running')], false, true],
@@ -37,7 +41,7 @@ for (const [title, guests, haveAllAnswered, isAtHome] of [
   ['a guest that is only listed is at home if all nodes answer', [on('a', 'listed')], true, true],
   ['a guest that is only listed may be on its way to a silent node', [on('a', 'listed')], false, false],
 ] as const) {
-  it(title, () => assert.equal(isRunningAtHome(guests, 'a', haveAllAnswered), isAtHome));
+  it(title, () => assert.equal(isRunningOnlyOnPrimary(guests, 'a', haveAllAnswered), isAtHome));
 }
 
 const OURS = { source: 'gnt-ha', endedMs: 990_000 };
@@ -48,7 +52,11 @@ const BY_HAND = { source: undefined };
 for (const [title, jobs, expected] of [
   ['our migration explains a pause', [MIGRATED], 'migration'],
   ["a person's migration explains no pause", [{ ...MIGRATED, ...BY_HAND }], undefined],
-  ['our balancing explains a pause', [{ ...MIGRATED, source: 'hbal', reasons: [JOB_MARK] }], 'migration'],
+  [
+    'our balancing explains a pause',
+    [{ ...MIGRATED, source: 'hbal', reasons: [MAINTD_JOB_MARK] }],
+    'migration',
+  ],
   ["a person's balancing explains no pause", [{ ...MIGRATED, source: 'hbal' }], undefined],
   ['our migration of a paused guest explains no pause', [{ ...MIGRATED, wantsPause: true }], undefined],
   ['a migration that has not ended explains no pause', [{ ...MIGRATED, status: 'unfinished' }], undefined],
@@ -66,5 +74,5 @@ for (const [title, jobs, expected] of [
     undefined,
   ],
 ] as const) {
-  it(title, () => assert.equal(findUnfinishedWork(jobs.map(instanceJob), 1_000_000)?.kind, expected));
+  it(title, () => assert.equal(findJobBehindPause(jobs.map(instanceJob), 1_000_000)?.kind, expected));
 }

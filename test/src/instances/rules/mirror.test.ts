@@ -2,14 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import {
+  markConnectionsLost,
+  updateConnectionHistories,
+} from '../../../../src/drbd/rules/connection-history.ts';
 import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
-import { endWitnesses, updateWitnesses } from '../../../../src/drbd/rules/witness.ts';
 import type { DrbdEnd, NodeAnswer, ObservedMirror } from '../../../../src/instances/facts.ts';
 import {
   describeBadCopy,
   judgeCopy,
   type MirrorFacts,
-  observeMirror,
+  summarizeMirror,
 } from '../../../../src/instances/rules/mirror.ts';
 import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../../drbd/devices.ts';
 
@@ -37,10 +40,10 @@ function answerOf(said: Said, rest: Omit<DrbdEnd, 'device'> & Partial<DrbdEnd>):
 }
 
 /** By default both nodes have promised, and nothing is recorded. */
-function factsOf({ a, b, witness, storedDisk, unrecordedMs, ...rest }: Given): MirrorFacts {
+function factsOf({ a, b, history, storedDisk, unrecordedMs, ...rest }: Given): MirrorFacts {
   const answers = new Map([
-    ['a', answerOf(a, { witness: undefined, unrecordedSinceMs: unrecordedMs })],
-    ['b', answerOf(b, { witness, storedDisk })],
+    ['a', answerOf(a, { history: undefined, unrecordedSinceMs: unrecordedMs })],
+    ['b', answerOf(b, { history, storedDisk })],
   ]);
   const defaults = { primary: 'a', secondary: 'b', volumes: [VOLUME], isActive: true, hasMajority: true };
   return { ...defaults, answers, records: armedWith(), ...rest };
@@ -48,8 +51,8 @@ function factsOf({ a, b, witness, storedDisk, unrecordedMs, ...rest }: Given): M
 
 const AHEAD = { records: armedWith(aheadOn('a')) };
 const GIVEN_UP = { records: armedWith(aheadOn('a', true)) };
-const FENCED = { witness: { connectedMs: CONNECTED_MS, end: 'fenced' } } as const;
-const LOST = { witness: { connectedMs: CONNECTED_MS, end: 'lost' } } as const;
+const FENCED = { history: { connectedMs: CONNECTED_MS, end: 'fenced' } } as const;
+const LOST = { history: { connectedMs: CONNECTED_MS, end: 'lost' } } as const;
 const DEAD = { a: 'dead', b: 'waiting', ...LOST } as const;
 
 type Case = readonly [title: string, given: Given, kind: ReturnType<typeof judgeCopy>['kind']];
@@ -167,7 +170,7 @@ describe('without the handler, the copy on the secondary node', () => {
       ['if its node has booted while the guest ran', { a: 'dead', b: 'no device' }, 'doubtful'],
       [
         'if the guest was stopped while it was connected',
-        { a: 'dead', b: 'no device', isActive: false, witness: { connectedMs: CONNECTED_MS } },
+        { a: 'dead', b: 'no device', isActive: false, history: { connectedMs: CONNECTED_MS } },
         'good',
       ],
       [
@@ -302,13 +305,13 @@ describe('a mirror', () => {
     ],
   ];
   for (const [title, given, isRunning, expected] of cases) {
-    it(title, () => assert.deepEqual(observeMirror(factsOf(given), isRunning), expected));
+    it(title, () => assert.deepEqual(summarizeMirror(factsOf(given), isRunning), expected));
   }
 
   it('has an outdated copy until its resync begins, although both ends are connected', () => {
     const facts = factsOf({ a: 'source', b: 'no device' });
     const answer = answerOf('target', {
-      witness: undefined,
+      history: undefined,
       device: { ...deviceOf('target'), disk: 'Outdated' },
     });
     assert.equal(
@@ -337,11 +340,11 @@ describe('the secondary copy of a mirror with protocol A', () => {
 
   /** `later`: the state in which its node sees the device next, before Pacemaker stops there. */
   const judge = (given: Given, later?: DeviceState): string => {
-    const connected = updateWitnesses({}, [device], [], CONNECTED_MS);
+    const connected = updateConnectionHistories({}, [device], [], CONNECTED_MS);
     const witnesses = later
-      ? endWitnesses(updateWitnesses(connected, [deviceOf(later)], [], SINCE_MS))
+      ? markConnectionsLost(updateConnectionHistories(connected, [deviceOf(later)], [], SINCE_MS))
       : connected;
-    return judgeCopy(factsOf({ ...given, witness: witnesses[device.minor] }), 'b').kind;
+    return judgeCopy(factsOf({ ...given, history: witnesses[device.minor] }), 'b').kind;
   };
 
   it('is doubtful although the dead node had promised', () =>
@@ -356,8 +359,8 @@ describe('the secondary copy of a mirror with protocol A', () => {
     assert.equal(judge(DEAD, 'secondary'), 'good'));
 
   it('is not assumed for a device that its node has never seen connected', () => {
-    const witness = updateWitnesses({}, [deviceOf('waiting')], [], SINCE_MS)[device.minor];
-    assert.equal(judgeCopy(factsOf({ ...DEAD, witness }), 'b').kind, 'good');
+    const history = updateConnectionHistories({}, [deviceOf('waiting')], [], SINCE_MS)[device.minor];
+    assert.equal(judgeCopy(factsOf({ ...DEAD, history }), 'b').kind, 'good');
   });
 
   it('is good with consent', () => assert.equal(judge({ ...DEAD, ...GIVEN_UP }, 'waiting'), 'good'));
@@ -365,9 +368,9 @@ describe('the secondary copy of a mirror with protocol A', () => {
   it('is doubtful before its node has noted the protocol', () => {
     const answers = new Map([
       ...factsOf(DEAD).answers,
-      ['b', answerOf('secondary', { device, witness: undefined })],
+      ['b', answerOf('secondary', { device, history: undefined })],
     ]);
-    const { badCopies, isAsynchronous } = observeMirror(factsOf({ ...DEAD, answers }), false);
+    const { badCopies, isAsynchronous } = summarizeMirror(factsOf({ ...DEAD, answers }), false);
     assert.equal(badCopies?.[0]?.kind, 'doubtful');
     assert.equal(isAsynchronous, true);
   });

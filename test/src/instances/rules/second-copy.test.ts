@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type CopyFacts, checkStopCopy } from '../../../../src/instances/rules/second-copy.ts';
+import { checkStopCopy, type SecondCopyFacts } from '../../../../src/instances/rules/second-copy.ts';
 
-const TWICE: CopyFacts = {
+const TWICE: SecondCopyFacts = {
   instance: 'web',
   primary: 'h1',
   state: { kind: 'twice', nodes: ['h1', 'h2'], because: 'it runs on h1 and on h2' },
@@ -12,7 +12,7 @@ const TWICE: CopyFacts = {
 };
 
 describe('gnt-ha repair --stop-copy', () => {
-  const cases: readonly (readonly [string, Partial<CopyFacts>, node: string, expected: RegExp])[] = [
+  const cases: readonly (readonly [string, Partial<SecondCopyFacts>, node: string, expected: RegExp])[] = [
     ['ends the copy on an offline node', {}, 'h2', /^done$/],
     ['ends the copy on the primary node if the other node is online', { offline: new Set() }, 'h1', /^done$/],
     ['keeps the copy on the primary node if the other node is offline', {}, 'h1', /--stop-copy h2 web$/],

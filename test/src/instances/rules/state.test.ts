@@ -2,8 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Activity, InstanceState } from '../../../../src/instances/facts.ts';
-import { decideInstanceState, type Sighting, toActivity } from '../../../../src/instances/rules/state.ts';
+import type { GuestActivity, InstanceState } from '../../../../src/instances/facts.ts';
+import {
+  decideInstanceState,
+  type InstanceStateFacts,
+  toActivity,
+} from '../../../../src/instances/rules/state.ts';
 import { ACTIVITIES, type Described, ON_DRBD, type Said, sightingOf } from '../sightings.ts';
 
 const SAID: readonly Said[] = ['nothing', ...ACTIVITIES, 'dead', 'no-reply'];
@@ -155,7 +159,7 @@ describe('for all answers of three nodes:', () => {
   /** `holds` returns undefined for a state that the sentence is not about. */
   function always(
     sentence: string,
-    holds: (state: InstanceState, sighting: Sighting) => boolean | undefined,
+    holds: (state: InstanceState, sighting: InstanceStateFacts) => boolean | undefined,
   ) {
     it(sentence, () => {
       const results = decided.map(({ state, sighting }) => holds(state, sighting));
@@ -164,7 +168,8 @@ describe('for all answers of three nodes:', () => {
     });
   }
 
-  const isIdle = ({ activity }: { activity: Activity }) => activity === 'receiving' || activity === 'sent';
+  const isIdle = ({ activity }: { activity: GuestActivity }) =>
+    activity === 'receiving' || activity === 'sent';
   const remedyOf = (state: InstanceState) => (state.kind === 'interrupted' ? state.remedy : undefined);
 
   always('a remedy never kills a process that runs the guest', (state, { guests }) =>

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
-import { listHindrances } from '../../../../src/maintenance/rules/cleanup.ts';
+import { listBlockingSettings } from '../../../../src/maintenance/rules/cleanup.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
-import { parseXml } from '../../../../src/pacemaker/tools.ts';
+import { parseXml } from '../../../../src/pacemaker/xml.ts';
 import { joinAnswer } from '../../cluster/rules/small-snapshot.ts';
 import { recordedState } from '../../pacemaker/fixtures.ts';
 
@@ -50,7 +50,7 @@ async function find({ property, ofH1, ofH2, meta, ban, master = 'member', furthe
   ]);
   const memberIds = state.nodes.map(({ id }) => id);
   assert.ok(configuration);
-  return listHindrances({ configuration, cluster, master: 'h1', inService: ['h1'], memberIds });
+  return listBlockingSettings({ configuration, cluster, master: 'h1', inService: ['h1'], memberIds });
 }
 
 const NEVER = 'score="-INFINITY"';

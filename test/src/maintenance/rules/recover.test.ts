@@ -10,7 +10,7 @@ import {
 } from '../../../../src/maintenance/rules/recover.ts';
 import type { ResourceBan, ResourcePlacement } from '../../../../src/pacemaker/cib.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
-import { maintenanceTag } from '../../../../src/state/maintenance-tags.ts';
+import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
 import {
   clusterOf,
   type SnapshotChanges,
@@ -111,7 +111,7 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
   ],
   [
     'is refused during a pause',
-    { changes: { overrides: { kind: 'ok', value: { pauses: [PAUSE], releases: [] } } } },
+    { changes: { overrides: { kind: 'ok', value: { pauses: [PAUSE], liftedLimits: [] } } } },
     /^No recovery can start/,
   ],
   ['is refused with a drained queue', { isQueueDrained: true }, /queue/],
@@ -120,7 +120,7 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
     { changes: { ssconf: { ...snapshotOf().ssconf, clusterTags: ['ocf:repair:off'] } } },
     /Repairs are switched off/,
   ],
-  ['is not refused for a maintenance', { changes: { node: { tags: [maintenanceTag] } } }, NOTHING],
+  ['is not refused for a maintenance', { changes: { node: { tags: [MAINTENANCE_TAG] } } }, NOTHING],
   [
     'obeys the offline limit',
     { changes: { set: { limit: { kind: 'count', count: 0 } } } },

@@ -3,28 +3,33 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DONE, failure } from '../../../../src/env/attempt.ts';
-import { checkMove } from '../../../../src/maintenance/moves.ts';
+import { checkMoveResult } from '../../../../src/maintenance/moves.ts';
 import type { MaintainedInstance, MaintenanceFacts } from '../../../../src/maintenance/rules/facts.ts';
 import { predictEmptying, predictStep } from '../../../../src/maintenance/rules/predict.ts';
 import {
-  chooseNext,
-  doneTag as formatDoneTag,
-  isAbandoned,
+  chooseNextNode,
+  formatRollingDoneTag as formatDoneTag,
+  isRunAbandoned,
 } from '../../../../src/maintenance/rules/rolling.ts';
 import {
-  decideOff,
-  decideOn,
-  findFencingObstacle,
+  decideEnterMaintenance,
+  decideLeaveMaintenance,
+  findRehearsalFencingObstacle,
   type MaintenanceStep,
 } from '../../../../src/maintenance/rules/steps.ts';
-import { dropForgedTags, movedTag, rollingTag, stoppedTag } from '../../../../src/maintenance/rules/tags.ts';
 import {
-  findEvacuation,
+  dropForgedTags,
+  formatMovedTag,
+  formatRollingTag,
+  formatStoppedTag,
+} from '../../../../src/maintenance/rules/tags.ts';
+import {
+  findEvacuationMode,
   formatFinalTag,
   formatOpenTag,
   readIncidentTags,
 } from '../../../../src/state/incident-tags.ts';
-import { maintenanceTag, rehearsalTag } from '../../../../src/state/maintenance-tags.ts';
+import { MAINTENANCE_TAG, REHEARSAL_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { situationWith } from '../../permissions/situations.ts';
 
 const NODE: MaintenanceFacts['node'] = {
@@ -183,7 +188,7 @@ describe('the maintenance of a node', () => {
   ];
   for (const [title, change, expected] of cases) {
     it(title, () => {
-      assert.deepEqual(stepsOf(decideOn, { ...FACTS, ...change }), expected);
+      assert.deepEqual(stepsOf(decideEnterMaintenance, { ...FACTS, ...change }), expected);
     });
   }
 });
@@ -198,7 +203,7 @@ it('a job or a resync is no obstacle to a maintenance, and hides none', () => {
 });
 
 describe('the end of a maintenance', () => {
-  const node = { ...NODE, tags: [maintenanceTag], drained: true, standby: true };
+  const node = { ...NODE, tags: [MAINTENANCE_TAG], drained: true, standby: true };
   const away = ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2'];
   const before = ['unstandby', 'undrain'];
   const after = ['unmark', 'done'];
@@ -219,7 +224,7 @@ describe('the end of a maintenance', () => {
   ];
   for (const [title, web, expected] of cases) {
     it(title, () => {
-      const reported = stepsOf(decideOff, { ...FACTS, node, instances: [web] });
+      const reported = stepsOf(decideLeaveMaintenance, { ...FACTS, node, instances: [web] });
       assert.deepEqual(reported, [...before, ...expected, ...after]);
     });
   }
@@ -228,32 +233,34 @@ describe('the end of a maintenance', () => {
     it(`starts an instance that was stopped for it, and whose home is ${home}`, () => {
       const tags = [`ocf:maintenance:home:${home}`, 'ocf:maintenance:at:h1'];
       const instances = [instance({ storage: 'local', ...STOPPED, tags })];
-      const stopping = { ...node, tags: [...node.tags, stoppedTag('web')] };
-      const reported = stepsOf(decideOff, { ...FACTS, node: stopping, instances });
+      const stopping = { ...node, tags: [...node.tags, formatStoppedTag('web')] };
+      const reported = stepsOf(decideLeaveMaintenance, { ...FACTS, node: stopping, instances });
       assert.deepEqual(reported, [...before, 'web starts again', ...after]);
     });
   }
 
   it('sends no migration after an interrupted one, and keeps the tags', () => {
     const instances = [instance({ primary: 'h2', tags: away, state: INTERRUPTED })];
-    assert.deepEqual(stepsOf(decideOff, { ...FACTS, node, instances }), [...before, 'wait']);
+    assert.deepEqual(stepsOf(decideLeaveMaintenance, { ...FACTS, node, instances }), [...before, 'wait']);
   });
 
   it('stays open while it is not known where an instance runs', () => {
     const instances = [instance({ primary: 'h2', tags: away, state: UNKNOWN })];
-    assert.deepEqual(stepsOf(decideOff, { ...FACTS, node, instances }), [
+    assert.deepEqual(stepsOf(decideLeaveMaintenance, { ...FACTS, node, instances }), [
       ...before,
       'done web (QEMU does not answer)',
     ]);
   });
 
   it('waits until the node is back', () => {
-    assert.deepEqual(stepsOf(decideOff, { ...FACTS, node: { ...node, problem: 'down' } }), ['wait']);
+    assert.deepEqual(stepsOf(decideLeaveMaintenance, { ...FACTS, node: { ...node, problem: 'down' } }), [
+      'wait',
+    ]);
   });
 
   it('stays open if an instance could not come back', () => {
     const facts = { ...FACTS, node, settled: new Map([['web', failure('no room')]]) };
-    assert.deepEqual(stepsOf(decideOff, facts), [...before, 'done web (no room)']);
+    assert.deepEqual(stepsOf(decideLeaveMaintenance, facts), [...before, 'done web (no room)']);
   });
 });
 
@@ -263,8 +270,8 @@ describe('a rolling maintenance', () => {
   const regular = { name: 'h2', tags: [], isMaster: false };
 
   it('visits the master last', () => {
-    assert.deepEqual(chooseNext([master, regular], 'run'), { kind: 'next', node: regular });
-    assert.deepEqual(chooseNext([master, { ...regular, tags: [doneTag] }], 'run'), {
+    assert.deepEqual(chooseNextNode([master, regular], 'run'), { kind: 'next', node: regular });
+    assert.deepEqual(chooseNextNode([master, { ...regular, tags: [doneTag] }], 'run'), {
       kind: 'next',
       node: master,
     });
@@ -272,26 +279,30 @@ describe('a rolling maintenance', () => {
 
   it('ends when all nodes are done', () => {
     const nodes = [master, regular].map((node) => ({ ...node, tags: [doneTag] }));
-    assert.deepEqual(chooseNext(nodes, 'run'), { kind: 'all-done' });
-    assert.equal(chooseNext(nodes, 'another command').kind, 'next');
+    assert.deepEqual(chooseNextNode(nodes, 'run'), { kind: 'all-done' });
+    assert.equal(chooseNextNode(nodes, 'another command').kind, 'next');
   });
 
   it('goes on with the node that it has begun', () => {
-    const begun = { ...master, tags: [maintenanceTag, rollingTag('rolling', 'run')] };
-    assert.deepEqual(chooseNext([regular, begun], 'run'), { kind: 'next', node: begun });
+    const begun = { ...master, tags: [MAINTENANCE_TAG, formatRollingTag('rolling', 'run')] };
+    assert.deepEqual(chooseNextNode([regular, begun], 'run'), { kind: 'next', node: begun });
   });
 
   it('does not begin while another node is in maintenance', () => {
-    const choice = chooseNext([master, { ...regular, tags: [maintenanceTag] }], 'run');
+    const choice = chooseNextNode([master, { ...regular, tags: [MAINTENANCE_TAG] }], 'run');
     assert.ok(choice.kind === 'refused');
     assert.match(choice.text, /^h2 is in/);
   });
 });
 
 it('a rehearsal ends even if an instance cannot come home', () => {
-  const node = { ...NODE, standby: true, tags: [maintenanceTag, rehearsalTag] };
+  const node = { ...NODE, standby: true, tags: [MAINTENANCE_TAG, REHEARSAL_TAG] };
   const facts = { ...FACTS, node, settled: new Map([['web', failure('no memory')]]) };
-  assert.deepEqual(stepsOf(decideOff, facts), ['end-rehearsal', 'unstandby', 'done web (no memory)']);
+  assert.deepEqual(stepsOf(decideLeaveMaintenance, facts), [
+    'end-rehearsal',
+    'unstandby',
+    'done web (no memory)',
+  ]);
 });
 
 it('a rehearsal fences only a drained and empty node that the cluster does not need', () => {
@@ -304,7 +315,7 @@ it('a rehearsal fences only a drained and empty node that the cluster does not n
     { busy: 'a job' },
   ];
   assert.deepEqual(
-    changes.map((change) => findFencingObstacle({ ...empty, ...change })),
+    changes.map((change) => findRehearsalFencingObstacle({ ...empty, ...change })),
     [undefined, 'web runs on h1', 'h1 is no longer drained', 'without h1 the cluster has no quorum', 'a job'],
   );
 });
@@ -315,20 +326,20 @@ it('a rehearsal does not fence the node of an instance that is down, but should 
     node: { ...NODE, drained: true },
     instances: [instance({ state: { kind: 'down' } })],
   };
-  assert.match(findFencingObstacle(facts) ?? '', /^Ganeti expects web to run on h1/);
+  assert.match(findRehearsalFencingObstacle(facts) ?? '', /^Ganeti expects web to run on h1/);
 });
 
 it('a migration or a start is done only if the guest then runs', () => {
   const down = failure('after its job it should run, but runs on no node');
-  assert.deepEqual(checkMove({ kind: 'migrate' }, DONE, RUNNING), DONE);
-  assert.deepEqual(checkMove({ kind: 'migrate' }, DONE, { kind: 'down' }), down);
-  assert.deepEqual(checkMove({ kind: 'start' }, DONE, { kind: 'down' }), down);
-  assert.deepEqual(checkMove({ kind: 'stop' }, DONE, STOPPED.state), DONE);
+  assert.deepEqual(checkMoveResult({ kind: 'migrate' }, DONE, RUNNING), DONE);
+  assert.deepEqual(checkMoveResult({ kind: 'migrate' }, DONE, { kind: 'down' }), down);
+  assert.deepEqual(checkMoveResult({ kind: 'start' }, DONE, { kind: 'down' }), down);
+  assert.deepEqual(checkMoveResult({ kind: 'stop' }, DONE, STOPPED.state), DONE);
 });
 
 it('a rolling maintenance takes the master last', () => {
   const nodes = ['h1', 'h2', 'h3'].map((name) => ({ name, tags: [], isMaster: name === 'h1' }));
-  assert.deepEqual(chooseNext(nodes, 'run'), { kind: 'next', node: nodes[1] });
+  assert.deepEqual(chooseNextNode(nodes, 'run'), { kind: 'next', node: nodes[1] });
 });
 
 const ID = '0f9c6a52-1111-8222-8333-444455556666';
@@ -368,15 +379,15 @@ describe('the tags of an incident', () => {
 
 it('the most severe open incident decides how instances leave the node', () => {
   const milder = formatOpenTag({ uuid: ID.replace('0', '1'), action: 'evacuate', since: 1 });
-  assert.equal(findEvacuation([milder]), 'evacuate');
-  assert.equal(findEvacuation([milder, OPEN]), 'evacuate-failover');
-  assert.equal(findEvacuation([formatFinalTag('repairready', ID)]), undefined);
+  assert.equal(findEvacuationMode([milder]), 'evacuate');
+  assert.equal(findEvacuationMode([milder, OPEN]), 'evacuate-failover');
+  assert.equal(findEvacuationMode([formatFinalTag('repairready', ID)]), undefined);
 });
 
 it('a rolling maintenance that was left a week ago begins again', () => {
   const nodes = [{ name: 'h1', isMaster: false, tags: [formatDoneTag('run', 0)] }];
   assert.deepEqual(
-    [6, 8].map((days) => isAbandoned(nodes, 'run', days * 86_400_000)),
+    [6, 8].map((days) => isRunAbandoned(nodes, 'run', days * 86_400_000)),
     [false, true],
   );
 });
@@ -388,7 +399,7 @@ it('the tags of an instance count only if its home node has a record of the move
     ['other'],
   );
   assert.deepEqual(
-    dropForgedTags(web, () => [movedTag('web')]),
+    dropForgedTags(web, () => [formatMovedTag('web')]),
     web.tags,
   );
 });

@@ -7,11 +7,11 @@ import type { MasterAnswer } from '../../../../src/ganeti/noded.ts';
 import {
   checkExcludedVoters,
   decideNoVoting,
-  type NoVoting,
+  listVoterQuestions,
+  type NoVotingDecision,
   type NoVotingProposal,
-  voterQuestions,
 } from '../../../../src/master/rules/no-voting.ts';
-import { GIVEN_WAY_ATTRIBUTE, SICK_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import { SICK_ATTRIBUTE, YIELDED_TO_MASTER_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { clusterOf, pacemakerNode, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
@@ -41,7 +41,7 @@ function names(master: string, serial?: number): Report {
   return { report, noded: { kind: 'names', master } };
 }
 
-function decide(reports: Case[1], excluded: Excluded): NoVoting {
+function decide(reports: Case[1], excluded: Excluded): NoVotingDecision {
   const proposal = { ...ALONE, ...excluded };
   const entries = Object.entries(reports);
   const poll = {
@@ -55,7 +55,7 @@ function decide(reports: Case[1], excluded: Excluded): NoVoting {
   });
 }
 
-function describeDecision(decision: NoVoting): string {
+function describeDecision(decision: NoVotingDecision): string {
   if (decision.kind !== 'refused') {
     return 'allowed';
   }
@@ -211,16 +211,16 @@ it('a member with a full disk has no vote, and is asked like an offline member',
 
   assert.deepEqual(proposal.kind === 'needed' && proposal.unwritable, ['h2']);
   assert.deepEqual(
-    voterQuestions(proposal).map(({ ask, nodes }) => `${ask} ${nodes}`),
+    listVoterQuestions(proposal).map(({ ask, nodes }) => `${ask} ${nodes}`),
     ['confd h2,h3', 'noded h2,h3', 'noded '],
   );
-  assert.deepEqual(voterQuestions({ kind: 'not-needed' }), []);
+  assert.deepEqual(listVoterQuestions({ kind: 'not-needed' }), []);
 });
 
 it('an offline member is not asked if it has given way to this master', () => {
   const givenWayTo: Record<string, string> = { h2: 'h1', h3: 'h4' };
   const nodes = SSCONF.nodeList.map((name) =>
-    pacemakerNode(name, { attributes: { [GIVEN_WAY_ATTRIBUTE]: givenWayTo[name] ?? '' } }),
+    pacemakerNode(name, { attributes: { [YIELDED_TO_MASTER_ATTRIBUTE]: givenWayTo[name] ?? '' } }),
   );
   const cluster = clusterOf(
     SSCONF.nodeList.map((name) => stateOf(name, 'member online')),

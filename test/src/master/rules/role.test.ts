@@ -4,35 +4,39 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
-import type { PeerAnswer, PeerQuestion, Poll } from '../../../../src/cluster/rules/votes.ts';
+import type { PeerAnswer, PeerPoll, PeerQuestion } from '../../../../src/cluster/rules/votes.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
 import { countReachableVoters } from '../../../../src/master/rules/no-voting.ts';
 import {
-  type AskedFacts,
-  isMissing,
-  type LocalFacts,
-  type Missing,
+  isRoleFactRequest,
+  type LocalRoleFacts,
+  type OnDemandRoleFacts,
+  type OwnNodeIdentity,
+  type RoleFactRequest,
   type RoleFacts,
-  type Self,
 } from '../../../../src/master/rules/role.ts';
-import { type Candidacy, promotionScore } from '../../../../src/master/rules/score.ts';
+import { type CandidacyFacts, computePromotionScore } from '../../../../src/master/rules/score.ts';
 import {
   decideDaemonRestart,
   decideStart,
-  describeUnidentified,
+  describeUnknownIdentity,
   type WaitLimits,
 } from '../../../../src/master/rules/start.ts';
 import { decideRole } from '../../../../src/master/rules/status.ts';
-import { decidePassRole, decideStop, decideWithoutQuorum } from '../../../../src/master/rules/stop.ts';
+import {
+  decideRoleInNodePass,
+  decideStop,
+  decideStopWithoutQuorum,
+} from '../../../../src/master/rules/stop.ts';
 import { PROMOTED_SCORE } from '../../../../src/master/score.ts';
 import { describeBadSsconf, describeNoCluster } from '../../../../src/ocf/own-node.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
-import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
+import { OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
 import { formatProblem } from '../../../../src/problems/problem.ts';
 import { clusterOf, type StateText, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
-interface Case extends Partial<AskedFacts> {
-  readonly local?: Partial<LocalFacts>;
+interface Case extends Partial<OnDemandRoleFacts> {
+  readonly local?: Partial<LocalRoleFacts>;
   readonly acceptsOldConfig?: true;
   readonly ssconf?: Partial<Ssconf>;
   /** The other nodes. Default: `b` and `c` are members. */
@@ -48,7 +52,7 @@ interface Case extends Partial<AskedFacts> {
   readonly limits?: Partial<WaitLimits>;
 }
 
-function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {}, hasSerial }: Case): Poll {
+function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {}, hasSerial }: Case): PeerPoll {
   const asked = (daemon: string): readonly string[] => {
     const nodes = questions.flatMap((question) => (question.ask === daemon ? question.nodes : []));
     assert.equal(new Set(nodes).size, nodes.length, 'each daemon is asked once a round');
@@ -68,7 +72,10 @@ function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {}, ha
 }
 
 /** Gives the decision only the facts that it asks for. */
-function decided<T>(given: Case, decide: (snapshot: RoleFacts, self: Self) => T | Missing): T {
+function decided<T>(
+  given: Case,
+  decide: (snapshot: RoleFacts, self: OwnNodeIdentity) => T | RoleFactRequest,
+): T {
   const { nodes = { b: 'member', c: 'member' }, hasQuorum: quorum = true } = given;
   const small = snapshotOf({ quorum });
   const nodeList = ['a', ...Object.keys(nodes)];
@@ -77,7 +84,7 @@ function decided<T>(given: Case, decide: (snapshot: RoleFacts, self: Self) => T 
     ssconf: { ...small.ssconf, nodeList, masterCandidates: nodeList, ...given.ssconf },
   };
   const states = nodeList.map((node) => stateOf(node, `${nodes[node] ?? 'member'} online`));
-  const facts: Partial<AskedFacts> = {
+  const facts: Partial<OnDemandRoleFacts> = {
     identity: { kind: 'ok', value: self },
     owner: { kind: 'maybe-self' },
     isConfigured: true,
@@ -105,7 +112,7 @@ function decided<T>(given: Case, decide: (snapshot: RoleFacts, self: Self) => T 
   };
   for (;;) {
     const next = decide(snapshot, self);
-    if (!isMissing(next)) return next;
+    if (!isRoleFactRequest(next)) return next;
     assert.ok(!(next.missing in snapshot), `${next.missing} is observed once`);
     const fact =
       'questions' in next && next.missing !== 'ownRole' ? answer(next.questions, given) : facts[next.missing];
@@ -140,10 +147,10 @@ const ELSEWHERE: Case = { ssconf: { masterNode: 'b' } };
 const SILENT: Case = { pacemaker: 'silent' };
 const CONFIRMED: Case = { confd: { b: ['a', 10], c: ['a', 10] } };
 
-function observing(local: Partial<LocalFacts> = {}, masterNode = 'a'): Case {
+function observing(local: Partial<LocalRoleFacts> = {}, masterNode = 'a'): Case {
   return {
-    local: { ...local, clusterTags: [OBSERVE_ONLY] },
-    ssconf: { masterNode, clusterTags: [OBSERVE_ONLY] },
+    local: { ...local, clusterTags: [OBSERVE_ONLY_TAG] },
+    ssconf: { masterNode, clusterTags: [OBSERVE_ONLY_TAG] },
   };
 }
 
@@ -356,7 +363,7 @@ it('a node that does not know its cluster says why', () => {
     { kind: 'unreadable', message: '' },
     { kind: 'no-cluster' },
   ] as const;
-  const codes = roles.map((unidentified) => describeUnidentified(unidentified, '').code);
+  const codes = roles.map((unidentified) => describeUnknownIdentity(unidentified, '').code);
   assert.deepEqual(codes, ['GNH007', describeBadSsconf('', '').code, describeNoCluster('').code]);
 });
 
@@ -472,7 +479,7 @@ it('a stop goes on if the daemons end while it asks other nodes', () => {
 });
 
 const STEPPED_DOWN: Case = { local: { runState: 'stepped-down' } };
-const isolated = (given: Case): string => partsOf(decided(given, decideWithoutQuorum));
+const isolated = (given: Case): string => partsOf(decided(given, decideStopWithoutQuorum));
 table('the node role', isolated, { hasQuorum: false }, [
   ['stops the master daemons without quorum', {}, 'all'],
   ['leaves them with quorum', { hasQuorum: true }, ''],
@@ -484,7 +491,7 @@ table('the node role', isolated, { hasQuorum: false }, [
 ]);
 
 function pass(given: Case): string {
-  const { master, actions } = decided(given, decidePassRole);
+  const { master, actions } = decided(given, decideRoleInNodePass);
   return `${master.kind} ${partsOf(actions)}`.trim();
 }
 
@@ -587,8 +594,8 @@ table('a pass on the master', pass, {}, [
 
 it('a pass goes on with the answers that it has, although a start has begun or noded is back', () => {
   const everybody = (['confd', 'noded'] as const).map((ask) => ({ ask, nodes: ['b', 'c'] }));
-  const roleWith = (given: Case, known: Partial<AskedFacts>) =>
-    decided(given, (snapshot, self) => decidePassRole({ ...snapshot, ...known }, self)).master.kind;
+  const roleWith = (given: Case, known: Partial<OnDemandRoleFacts>) =>
+    decided(given, (snapshot, self) => decideRoleInNodePass({ ...snapshot, ...known }, self)).master.kind;
   assert.equal(
     roleWith({ local: { isStarting: true } }, { candidates: answer(everybody, REPLACED) }),
     'stale',
@@ -597,7 +604,7 @@ it('a pass goes on with the answers that it has, although a start has begun or n
 });
 
 const nextPass = (given: Case): string => {
-  const { master, needsRecheck } = decided(given, decidePassRole);
+  const { master, needsRecheck } = decided(given, decideRoleInNodePass);
   return `${needsRecheck}${master.kind === 'stale' ? ` ${master.reason.code} ${master.reason.text}` : ''}`;
 };
 table('the next monitor', nextPass, {}, [
@@ -621,7 +628,7 @@ table('the next monitor', nextPass, {}, [
   ],
 ]);
 
-const HEALTHY: Candidacy = {
+const HEALTHY: CandidacyFacts = {
   isCandidate: true,
   wasMaster: false,
   mySerial: 10,
@@ -629,11 +636,11 @@ const HEALTHY: Candidacy = {
   isHealthy: true,
 };
 
-function score(change: Partial<Candidacy>): number | undefined {
-  return promotionScore({ ...HEALTHY, ...change });
+function score(change: Partial<CandidacyFacts>): number | undefined {
+  return computePromotionScore({ ...HEALTHY, ...change });
 }
 
-const anyCandidacy: fc.Arbitrary<Candidacy> = fc.record({
+const anyCandidacy: fc.Arbitrary<CandidacyFacts> = fc.record({
   isCandidate: fc.boolean(),
   wasMaster: fc.boolean(),
   mySerial: fc.option(fc.nat(20), { nil: undefined }),
@@ -655,7 +662,7 @@ describe('the promotion score', () => {
   it('exists only for candidates, and is a positive integer below the score of the master', () => {
     fc.assert(
       fc.property(anyCandidacy, (candidacy) => {
-        const found = promotionScore(candidacy);
+        const found = computePromotionScore(candidacy);
         if (!candidacy.isCandidate) return found === undefined;
         return found !== undefined && Number.isInteger(found) && found > 0 && found < PROMOTED_SCORE;
       }),
@@ -665,8 +672,13 @@ describe('the promotion score', () => {
   it('is always higher for the newest configuration than for an older one', () => {
     fc.assert(
       fc.property(anyCandidacy, anyCandidacy, fc.nat(20), (first, second, newest) => {
-        const fresh = promotionScore({ ...first, isCandidate: true, mySerial: newest, newestOther: newest });
-        const older = promotionScore({
+        const fresh = computePromotionScore({
+          ...first,
+          isCandidate: true,
+          mySerial: newest,
+          newestOther: newest,
+        });
+        const older = computePromotionScore({
           ...second,
           isCandidate: true,
           mySerial: newest - 1,

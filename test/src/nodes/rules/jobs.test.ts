@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { UnfinishedJob } from '../../../../src/ganeti/jobs.ts';
-import { lastOfflineFailure, overdueJobs, pendingJobs } from '../../../../src/nodes/rules/jobs.ts';
+import {
+  findLastOfflineFailure,
+  listOverdueJobs,
+  listPendingJobs,
+} from '../../../../src/nodes/rules/jobs.ts';
 import type { LogEntry, LogEvent } from '../../../../src/state/event-log.ts';
 
 const JOB: UnfinishedJob = {
@@ -26,23 +30,23 @@ const OFFLINE: LogEvent = {
 
 test('a job is overdue after 30 seconds, even if the clock was set back meanwhile', () => {
   const none = new Set<string>();
-  assert.deepEqual(overdueJobs([JOB], [entryAt(0, OFFLINE)], none, 30_000), []);
-  assert.deepEqual(overdueJobs([JOB], [entryAt(0, OFFLINE)], none, 30_001), [
+  assert.deepEqual(listOverdueJobs([JOB], [entryAt(0, OFFLINE)], none, 30_000), []);
+  assert.deepEqual(listOverdueJobs([JOB], [entryAt(0, OFFLINE)], none, 30_001), [
     { job: 10, node: 'h3', status: 'waiting', sinceMs: 0 },
   ]);
-  assert.equal(overdueJobs([JOB], [entryAt(90_000, OFFLINE)], none, 1).length, 1);
+  assert.equal(listOverdueJobs([JOB], [entryAt(90_000, OFFLINE)], none, 1).length, 1);
 });
 
 test("another user's job counts as waiting since this host decided to mark the node offline", () => {
   const decided = entryAt(5, { event: 'decided', node: 'h3', decision: 'offline', text: '' });
-  assert.deepEqual(overdueJobs([JOB], [], new Set(), 60_000), []);
-  assert.deepEqual(overdueJobs([JOB], [decided], new Set(), 60_000), [
+  assert.deepEqual(listOverdueJobs([JOB], [], new Set(), 60_000), []);
+  assert.deepEqual(listOverdueJobs([JOB], [decided], new Set(), 60_000), [
     { job: 10, node: 'h3', status: 'waiting', sinceMs: 5 },
   ]);
 });
 
 test('a job is not overdue if its node is a member again', () => {
-  assert.deepEqual(overdueJobs([JOB], [entryAt(0, OFFLINE)], new Set(['h3']), 60_000), []);
+  assert.deepEqual(listOverdueJobs([JOB], [entryAt(0, OFFLINE)], new Set(['h3']), 60_000), []);
 });
 
 function entryAt(time: number, event: LogEvent): LogEntry {
@@ -60,7 +64,7 @@ test('a job is pending until its end is logged', () => {
     entryAt(3, { event: 'redist-submitted', nodes: ['h4', 'h5'], job: 9, text: '' }),
     entryAt(4, ended(10, 'success')),
   ];
-  assert.deepEqual(pendingJobs(entries), [
+  assert.deepEqual(listPendingJobs(entries), [
     { job: 8, what: 'poweroff', node: 'h3', sinceMs: 2 },
     { job: 9, what: 'redist', node: 'h4,h5', sinceMs: 3 },
   ]);
@@ -68,10 +72,10 @@ test('a job is pending until its end is logged', () => {
 
 test('a failed offline job counts until the next one, and a successful or missing job is no failure', () => {
   const failed = [entryAt(1, OFFLINE), entryAt(2, ended(10, 'failed'))];
-  assert.partialDeepStrictEqual(lastOfflineFailure(failed, 'h3'), { at: 2, job: 10, text: 'because' });
-  assert.equal(lastOfflineFailure(failed, 'h4'), undefined);
-  assert.equal(lastOfflineFailure([...failed, entryAt(3, { ...OFFLINE, job: 8 })], 'h3'), undefined);
+  assert.partialDeepStrictEqual(findLastOfflineFailure(failed, 'h3'), { at: 2, job: 10, text: 'because' });
+  assert.equal(findLastOfflineFailure(failed, 'h4'), undefined);
+  assert.equal(findLastOfflineFailure([...failed, entryAt(3, { ...OFFLINE, job: 8 })], 'h3'), undefined);
   for (const end of [[], [entryAt(2, ended(10, 'success'))], [entryAt(2, ended(10, 'gone'))]]) {
-    assert.equal(lastOfflineFailure([entryAt(1, OFFLINE), ...end], 'h3'), undefined);
+    assert.equal(findLastOfflineFailure([entryAt(1, OFFLINE), ...end], 'h3'), undefined);
   }
 });

@@ -6,21 +6,21 @@ import fc from 'fast-check';
 import type { OfflineLimit } from '../../../../src/cluster/rules/pass-settings.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
 import {
-  cooldownEnd,
+  countAllowedOfflineNodes,
+  findCooldownEnd,
   type MassFailure,
   NO_MASS_FAILURE,
-  offlineSlots,
 } from '../../../../src/nodes/rules/limits.ts';
-import { decideOffline, type OfflineInput } from '../../../../src/nodes/rules/offline.ts';
+import { decideOffline, type OfflineFacts } from '../../../../src/nodes/rules/offline.ts';
 import {
-  activePauses,
-  nodesWithLiftedLimit,
+  listActivePauses,
+  listNodesWithLiftedLimit,
   type Overrides,
 } from '../../../../src/permissions/rules/overrides.ts';
 import { NO_OVERRIDES } from '../../cluster/rules/small-snapshot.ts';
 import { situationFrom } from '../../permissions/situations.ts';
 
-type Drawn = Omit<OfflineInput, 'situation'> & { readonly quorum: boolean };
+type Drawn = Omit<OfflineFacts, 'situation'> & { readonly quorum: boolean };
 
 const decide = (drawn: Drawn) => decideOffline({ ...drawn, situation: situationFrom(drawn) });
 
@@ -54,7 +54,7 @@ const known: fc.Arbitrary<Overrides> = fc.record({
       }),
       { maxLength: 2 },
     ),
-    releases: fc.array(
+    liftedLimits: fc.array(
       fc.record({ node: fc.constantFrom(...NAMES), who: fc.constant('root@a'), untilMs: nearbyMs }),
       { maxLength: 2 },
     ),
@@ -116,16 +116,16 @@ function safe(candidate: Decide, drawn: Drawn): void {
       [...drawn.offlineInGaneti, ...drawn.pendingJobs].includes(event.node),
   );
   const total = new Set([...counting.map((event) => event.node), ...offlined]).size;
-  const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
-  const released = nodesWithLiftedLimit(drawn.overrides, NOW);
+  const capacity = countAllowedOfflineNodes(drawn.limit, drawn.knownNodes.length);
+  const released = listNodesWithLiftedLimit(drawn.overrides, NOW);
   const unasked = offlined.filter((node) => !released.has(node));
   assert.ok(unasked.length === 0 || total <= capacity, 'limit');
   if (offlined.length > 0) {
     assert.ok(drawn.overrides.kind === 'ok', 'overrides');
-    assert.deepEqual(activePauses(drawn.overrides.value.pauses, NOW), [], 'pause');
+    assert.deepEqual(listActivePauses(drawn.overrides.value.pauses, NOW), [], 'pause');
   }
   const anew = unasked.filter((node) => !drawn.retries.includes(node));
-  const isCooldown = cooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
+  const isCooldown = findCooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
   assert.ok(!isCooldown || anew.length === 0, 'cooldown');
   const going = new Set([...drawn.beingMarked, ...offlined]);
   const leaving = drawn.candidates.filter((node) => going.has(node));
@@ -160,7 +160,7 @@ function complete(candidate: Decide, drawn: Drawn): void {
       assert.ok(list.includes(decision.node) && ['already-offline', 'job-pending'].includes(why));
     }
     if (decision.kind === 'blocked' && decision.rule === 'limit') {
-      const capacity = offlineSlots(drawn.limit, drawn.knownNodes.length);
+      const capacity = countAllowedOfflineNodes(drawn.limit, drawn.knownNodes.length);
       const before = new Set(drawn.recentOfflinings.map((event) => event.node)).size;
       assert.ok(before + placed >= capacity, 'blocked although a slot was free');
     }

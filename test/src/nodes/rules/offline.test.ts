@@ -4,26 +4,26 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type {
   NodeStateName,
+  NodeStateReasonName,
   ObservedNodeState,
-  StateRule,
 } from '../../../../src/cluster/rules/node-state.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
 import {
-  cooldownEnd,
+  advanceMassFailureState,
+  countAllowedOfflineNodes,
+  findCooldownEnd,
   findMassFailureEvent,
+  listRecentlyOfflinedNodes,
   NO_MASS_FAILURE,
-  nextMassFailure,
-  offlineSlots,
-  usedSlots,
 } from '../../../../src/nodes/rules/limits.ts';
 import {
-  buildOfflineInput,
+  buildOfflineFacts,
   decideOffline,
   isLimitReached,
+  isOfflineLimitBlocker,
   isTemporaryBlock,
-  type OfflineInput,
-  takenSlots,
-  waitsForSlot,
+  listNodesCountedAgainstLimit,
+  type OfflineFacts,
 } from '../../../../src/nodes/rules/offline.ts';
 import { assessSituation } from '../../../../src/permissions/rules/situation.ts';
 import type { LogEntry, LogEvent } from '../../../../src/state/event-log.ts';
@@ -36,7 +36,7 @@ import {
 } from '../../cluster/rules/small-snapshot.ts';
 import { situationFrom } from '../../permissions/situations.ts';
 
-type Given = Omit<OfflineInput, 'situation'> & { readonly quorum: boolean };
+type Given = Omit<OfflineFacts, 'situation'> & { readonly quorum: boolean };
 
 type Changes = Partial<Given>;
 
@@ -46,13 +46,19 @@ const ZERO: Changes = { limit: { kind: 'count', count: 0 } };
 const ONE: Changes = { limit: { kind: 'count', count: 1 } };
 const MASS_FAILURE: Changes = { massFailure: { kind: 'on' } };
 
-function stateOf(node: string, state: NodeStateName, rule: StateRule = 'online'): ObservedNodeState {
+function stateOf(
+  node: string,
+  state: NodeStateName,
+  rule: NodeStateReasonName = 'online',
+): ObservedNodeState {
   return { node, state, reasons: [{ rule, text: `${node} is ${state}` }] };
 }
 
 const fenced = (...nodes: readonly string[]) =>
   nodes.map((node) => stateOf(node, 'fenced', 'fencing-proven'));
-const cIs = (state: NodeStateName, rule?: StateRule): Changes => ({ states: [stateOf('c', state, rule)] });
+const cIs = (state: NodeStateName, rule?: NodeStateReasonName): Changes => ({
+  states: [stateOf('c', state, rule)],
+});
 
 /** `c` is fenced. `a` is the master and the only candidate. */
 const BASE: Given = {
@@ -74,7 +80,7 @@ const BASE: Given = {
   overrides: NO_OVERRIDES,
 };
 
-function inputWith(changes: Changes): OfflineInput {
+function inputWith(changes: Changes): OfflineFacts {
   const given = { ...BASE, ...changes };
   return { ...given, situation: situationFrom(given) };
 }
@@ -196,11 +202,11 @@ const PAUSE = { id: '1a2b3c', who: 'root@a', why: 'upgrade', untilMs: undefined 
 
 function paused(...ends: readonly (number | undefined)[]): Changes {
   const pauses = ends.map((untilMs) => ({ ...PAUSE, untilMs }));
-  return { overrides: { kind: 'ok', value: { pauses, releases: [] } } };
+  return { overrides: { kind: 'ok', value: { pauses, liftedLimits: [] } } };
 }
 
 function overridden(node: string, untilMs = NOW + 1, pauses: (typeof PAUSE)[] = []): Changes {
-  return { overrides: { kind: 'ok', value: { pauses, releases: [{ node, who: 'root@a', untilMs }] } } };
+  return { overrides: { kind: 'ok', value: { pauses, liftedLimits: [{ node, who: 'root@a', untilMs }] } } };
 }
 
 table('a pause', paused(NOW + 1), [
@@ -255,8 +261,8 @@ table('during a mass failure', { ...MASS_FAILURE, ...ONE, states: fenced('c', 'd
 ]);
 
 it('the cooldown does not last longer if the clock was set back by a day', () => {
-  assert.equal(cooldownEnd({ kind: 'over', atMs: NOW + 86_400_000 }, 600_000, NOW), undefined);
-  assert.equal(cooldownEnd({ kind: 'over', atMs: NOW + 60_000 }, 600_000, NOW), NOW + 660_000);
+  assert.equal(findCooldownEnd({ kind: 'over', atMs: NOW + 86_400_000 }, 600_000, NOW), undefined);
+  assert.equal(findCooldownEnd({ kind: 'over', atMs: NOW + 60_000 }, 600_000, NOW), NOW + 660_000);
 });
 
 const TWO_OF_FOUR: Changes = { states: fenced('c', 'd'), candidates: ['a', 'b', 'c', 'd'] };
@@ -278,7 +284,7 @@ describe('a mass failure', () => {
   const state = { ...BASE, ...ONE, states: fenced('c', 'd') };
   const after = (changes: Changes): string => {
     const input = inputWith({ ...state, ...changes });
-    return nextMassFailure(input.massFailure, decideOffline(input), isLimitReached(input), NOW).kind;
+    return advanceMassFailureState(input.massFailure, decideOffline(input), isLimitReached(input), NOW).kind;
   };
   const taken = { offlineInGaneti: ['c'], recentOfflinings: [{ node: 'c', atMs: NOW - 1 }] };
 
@@ -306,27 +312,27 @@ describe('a mass failure', () => {
 
   it('keeps the time at which it was over', () => {
     const over = { kind: 'over', atMs: NOW - 5 } as const;
-    assert.deepEqual(nextMassFailure(over, [], false, NOW), over);
+    assert.deepEqual(advanceMassFailureState(over, [], false, NOW), over);
   });
 });
 
 describe('the number of offline slots', () => {
   it('is by default fewer than half of the nodes, but at least one', () => {
-    const capacities = [1, 2, 3, 4, 5, 6, 7, 20].map((count) => offlineSlots(undefined, count));
+    const capacities = [1, 2, 3, 4, 5, 6, 7, 20].map((count) => countAllowedOfflineNodes(undefined, count));
     assert.deepEqual(capacities, [1, 1, 1, 1, 2, 2, 3, 9]);
   });
 
   it('is a fraction of the nodes, rounded down, but at least one', () => {
     const third = { kind: 'fraction', numerator: 1, denominator: 3 } as const;
     assert.deepEqual(
-      [2, 3, 5, 6, 20].map((count) => offlineSlots(third, count)),
+      [2, 3, 5, 6, 20].map((count) => countAllowedOfflineNodes(third, count)),
       [1, 1, 1, 2, 6],
     );
   });
 
   it('is 0 if the limit is 0 or 0/3', () => {
-    assert.equal(offlineSlots({ kind: 'count', count: 0 }, 5), 0);
-    assert.equal(offlineSlots({ kind: 'fraction', numerator: 0, denominator: 3 }, 5), 0);
+    assert.equal(countAllowedOfflineNodes({ kind: 'count', count: 0 }, 5), 0);
+    assert.equal(countAllowedOfflineNodes({ kind: 'fraction', numerator: 0, denominator: 3 }, 5), 0);
   });
 });
 
@@ -340,19 +346,24 @@ describe('an offline slot', () => {
   ] as const) {
     it(sentence, () => {
       const events = agesMs.map((ageMs) => ({ node, atMs: NOW - ageMs }));
-      assert.deepEqual(usedSlots(events, new Set(['a', 'b']), NOW), used);
+      assert.deepEqual(listRecentlyOfflinedNodes(events, new Set(['a', 'b']), NOW), used);
     });
   }
 });
 
 it('only the limits are lifted by a release, and only a wrong name stays without a person', () => {
-  assert.deepEqual(['limit', 'cooldown', 'candidates', 'pause'].map(waitsForSlot), [true, true, true, false]);
+  assert.deepEqual(['limit', 'cooldown', 'candidates', 'pause'].map(isOfflineLimitBlocker), [
+    true,
+    true,
+    true,
+    false,
+  ]);
   const states = [...fenced('c'), stateOf('d', 'lost'), stateOf('z', 'lost')];
   assert.deepEqual(decideOffline(inputWith({ states })).map(isTemporaryBlock), [false, true, false]);
 });
 
 it('a fraction of the nodes may be more than one of them', () =>
-  assert.equal(offlineSlots({ kind: 'fraction', numerator: 2, denominator: 5 }, 10), 4));
+  assert.equal(countAllowedOfflineNodes({ kind: 'fraction', numerator: 2, denominator: 5 }, 10), 4));
 
 const logged = (at: number, event: LogEvent): LogEntry => ({ ...event, at, trigger: 'monitor' });
 const TAKEN = { event: 'master-taken', from: 'b', to: 'a', text: '' } as const;
@@ -381,7 +392,7 @@ describe('the event log gets a mass failure', () => {
 
 describe('what is known about the node b', () => {
   const inputOf = (changes: SnapshotChanges, setForwardMs = 0) =>
-    buildOfflineInput({ ...snapshotOf(changes), setForwardMs }, []);
+    buildOfflineFacts({ ...snapshotOf(changes), setForwardMs }, []);
   const SUBMITTED = logged(SNAPSHOT_MS, {
     event: 'offline-submitted',
     node: 'b',
@@ -448,6 +459,8 @@ describe('what is known about the node b', () => {
     ['takes none for other evidence', { ...seen('pacemaker'), ...takenAgo(1) }, false],
   ];
   for (const [title, changes, isTaken, setForwardMs] of cases) {
-    it(title, () => assert.deepEqual(takenSlots(inputOf(changes, setForwardMs)), isTaken ? ['b'] : []));
+    it(title, () =>
+      assert.deepEqual(listNodesCountedAgainstLimit(inputOf(changes, setForwardMs)), isTaken ? ['b'] : []),
+    );
   }
 });

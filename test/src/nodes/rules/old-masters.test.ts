@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Peers } from '../../../../src/cluster/rules/votes.ts';
+import type { PeerReplies } from '../../../../src/cluster/rules/votes.ts';
 import { decideOldMaster, type OldMasterFacts } from '../../../../src/nodes/rules/old-masters.ts';
 
 /** `named`: the master from each noded that answers. `serial`: from ConfD on `b`, if it answers. */
-function peers(named: Record<string, string>, serial?: number): Peers {
+function peers(named: Record<string, string>, serial?: number): PeerReplies {
   return {
     noded: new Map(Object.entries(named).map(([node, master]) => [node, { kind: 'names', master }])),
     peerAnswers: [

@@ -4,21 +4,21 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
-import type { NodeCheck } from '../../../../src/cluster/rules/snapshot.ts';
+import type { RejoinedNodeCheck } from '../../../../src/cluster/rules/snapshot.ts';
 import type { PeerAnswer } from '../../../../src/cluster/rules/votes.ts';
-import { takenSlots } from '../../../../src/nodes/rules/offline.ts';
-import { decide } from '../../../../src/nodes/rules/plan.ts';
+import { listNodesCountedAgainstLimit } from '../../../../src/nodes/rules/offline.ts';
+import { planNodePass } from '../../../../src/nodes/rules/plan.ts';
 import { findReadmitObjections, MIN_READMIT_INTERVAL_MS } from '../../../../src/nodes/rules/readmit.ts';
 import type { Pause } from '../../../../src/permissions/rules/overrides.ts';
 import type { LogEntry } from '../../../../src/state/event-log.ts';
 import { NOW, type SnapshotChanges, type StateText, snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 
 const PAUSE: Pause = { id: 'x', who: 'root@a', why: 'upgrade', untilMs: undefined };
-const PAUSED = { overrides: { kind: 'ok', value: { pauses: [PAUSE], releases: [] } } } as const;
+const PAUSED = { overrides: { kind: 'ok', value: { pauses: [PAUSE], liftedLimits: [] } } } as const;
 
 /** Returns the decision about the node `b`, as `ABOUT KIND RULE`. */
 function decided(changes: SnapshotChanges): string {
-  const { nodes } = decide(snapshotOf(changes));
+  const { nodes } = planNodePass(snapshotOf(changes));
   assert.equal(nodes.length, 3);
   const decision = nodes.find(({ node }) => node === 'b') ?? assert.fail('no decision');
   const { about, kind, text } = decision;
@@ -84,14 +84,14 @@ describe('a member that is offline in Ganeti', () => {
   ]);
 
   it('is checked before it is set online, and stays offline if there is an objection', () => {
-    assert.deepEqual(decide(snapshotOf(base)).unchecked, ['b']);
+    assert.deepEqual(planNodePass(snapshotOf(base)).unchecked, ['b']);
     const check = { ...HEALTHY_CHECK, confd: false };
-    assert.deepEqual(decide(snapshotOf({ ...base, checks: [HEALTHY_CHECK] })).unchecked, []);
+    assert.deepEqual(planNodePass(snapshotOf({ ...base, checks: [HEALTHY_CHECK] })).unchecked, []);
     assert.equal(decided({ ...base, checks: [check] }), 'readmit blocked objection');
   });
 });
 
-const HEALTHY_CHECK: NodeCheck = {
+const HEALTHY_CHECK: RejoinedNodeCheck = {
   node: 'b',
   daemons: { kind: 'answered', clockMs: 120, running: ['own', 'unknown'] },
   confd: true,
@@ -102,7 +102,7 @@ const HEALTHY_CHECK: NodeCheck = {
 };
 
 it('a node that was changed in Ganeti stays offline, and the reason says so', () => {
-  const { nodes } = decide(
+  const { nodes } = planNodePass(
     snapshotOf({ node: { offline: true }, tags: { offlinedSerial: 6 }, set: { onReturn: 'readmit' } }),
   );
   assert.match(nodes[1]?.text ?? '', /changed in Ganeti since/);
@@ -110,10 +110,10 @@ it('a node that was changed in Ganeti stays offline, and the reason says so', ()
 
 describe('an objection against setting a node online', () => {
   const base: SnapshotChanges = { node: { offline: true } };
-  const noded = (clockMs: number, ...running: string[]): Partial<NodeCheck> => ({
+  const noded = (clockMs: number, ...running: string[]): Partial<RejoinedNodeCheck> => ({
     daemons: { kind: 'answered', clockMs, running },
   });
-  const cases: readonly [string, SnapshotChanges, Partial<NodeCheck>, RegExp | undefined][] = [
+  const cases: readonly [string, SnapshotChanges, Partial<RejoinedNodeCheck>, RegExp | undefined][] = [
     ['is not raised if all is well', {}, {}, undefined],
     ['is not raised in standby, which may be wanted', { state: 'member online standby' }, {}, undefined],
     ['the node was shut down', { state: 'left clean-stop' }, {}, /not a member/],
@@ -172,8 +172,8 @@ describe('a node to mark offline', () => {
   const answer = { node: 'b', what: 'asked', atMs: NOW } as const;
 
   it('is asked over the network first', () => {
-    assert.deepEqual(decide(snapshotOf(dead)).unasked, ['b']);
-    const asked = decide(snapshotOf({ ...dead, network: [{ ...answer, answers: false }] }));
+    assert.deepEqual(planNodePass(snapshotOf(dead)).unasked, ['b']);
+    const asked = planNodePass(snapshotOf({ ...dead, network: [{ ...answer, answers: false }] }));
     assert.deepEqual(asked.unasked, []);
   });
 
@@ -232,7 +232,7 @@ describe('the actions of a pass', () => {
   ];
   for (const [title, changes, expected] of cases) {
     it(`${title} are: ${expected || 'none'}`, () => {
-      const { actions } = decide(snapshotOf(changes));
+      const { actions } = planNodePass(snapshotOf(changes));
       assert.equal(actions.map((action) => action.do).join(' '), expected);
     });
   }
@@ -263,8 +263,8 @@ describe('the slots of offline nodes', () => {
   for (const [title, changedMs, changes, expected] of cases) {
     it(title, () => {
       const node = { offline: changedMs !== undefined, changedMs };
-      const { input } = decide(snapshotOf({ trigger: 'master-start', node, ...changes }));
-      assert.deepEqual(takenSlots(input), expected);
+      const { input } = planNodePass(snapshotOf({ trigger: 'master-start', node, ...changes }));
+      assert.deepEqual(listNodesCountedAgainstLimit(input), expected);
     });
   }
 });

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { isoTime, timeOfDay } from '../../../../src/env/format.ts';
+import { formatIsoTime, formatTimeOfDay } from '../../../../src/env/format.ts';
 import {
   formatOverride,
-  liftedLimitProperty,
   parseLiftedLimit,
   parsePause,
-  pauseProperty,
+  toLiftedLimitPropertyName,
+  toPausePropertyName,
 } from '../../../../src/permissions/rules/overrides.ts';
 
 const NOW = Date.UTC(2026, 0, 1, 12);
@@ -23,7 +23,7 @@ test('every reason is stored as printable ASCII and read back unchanged', () => 
     fc.property(reason, (why) => {
       const value = formatOverride({ untilMs: NOW + 1_000, sinceMs: NOW, who: 'root@h1', why });
       assert.match(value, /^[\x20-\x7e]*$/);
-      assert.deepEqual(parsePause(pauseProperty('1a2b3c'), value), {
+      assert.deepEqual(parsePause(toPausePropertyName('1a2b3c'), value), {
         id: '1a2b3c',
         who: 'root@h1',
         why,
@@ -35,32 +35,32 @@ test('every reason is stored as printable ASCII and read back unchanged', () => 
 
 test('a pause for longer than a day ends after a day', () => {
   const value = formatOverride({ untilMs: NOW + 30 * DAY_MS, sinceMs: NOW, who: 'root@h1', why: '' });
-  assert.equal(parsePause(pauseProperty('1a2b3c'), value)?.untilMs, NOW + DAY_MS);
+  assert.equal(parsePause(toPausePropertyName('1a2b3c'), value)?.untilMs, NOW + DAY_MS);
 });
 
 test('an unreadable pause has no end, and an unreadable limit override has already ended', () => {
   for (const value of ['', 'stop!', '2026-01-01 2026-01-01', 'tomorrow today root@h1 why']) {
-    const pause = parsePause(pauseProperty('1a2b3c'), value);
+    const pause = parsePause(toPausePropertyName('1a2b3c'), value);
     assert.ok(pause !== undefined && pause.untilMs === undefined, value);
-    assert.equal(parseLiftedLimit(liftedLimitProperty('h1.lab.test'), value)?.untilMs, 0);
+    assert.equal(parseLiftedLimit(toLiftedLimitPropertyName('h1.lab.test'), value)?.untilMs, 0);
   }
 });
 
 test('a property is read as a pause, as a limit override, or as neither', () => {
   const value = formatOverride({ untilMs: NOW, sinceMs: NOW, who: 'root@h1', why: '' });
-  assert.equal(parsePause(liftedLimitProperty('h1.lab.test'), value), undefined);
-  assert.equal(parseLiftedLimit(pauseProperty('1a2b3c'), value), undefined);
-  assert.equal(parseLiftedLimit(liftedLimitProperty('h1.lab.test'), value)?.node, 'h1.lab.test');
+  assert.equal(parsePause(toLiftedLimitPropertyName('h1.lab.test'), value), undefined);
+  assert.equal(parseLiftedLimit(toPausePropertyName('1a2b3c'), value), undefined);
+  assert.equal(parseLiftedLimit(toLiftedLimitPropertyName('h1.lab.test'), value)?.node, 'h1.lab.test');
   assert.equal(parsePause('stonith-enabled', 'true'), undefined);
 });
 
 test('a reason with a plain percent sign is shown unchanged', () => {
-  const value = `${isoTime(NOW)} ${isoTime(NOW)} jo 100% sure`;
-  assert.equal(parsePause(pauseProperty('x'), value)?.why, '100% sure');
+  const value = `${formatIsoTime(NOW)} ${formatIsoTime(NOW)} jo 100% sure`;
+  assert.equal(parsePause(toPausePropertyName('x'), value)?.why, '100% sure');
 });
 
 test('an invalid timestamp is shown as unknown and causes no exception', () => {
   for (const ms of [Number.NaN, Number.POSITIVE_INFINITY, -9e15]) {
-    assert.equal(timeOfDay(ms), 'no known time');
+    assert.equal(formatTimeOfDay(ms), 'no known time');
   }
 });

@@ -7,30 +7,30 @@ import {
   type Exception,
   MAX_SITUATION_AGE_MS,
 } from '../../../../src/permissions/rules/conditions.ts';
-import { OBSERVE_ONLY } from '../../../../src/permissions/rules/observe-only.ts';
+import { OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
 import type { Overrides } from '../../../../src/permissions/rules/overrides.ts';
 import {
-  adviseOn,
+  adviseOnRefusal,
   assessSituation,
   examineQueue,
   type SituationFacts,
   withConditions,
-  withTarget,
+  withFencingTarget,
 } from '../../../../src/permissions/rules/situation.ts';
 import {
-  causedBy,
   findRefusal,
   findRefusalAt,
-  forAnyRecovery,
   type GuardedAction,
   isAllowed,
   isForbiddenByMode,
-  kindAmong,
+  narrowRefusalKind,
   PERMISSIONS,
   type Purpose,
   predictRefusal,
   type Situation,
+  withAnyFencedNode,
   withException,
+  withFailedNodes,
 } from '../../../../src/permissions/rules/table.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { clusterOf, NO_OVERRIDES, stateOf } from '../../cluster/rules/small-snapshot.ts';
@@ -61,7 +61,7 @@ function assessAll(purpose: Purpose, facts: SituationFacts): Situation<Condition
   });
 }
 
-const OBSERVING = { clusterTags: [OBSERVE_ONLY] };
+const OBSERVING = { clusterTags: [OBSERVE_ONLY_TAG] };
 
 const UNREADABLE = { overrides: { kind: 'unknown', message: 'timeout' } } as const;
 
@@ -75,7 +75,7 @@ function pausedUntil(...ends: readonly (number | undefined)[]): { overrides: Ove
       kind: 'ok',
       value: {
         pauses: ends.map((untilMs) => ({ id: 'p', who: 'root', why: '', untilMs })),
-        releases: [],
+        liftedLimits: [],
       },
     },
   };
@@ -172,7 +172,7 @@ describe('the table of permissions', () => {
       costsQuorum: false,
     } as const;
     const kindFor = (action: GuardedAction, target: object) =>
-      findRefusal(withTarget(assessAll('automatic', WELL), { ...free, ...target }), action)?.kind;
+      findRefusal(withFencingTarget(assessAll('automatic', WELL), { ...free, ...target }), action)?.kind;
     assert.deepEqual(
       [{}, { unknown: 'unknown' }, { isInMaintenance: true }, { costsQuorum: true }].map((target) =>
         kindFor('fence', target),
@@ -188,12 +188,12 @@ describe('the table of permissions', () => {
       { kind: 'observe-only', text: '' },
     ] as const;
     assert.deepEqual(
-      [kindAmong(pause, 'no-quorum', 'pause'), kindAmong(mode, 'pause')],
+      [narrowRefusalKind(pause, 'no-quorum', 'pause'), narrowRefusalKind(mode, 'pause')],
       ['pause', 'not-allowed'],
     );
-    assert.match(formatRemedy(adviseOn({ kind: 'newer-master', text: '' })), /GNH109/);
-    assert.match(formatRemedy(adviseOn(pause)), /gnt-ha resume/);
-    assert.doesNotMatch(formatRemedy(adviseOn(mode)), /gnt-ha resume/);
+    assert.match(formatRemedy(adviseOnRefusal({ kind: 'newer-master', text: '' })), /GNH109/);
+    assert.match(formatRemedy(adviseOnRefusal(pause)), /gnt-ha resume/);
+    assert.doesNotMatch(formatRemedy(adviseOnRefusal(mode)), /gnt-ha resume/);
   });
 });
 
@@ -203,9 +203,9 @@ describe('observe-only', () => {
   it('allows an action only for a node that counts as fenced', () => {
     const situations = [
       situation,
-      causedBy(situation, 'c'),
-      causedBy(situation, 'c', 'b'),
-      forAnyRecovery(situation),
+      withFailedNodes(situation, 'c'),
+      withFailedNodes(situation, 'c', 'b'),
+      withAnyFencedNode(situation),
     ];
     assert.deepEqual(
       situations.map((given) => isAllowed(given, 'move-instance')),
@@ -214,18 +214,18 @@ describe('observe-only', () => {
   });
 
   it('allows only the actions that a recovery needs', () => {
-    assert.equal(findRefusal(causedBy(situation, 'b'), 'power-job')?.kind, 'observe-only');
+    assert.equal(findRefusal(withFailedNodes(situation, 'b'), 'power-job')?.kind, 'observe-only');
   });
 
   it('lifts no other condition for a recovery', () => {
     const paused = assessAll('automatic', { ...WELL, ...OBSERVING, ...pausedUntil(2_000) });
-    assert.equal(findRefusal(causedBy(paused, 'b'), 'mark-offline')?.kind, 'pause');
+    assert.equal(findRefusal(withFailedNodes(paused, 'b'), 'mark-offline')?.kind, 'pause');
   });
 
   it('is known from the tags alone, for the rows that name it or have no automatic use', () => {
     const actions = ['drain', 'confirm-off', 'change-tags'] as const;
     assert.deepEqual(
-      actions.map((action) => isForbiddenByMode([OBSERVE_ONLY], action)),
+      actions.map((action) => isForbiddenByMode([OBSERVE_ONLY_TAG], action)),
       [true, true, false],
     );
     assert.equal(isForbiddenByMode([], 'drain'), false);

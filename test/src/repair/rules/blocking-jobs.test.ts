@@ -4,21 +4,26 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Opcode } from '../../../../src/ganeti/opcodes.ts';
 import type { OpenJob } from '../../../../src/ganeti/open-jobs.ts';
-import { ONLY_OBSERVES } from '../../../../src/permissions/rules/observe-only.ts';
-import { describeProblem } from '../../../../src/problems/problem.ts';
+import { OBSERVE_MODE_REASON } from '../../../../src/permissions/rules/observe-only.ts';
+import { formatProblemForTerminal } from '../../../../src/problems/problem.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
-import type { RepairFacts, RepairInstance, RepairJob, Submitted } from '../../../../src/repair/facts.ts';
+import type {
+  RepairFacts,
+  RepairInstance,
+  RepairJob,
+  SubmittedRepairJob,
+} from '../../../../src/repair/facts.ts';
 import {
   canUseOtherTarget,
   describeBlockingJob,
   describeSlowHook,
-  EXPORT,
+  EXPORT_OPCODE,
   findOfflinedNode,
   findRecovery,
-  hasLastingExport,
   hasOnlyHooksLeft,
+  hasUninterruptibleExport,
   isRecoveryStalled,
-  listObstacles,
+  listBlockingJobs,
   planUnblocking,
   type QueueFacts,
 } from '../../../../src/repair/rules/blocking-jobs.ts';
@@ -34,7 +39,7 @@ import {
   job as repairJob,
 } from '../small-cluster.ts';
 
-function job(id: number, status: OpenJob['status'], op: Opcode = { OP_ID: EXPORT }): OpenJob {
+function job(id: number, status: OpenJob['status'], op: Opcode = { OP_ID: EXPORT_OPCODE }): OpenJob {
   return { id, status, ops: [op], running: status === 'running' ? op : undefined };
 }
 
@@ -67,8 +72,8 @@ test('a backup that holds the locks of all nodes is ended, and the next one step
 
 test('a job that changes data is neither ended nor cancelled', () => {
   const ops = [
-    { OP_ID: EXPORT, remove_instance: true },
-    { OP_ID: EXPORT, zero_free_space: true },
+    { OP_ID: EXPORT_OPCODE, remove_instance: true },
+    { OP_ID: EXPORT_OPCODE, zero_free_space: true },
     { OP_ID: 'OP_INSTANCE_MOVE' },
   ];
   for (const op of ops) {
@@ -99,7 +104,7 @@ test('waiting backups give up their job slots only if the recovery lacks one', (
 });
 
 test('a waiting job of several opcodes is not cancelled, because it may have done a part of its work', () => {
-  const several = { ...job(2, 'waiting'), ops: [{ OP_ID: EXPORT }, { OP_ID: 'OP_INSTANCE_STARTUP' }] };
+  const several = { ...job(2, 'waiting'), ops: [{ OP_ID: EXPORT_OPCODE }, { OP_ID: 'OP_INSTANCE_STARTUP' }] };
   assert.deepEqual(plan([job(1, 'running'), several]), [[1], []]);
 });
 
@@ -127,7 +132,7 @@ const QUEUE: QueueFacts = { jobs: [], locks: [], slots: 20, clusterTags: [], str
 
 test('a local export lasts if a tag keeps it, or if it changes data', () => {
   const lasts = (op: object, ...tags: string[]) =>
-    hasLastingExport([{ OP_ID: 'OP_TAGS_SET' }, { OP_ID: EXPORT, ...op }], tags);
+    hasUninterruptibleExport([{ OP_ID: 'OP_TAGS_SET' }, { OP_ID: EXPORT_OPCODE, ...op }], tags);
   assert.deepEqual(
     [
       lasts({}),
@@ -205,7 +210,7 @@ test('the problem of a slow hook names the hook, its job and the instances that 
 });
 
 test('the problem names the job in the way, and the remedy for a backup', () => {
-  const describe = (obstacle: OpenJob) => describeProblem(describeBlockingJob(obstacle, ['web1']));
+  const describe = (obstacle: OpenJob) => formatProblemForTerminal(describeBlockingJob(obstacle, ['web1']));
   assert.match(describe(job(1, 'running')), /job 1 \(OP_BACKUP_EXPORT\)\. To let a recovery end backups/);
   assert.match(
     describe(job(1, 'running', FAILOVER)),
@@ -274,7 +279,7 @@ const RECOVERIES: readonly (readonly [
     {},
     CRASHED,
     '',
-    { situation: situationWith({ 'observe-only': ONLY_OBSERVES }, { fenced: ['h1.lab.test'] }) },
+    { situation: situationWith({ 'observe-only': OBSERVE_MODE_REASON }, { fenced: ['h1.lab.test'] }) },
   ],
   ['no job that stands by is in its way', { isStandingBy: true }, {}, ''],
 ];
@@ -291,7 +296,7 @@ for (const [title, givenJob, given, expected, rest] of RECOVERIES) {
 
 test('a job that this pass has submitted is a part of the recovery', () => {
   const facts = clusterWith({});
-  const submitted = { job: 8, step: 'failover', on: { name: 'web1' } } as Submitted;
+  const submitted = { job: 8, step: 'failover', on: { name: 'web1' } } as SubmittedRepairJob;
   assert.deepEqual([...findRecovery(facts, planned(facts), [submitted]).jobs], [[8, ['web1']]]);
 });
 
@@ -302,7 +307,7 @@ test('a shared job is a part of the recovery of all its instances', () => {
     ...one,
     instances: names.flatMap((name) => one.instances.map((own) => ({ ...own, name }))),
   };
-  const parts = names.map((name) => ({ job: 8, step: 'failover', on: { name } }) as Submitted);
+  const parts = names.map((name) => ({ job: 8, step: 'failover', on: { name } }) as SubmittedRepairJob);
   assert.deepEqual([...findRecovery(facts, planned(facts), parts).jobs], [[8, names]]);
 });
 
@@ -316,7 +321,7 @@ test('a job is not in its own way, and a migration steps aside only for a recove
     { name: 'node/h3', owners: [3], waiting: [9] },
     { name: 'instance/db', owners: [2], waiting: [3] },
   ];
-  assert.deepEqual(listObstacles(9, { ...QUEUE, jobs, locks }), []);
+  assert.deepEqual(listBlockingJobs(9, { ...QUEUE, jobs, locks }), []);
 });
 
 test('a backup gives up its slot as soon as one job of the recovery lacks one', () => {

@@ -3,8 +3,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RepairJob, TagChange } from '../../../../src/repair/facts.ts';
-import { canDefer, findDeferral, formatDeferred, wasWritten } from '../../../../src/repair/rules/deferred.ts';
-import { KEEP_VOLUMES } from '../../../../src/state/departure-tags.ts';
+import {
+  canDeferTags,
+  findDeferredTags,
+  formatDeferredTags,
+  wereDeferredTagsWritten,
+} from '../../../../src/repair/rules/deferred.ts';
+import { KEEP_VOLUMES_TAG } from '../../../../src/state/departure-tags.ts';
 import { instance, job, NOW, P } from '../small-cluster.ts';
 
 const PENDING = `${P}pending:failover:id-1:${NOW}:`;
@@ -16,54 +21,54 @@ function deferringJob(change: TagChange, given: Partial<RepairJob> = {}): Repair
     repair: 'id-1',
     status: 'success',
     untouched: false,
-    reasons: formatDeferred(change),
+    reasons: formatDeferredTags(change),
     ...given,
   });
 }
 
 describe('a tag change', () => {
   it('can be deferred only if it begins a repair', () => {
-    assert.equal(canDefer(NEW_REPAIR, instance('web')), true);
-    assert.equal(canDefer(NEW_REPAIR, instance('web', { tags: [PENDING] })), false);
-    assert.equal(canDefer({ set: [], remove: [] }, instance('web')), false);
+    assert.equal(canDeferTags(NEW_REPAIR, instance('web')), true);
+    assert.equal(canDeferTags(NEW_REPAIR, instance('web', { tags: [PENDING] })), false);
+    assert.equal(canDeferTags({ set: [], remove: [] }, instance('web')), false);
   });
 
   it('is never deferred if it protects old volumes', () => {
-    assert.equal(canDefer({ set: [PENDING, KEEP_VOLUMES], remove: [] }, instance('web')), false);
+    assert.equal(canDeferTags({ set: [PENDING, KEEP_VOLUMES_TAG], remove: [] }, instance('web')), false);
   });
 });
 
 describe('a deferred change', () => {
   it('is found while its job waits, and after the job has failed half-way', () => {
     const waiting = deferringJob(NEW_REPAIR, { status: 'unfinished', untouched: true });
-    assert.deepEqual(findDeferral([], [waiting]), DEFERRAL);
-    assert.deepEqual(findDeferral([], [deferringJob(NEW_REPAIR, { status: 'failed' })]), DEFERRAL);
+    assert.deepEqual(findDeferredTags([], [waiting]), DEFERRAL);
+    assert.deepEqual(findDeferredTags([], [deferringJob(NEW_REPAIR, { status: 'failed' })]), DEFERRAL);
   });
 
   it('is dropped if its job ended before it began', () => {
     assert.equal(
-      findDeferral([], [deferringJob(NEW_REPAIR, { status: 'failed', untouched: true })]),
+      findDeferredTags([], [deferringJob(NEW_REPAIR, { status: 'failed', untouched: true })]),
       undefined,
     );
   });
 
   it('can neither set a policy nor remove a suspension or the protection of volumes', () => {
-    const forged = { set: [PENDING, `${P}reinstall`], remove: [`${P}suspend`, KEEP_VOLUMES] };
-    assert.deepEqual(findDeferral([], [deferringJob(forged)]), DEFERRAL);
+    const forged = { set: [PENDING, `${P}reinstall`], remove: [`${P}suspend`, KEEP_VOLUMES_TAG] };
+    assert.deepEqual(findDeferredTags([], [deferringJob(forged)]), DEFERRAL);
   });
 
   it('is settled by the pending tag or the result of its repair, but not by an older result', () => {
     const jobs = [deferringJob(NEW_REPAIR)];
-    assert.equal(findDeferral([PENDING], jobs), undefined);
-    assert.equal(findDeferral([`${P}result:failover:id-1:${NOW}:success:7`], jobs), undefined);
-    assert.deepEqual(findDeferral([`${P}result:failover:id-1:${NOW - 1}:success:6`], jobs), DEFERRAL);
+    assert.equal(findDeferredTags([PENDING], jobs), undefined);
+    assert.equal(findDeferredTags([`${P}result:failover:id-1:${NOW}:success:7`], jobs), undefined);
+    assert.deepEqual(findDeferredTags([`${P}result:failover:id-1:${NOW - 1}:success:6`], jobs), DEFERRAL);
   });
 
   it('counts as written only after a later tag job of a repair has succeeded', () => {
     const writer = job(8, { repair: 'id-1', status: 'success' });
-    assert.equal(wasWritten(DEFERRAL, [writer]), true);
-    assert.equal(wasWritten(DEFERRAL, [{ ...writer, id: 7 }]), false);
-    assert.equal(wasWritten(DEFERRAL, [{ ...writer, status: 'failed' }]), false);
-    assert.equal(wasWritten(DEFERRAL, [{ ...writer, repair: undefined }]), false);
+    assert.equal(wereDeferredTagsWritten(DEFERRAL, [writer]), true);
+    assert.equal(wereDeferredTagsWritten(DEFERRAL, [{ ...writer, id: 7 }]), false);
+    assert.equal(wereDeferredTagsWritten(DEFERRAL, [{ ...writer, status: 'failed' }]), false);
+    assert.equal(wereDeferredTagsWritten(DEFERRAL, [{ ...writer, repair: undefined }]), false);
   });
 });

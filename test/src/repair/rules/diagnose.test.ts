@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RepairInstance, RepairNodeState } from '../../../../src/repair/facts.ts';
 import { diagnose } from '../../../../src/repair/rules/diagnose.ts';
-import { rehearsalTag } from '../../../../src/state/maintenance-tags.ts';
+import { REHEARSAL_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { instance, observeAsExpected } from '../small-cluster.ts';
 
 function found(
@@ -30,7 +30,7 @@ describe('the diagnosis of an instance', () => {
       group: 'uuid',
       state: 'dead',
       because: '',
-      tags: [rehearsalTag],
+      tags: [REHEARSAL_TAG],
     } as const;
     const kinds = (['down', 'up'] as const).map(
       (adminState) =>

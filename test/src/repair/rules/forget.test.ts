@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { planForgettingFailures } from '../../../../src/repair/rules/forget.ts';
+import { planFailureTagRemoval } from '../../../../src/repair/rules/forget.ts';
 import { AUTOREPAIR_PREFIX as P } from '../../../../src/repair/tags.ts';
 
 const KEPT = [
@@ -14,9 +14,9 @@ const KEPT = [
 
 it('a retry removes a failure, what is left of its repair, and a record that cannot be read', () => {
   const gone = [`${P}result:reinstall:a:9:failure:7`, `${P}pending:reinstall:a:8:7`, `${P}pending:x`];
-  assert.deepEqual(planForgettingFailures([...KEPT, ...gone]), { set: [], remove: gone });
+  assert.deepEqual(planFailureTagRemoval([...KEPT, ...gone]), { set: [], remove: gone });
 });
 
 it('a retry leaves a repair that still runs', () => {
-  assert.deepEqual(planForgettingFailures([...KEPT, `${P}pending:failover:b:8:`]), { set: [], remove: [] });
+  assert.deepEqual(planFailureTagRemoval([...KEPT, `${P}pending:failover:b:8:`]), { set: [], remove: [] });
 });

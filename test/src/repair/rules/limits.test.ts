@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { listIgnoredTags } from '../../../../src/cluster/rules/setting-tags.ts';
 import { advise } from '../../../../src/problems/remedy.ts';
 import type { RepairInstance, RepairJob } from '../../../../src/repair/facts.ts';
-import { limitsFromTags } from '../../../../src/repair/tags.ts';
+import { readRepairLimits } from '../../../../src/repair/tags.ts';
 import { clusterOf, instance, job, NOW_MS, P, planned, plans, STATES } from '../small-cluster.ts';
 
 const PENDING = `${P}pending:reinstall:once:1600000000:`;
@@ -147,11 +147,11 @@ const DEFAULTS = { cluster: 8, node: 2 };
 
 describe('the limits for simultaneous repairs', () => {
   it('are eight in the cluster and two on a node by default', () => {
-    assert.deepEqual(limitsFromTags(['production']), DEFAULTS);
+    assert.deepEqual(readRepairLimits(['production']), DEFAULTS);
   });
 
   it('come from the cluster tags, and are never 0, which would stop all failovers unseen', () => {
-    assert.deepEqual(limitsFromTags(['ocf:repair:max:20', 'ocf:repair:max-node:0']), {
+    assert.deepEqual(readRepairLimits(['ocf:repair:max:20', 'ocf:repair:max-node:0']), {
       cluster: 20,
       node: DEFAULTS.node,
     });
@@ -159,7 +159,7 @@ describe('the limits for simultaneous repairs', () => {
 
   it('use the smallest valid tag, and warn about the others', () => {
     const tags = ['ocf:repair:max:4', 'ocf:repair:max:x', 'ocf:repair:max:3'];
-    assert.deepEqual(limitsFromTags(tags), { cluster: 3, node: 2 });
+    assert.deepEqual(readRepairLimits(tags), { cluster: 3, node: 2 });
     assert.deepEqual(
       listIgnoredTags(tags).map(({ text }) => text),
       [
@@ -172,7 +172,7 @@ describe('the limits for simultaneous repairs', () => {
   for (const text of ['', '-1', 'many', '1.5', '1/3', '10000']) {
     it(`use the default and warn if the value of the tag is "${text}"`, () => {
       const tag = `ocf:repair:max-node:${text}`;
-      assert.deepEqual(limitsFromTags([tag]), DEFAULTS);
+      assert.deepEqual(readRepairLimits([tag]), DEFAULTS);
       assert.deepEqual(listIgnoredTags([tag])[0]?.remedy, advise('Run', `gnt-cluster remove-tags ${tag}`));
     });
   }

@@ -2,9 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { isStaying } from '../../../../src/cluster/rules/members.ts';
+import { isStayingInCluster } from '../../../../src/cluster/rules/members.ts';
 import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
-import type { NetworkAnswer, NodeStateName, StateRule } from '../../../../src/cluster/rules/node-state.ts';
+import type {
+  NetworkAnswer,
+  NodeStateName,
+  NodeStateReasonName,
+} from '../../../../src/cluster/rules/node-state.ts';
 import { SICK_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { RepairNodeState } from '../../../../src/repair/facts.ts';
 import {
@@ -12,7 +16,7 @@ import {
   isNodeQueryNeeded,
   toRepairNode,
 } from '../../../../src/repair/rules/node-state.ts';
-import { maintenanceTag, shutdownTag } from '../../../../src/state/maintenance-tags.ts';
+import { MAINTENANCE_TAG, SHUTDOWN_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { pacemakerNode, stateOf as withRules } from '../../cluster/rules/small-snapshot.ts';
 
 const ONLINE = {
@@ -26,7 +30,7 @@ const ONLINE = {
 const OFFLINE = { ...ONLINE, offline: true };
 const DRAINED = { ...ONLINE, drained: true };
 
-function observed(state: NodeStateName, rule: StateRule): ClusterNode {
+function observed(state: NodeStateName, rule: NodeStateReasonName): ClusterNode {
   return {
     ...withRules('h2.lab.test', `${state} ${rule}`),
     reasons: [{ rule, text: `Pacemaker reports: ${rule}` }],
@@ -202,7 +206,7 @@ it('only a member that does not shut down stays', () => {
     'member online shutting-down',
     'left clean-stop',
   ] as const;
-  assert.deepEqual([...states.map((state) => withRules('h2', state)), undefined].map(isStaying), [
+  assert.deepEqual([...states.map((state) => withRules('h2', state)), undefined].map(isStayingInCluster), [
     true,
     false,
     false,
@@ -212,12 +216,18 @@ it('only a member that does not shut down stays', () => {
 });
 
 describe('an instance that is down', () => {
-  const REBOOTED = { ...ONLINE, tags: [maintenanceTag, shutdownTag] };
+  const REBOOTED = { ...ONLINE, tags: [MAINTENANCE_TAG, SHUTDOWN_TAG] };
   for (const [title, node, isMember, isWatcherPaused, expected] of [
     ['may start on a member', ONLINE, true, false, undefined],
     ['waits while the watcher is paused', ONLINE, true, true, 'watcher-paused'],
     ['waits for a node that has left', ONLINE, false, false, 'not-member'],
-    ['waits for the end of a maintenance', { ...ONLINE, tags: [maintenanceTag] }, true, false, 'maintenance'],
+    [
+      'waits for the end of a maintenance',
+      { ...ONLINE, tags: [MAINTENANCE_TAG] },
+      true,
+      false,
+      'maintenance',
+    ],
     [
       'waits while its node is drained for a reboot',
       { ...REBOOTED, drained: true },

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import type { BadCopy, ObservedMirror } from '../../../../src/instances/facts.ts';
 import { advise, formatRemedy } from '../../../../src/problems/remedy.ts';
 import type { Diagnosis, RepairInstance, RepairNode } from '../../../../src/repair/facts.ts';
-import { applyObservation } from '../../../../src/repair/rules/observed.ts';
+import { applyGuestState } from '../../../../src/repair/rules/observed.ts';
 import { INSTANCE_STATES, instance } from '../small-cluster.ts';
 
 const because = 'so expected';
@@ -38,7 +38,7 @@ function apply(expected: keyof typeof EXPECTED, kind: Kind, given: Given = {}): 
     ...(apart && { apart }),
   };
   const web1 = instance('web1', { template: 'drbd', secondary: 'h3.lab.test', observed, ...rest });
-  return applyObservation(diagnosis, web1, { name: web1.primary, group: 'uuid', state, noStart });
+  return applyGuestState(diagnosis, web1, { name: web1.primary, group: 'uuid', state, noStart });
 }
 
 function nameOf(diagnosis: Diagnosis): string {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { canFailOverInSteps, GATE_HOOKS } from '../../../../src/ganeti/conditions.ts';
-import type { Equipment } from '../../../../src/ganeti/needs.ts';
+import type { RequirementsReport } from '../../../../src/ganeti/requirements.ts';
 import type { RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
 import { orderUrgentSteps } from '../../../../src/repair/rules/order.ts';
 import { clusterOf, instance } from '../small-cluster.ts';
@@ -12,7 +12,7 @@ function sideBySide(
   count: number,
   given: Partial<RepairInstance> = {},
   rest: Partial<RepairFacts> = {},
-  answer: Equipment | null = { missing: [] },
+  answer: RequirementsReport | null = { missing: [] },
 ): readonly string[] {
   const instances = Array.from({ length: count }, (_, index) => instance(`web${index + 1}`, given));
   const action = { step: 'failover', target: 'h4.lab.test' } as const;

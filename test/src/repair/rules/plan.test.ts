@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { InstancePlan, RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
-import { needsFreeResources, planAhead, planPass } from '../../../../src/repair/rules/plan.ts';
+import { needsFreeResources, planPass, planTagsAndSteps } from '../../../../src/repair/rules/plan.ts';
 import { situationWith } from '../../permissions/situations.ts';
 import {
   clusterOf,
@@ -243,7 +243,7 @@ const COMBINED: Table = {
   ],
 };
 
-table('a plan that combines tags and steps', COMBINED, planAhead);
+table('a plan that combines tags and steps', COMBINED, planTagsAndSteps);
 
 it('a pass does not list healthy instances without repair tags, but counts them', () => {
   const { instances, healthy } = planPass(clusterOf([instance('web1', HEALTHY)]), () => 'id');

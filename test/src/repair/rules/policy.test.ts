@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { listIgnoredTags } from '../../../../src/cluster/rules/setting-tags.ts';
-import { describeProblem } from '../../../../src/problems/problem.ts';
-import { type Policy, REPAIR_TYPES, type RepairInstance } from '../../../../src/repair/facts.ts';
+import { formatProblemForTerminal } from '../../../../src/problems/problem.ts';
+import { REPAIR_TYPES, type RepairInstance, type RepairPolicy } from '../../../../src/repair/facts.ts';
 import {
+  compareByImportance,
   createImportanceLookup,
   createPolicyLookup,
   findExpiredSuspensions,
-  moreImportantFirst,
+  listTagWarnings,
   readPolicy,
-  tagWarnings,
 } from '../../../../src/repair/rules/policy.ts';
 import { anyTag, forAll, policyTag } from '../random-cluster.ts';
 import { NOW, NOW_MS, P, taggedCluster, withNode } from '../small-cluster.ts';
@@ -24,7 +24,7 @@ interface Tags {
 }
 
 /** Returns the policy of an instance on h1, in group red. The tags of group blue must count only on h4. */
-function policy({ instance, group = [], cluster = [] }: Tags, primary = 'h1.lab.test'): Policy {
+function policy({ instance, group = [], cluster = [] }: Tags, primary = 'h1.lab.test'): RepairPolicy {
   const facts = withNode(taggedCluster({ group, cluster }), 'h4.lab.test', { group: 'blue' });
   const groups = new Map(facts.groups).set('blue', { uuid: 'blue', name: 'blue', tags: [`${P}suspend`] });
   const policyOf = createPolicyLookup({ ...facts, groups });
@@ -90,7 +90,7 @@ describe('the policy of an instance', () => {
  * A higher number allows more. A suspension without an end allows less than one with an end. `none` is highest: then
  * another object decides.
  */
-function rank(opinion: Policy): number {
+function rank(opinion: RepairPolicy): number {
   switch (opinion.kind) {
     case 'suspended':
       return opinion.untilMs === undefined ? -1e15 : -opinion.untilMs;
@@ -200,7 +200,7 @@ function order(instances: readonly Ranked[], above: Omit<Tags, 'instance'> = {})
     .map(({ name, tags = [], admin = 'up', since }) =>
       importanceOf({ name, primary: 'h1.lab.test', adminState: admin, tags }, since),
     )
-    .sort(moreImportantFirst)
+    .sort(compareByImportance)
     .map(({ name }) => name);
 }
 
@@ -359,6 +359,6 @@ describe('a warning about a tag', () => {
   });
 });
 
-function warningsOf(facts: Parameters<typeof tagWarnings>[0]): readonly string[] {
-  return tagWarnings(facts).map((warning) => describeProblem(warning).replaceAll('\n  ', ' '));
+function warningsOf(facts: Parameters<typeof listTagWarnings>[0]): readonly string[] {
+  return listTagWarnings(facts).map((warning) => formatProblemForTerminal(warning).replaceAll('\n  ', ' '));
 }

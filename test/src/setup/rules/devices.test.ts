@@ -2,17 +2,21 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { BMC_PASSWORD_FILE, BMC_PASSWORD_SCRIPT, FENCE_OPTIONS_FILE } from '../../../../src/env/paths.ts';
+import {
+  BMC_PASSWORD_FILE,
+  BMC_PASSWORD_SCRIPT_PATH,
+  FENCE_OPTIONS_FILE,
+} from '../../../../src/env/paths.ts';
 import { type FenceDevice, findUnsafeDevice } from '../../../../src/fencing/rules.ts';
-import { parseXml } from '../../../../src/pacemaker/tools.ts';
-import { fencingConfiguration } from '../../../../src/setup/cib.ts';
+import { parseXml } from '../../../../src/pacemaker/xml.ts';
+import { buildFenceDevicesXml } from '../../../../src/setup/cib.ts';
 import {
   compareDevice,
-  deriveDevices,
-  listMissingOptions,
+  listMissingSetupOptions,
   planDevices,
+  planDevicesForNewNodes,
 } from '../../../../src/setup/rules/devices.ts';
-import type { DeviceEntry, Pairs } from '../../../../src/setup/rules/entries.ts';
+import type { ConfigMap, DeviceEntry } from '../../../../src/setup/rules/entries.ts';
 import { facts, planned } from './hosts.ts';
 
 const TWO = facts({ h1: {}, h2: {} });
@@ -24,7 +28,7 @@ const REDFISH = {
   'password-file': '/root/bmc',
 };
 
-function told(device: DeviceEntry, contents: Pairs = {}) {
+function told(device: DeviceEntry, contents: ConfigMap = {}) {
   const copies = Object.entries(contents).map(
     ([path, content]) => [path, { source: path, content, hash: '' }] as const,
   );
@@ -44,15 +48,15 @@ it('a BMC with a login of its own gets that, and the others the common one', () 
   assert.deepEqual(
     devices.map(({ options }) => [options.username, options.password_script]),
     [
-      ['admin', BMC_PASSWORD_SCRIPT],
-      ['root', `${BMC_PASSWORD_SCRIPT} b2:8443`],
+      ['admin', BMC_PASSWORD_SCRIPT_PATH],
+      ['root', `${BMC_PASSWORD_SCRIPT_PATH} b2:8443`],
     ],
   );
   assert.equal(findUnsafeDevice(devices), undefined);
 });
 
 it('the program for the password takes an address, and no command', () => {
-  const options = { password_script: `${BMC_PASSWORD_SCRIPT} b2;reboot` };
+  const options = { password_script: `${BMC_PASSWORD_SCRIPT_PATH} b2;reboot` };
   assert.match(findUnsafeDevice([{ node: 'h1', agent: 'fence_redfish', options }]) ?? '', /more than ask/);
 });
 
@@ -78,7 +82,7 @@ describe('an entry that would be ignored is refused:', () => {
 
 it('of two nodes only one has a head start, also after a move of the master role', async () => {
   const first = devicesOf(planDevices(told(REDFISH), TWO, undefined));
-  const present = await parseXml(fencingConfiguration(first));
+  const present = await parseXml(buildFenceDevicesXml(first));
   const later = devicesOf(planDevices(told(REDFISH), { ...TWO, self: 'h2.lab.test' }, present));
   const changes = later.map((device) => compareDevice(device, present, []));
   assert.deepEqual(
@@ -91,51 +95,51 @@ it('of two nodes only one has a head start, also after a move of the master role
 });
 
 it('a hook takes the device of a new node from the file, and changes no other', async () => {
-  const present = await parseXml(fencingConfiguration(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
+  const present = await parseXml(buildFenceDevicesXml(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
   const three = facts({ h1: {}, h2: {}, h3: {} });
   const described = devicesOf(
     planDevices(told({ ...REDFISH, nodes: { ...REDFISH.nodes, h3: 'b3' } }), three, present),
   );
-  assert.deepEqual(devicesOf(deriveDevices(three, present, described)), described.slice(2));
-  assert.equal(deriveDevices(three, present).kind, 'failed');
+  assert.deepEqual(devicesOf(planDevicesForNewNodes(three, present, described)), described.slice(2));
+  assert.equal(planDevicesForNewNodes(three, present).kind, 'failed');
 });
 
 it('a hook gives a new machine under an old name the address from the file, but no member', async () => {
-  const present = await parseXml(fencingConfiguration(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
+  const present = await parseXml(buildFenceDevicesXml(devicesOf(planDevices(told(REDFISH), TWO, undefined))));
   const replaced = facts({ h1: { corosyncConf: planned(TWO).conf }, h2: {} });
   const described = devicesOf(
     planDevices(told({ ...REDFISH, nodes: { h1: 'new1', h2: 'new2' } }), replaced, present),
   );
   assert.deepEqual(
-    devicesOf(deriveDevices(replaced, present, described)).map(({ options }) => options.ip),
+    devicesOf(planDevicesForNewNodes(replaced, present, described)).map(({ options }) => options.ip),
     ['new2'],
   );
 });
 
 describe('a new node', () => {
   const first = devicesOf(planDevices(told(REDFISH), TWO, undefined));
-  const xml = fencingConfiguration([...first, { node: 'h1', agent: 'fence_apc', cord: 1, options: {} }]);
+  const xml = buildFenceDevicesXml([...first, { node: 'h1', agent: 'fence_apc', cord: 1, options: {} }]);
   const entries = [REDFISH, { agent: 'apc', nodes: { h1: 'a/1' } }];
 
   it('is told each option that it lacks, for one command', async () => {
     const present = await parseXml(xml);
     const options = ['--bmc h3.test=ADDRESS', '--set fencing.devices.1.nodes.h3.test=ADDRESS/PLUG'];
-    assert.deepEqual(listMissingOptions(entries, present, 'h3.test'), options);
+    assert.deepEqual(listMissingSetupOptions(entries, present, 'h3.test'), options);
     const given = [{ nodes: { h3: 'b3' } }, { nodes: { 'h3.test': 'a/3' } }];
-    assert.deepEqual(listMissingOptions(given, present, 'h3.test'), []);
+    assert.deepEqual(listMissingSetupOptions(given, present, 'h3.test'), []);
   });
 
   it('needs no option if its BMC is accepted, and otherwise one with the address that it reports', async () => {
     const present = await parseXml(xml);
     const listFor = (isAccepted: boolean) =>
-      listMissingOptions([REDFISH], present, 'h3', { address: '10.0.9.3', isAccepted });
+      listMissingSetupOptions([REDFISH], present, 'h3', { address: '10.0.9.3', isAccepted });
     assert.deepEqual([listFor(true), listFor(false)], [[], ['--bmc h3=10.0.9.3']]);
   });
 
   it('needs no device while the devices rest', async () => {
     const present = await parseXml(xml.replace('"true"', '"false"'));
-    assert.deepEqual(listMissingOptions(entries, present, 'h3.test'), []);
-    assert.deepEqual(devicesOf(deriveDevices(facts({ h1: {}, h2: {}, h3: {} }), present)), []);
+    assert.deepEqual(listMissingSetupOptions(entries, present, 'h3.test'), []);
+    assert.deepEqual(devicesOf(planDevicesForNewNodes(facts({ h1: {}, h2: {}, h3: {} }), present)), []);
   });
 });
 
@@ -143,7 +147,7 @@ describe('a device that Pacemaker has', () => {
   const old = { ip: 'a', ipport: '1', cipher: '3', by_hand: '1', pcmk_off_retries: '1' };
   const removedBy = async (agent: string): Promise<readonly string[]> => {
     const present = await parseXml(
-      fencingConfiguration([{ node: 'h1', agent: 'fence_ipmilan', options: old }]),
+      buildFenceDevicesXml([{ node: 'h1', agent: 'fence_ipmilan', options: old }]),
     );
     const { removals } = compareDevice({ node: 'h1', agent, options: { ip: 'a' } }, present, ['cipher']);
     return removals.map((step) => ('args' in step && step.args.at(-1)) || '');
@@ -157,7 +161,7 @@ describe('a device that Pacemaker has', () => {
 
   it('counts as changed while fencing is off, so that it is tried before it is used again', async () => {
     const device = { node: 'h1', agent: 'fence_ipmilan', options: { ip: 'a' } };
-    const present = await parseXml(fencingConfiguration([device]).replace('"true"', '"false"'));
+    const present = await parseXml(buildFenceDevicesXml([device]).replace('"true"', '"false"'));
     assert.equal(compareDevice(device, present, []).isChanged, true);
   });
 });

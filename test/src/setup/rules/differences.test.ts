@@ -2,7 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { chooseQdevice, chooseWatchdog, listPendingKeys } from '../../../../src/setup/rules/differences.ts';
+import {
+  chooseQdevice,
+  chooseWatchdog,
+  listIneffectiveSettings,
+} from '../../../../src/setup/rules/differences.ts';
 import { facts, IDLE_SBD, planned, SBD } from './hosts.ts';
 
 const FRESH = facts({ h1: {}, h2: {} });
@@ -34,7 +38,7 @@ it('observe mode switches a watchdog off, whatever the file says', () => {
 });
 
 it('the address of a node that is not in Ganeti gets a note', () => {
-  const notes = listPendingKeys({ devices: [{ nodes: { h1: 'a', h22: 'b' } }] }, FRESH);
+  const notes = listIneffectiveSettings({ devices: [{ nodes: { h1: 'a', h22: 'b' } }] }, FRESH);
   assert.deepEqual(
     notes.map(({ key }) => key),
     ['fencing.devices.0.nodes.h22'],
@@ -43,7 +47,7 @@ it('the address of a node that is not in Ganeti gets a note', () => {
 
 it('remote nodes that corosync.members cannot make members get a note', () => {
   const master = { corosyncConf: planned(FRESH).conf, connections: [{ name: 'h3', isOwn: true }] };
-  const [note] = listPendingKeys(
+  const [note] = listIneffectiveSettings(
     { devices: [], 'corosync.members': '3' },
     facts({ h1: master, h2: {}, h3: {} }),
   );

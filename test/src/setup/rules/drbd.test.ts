@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { DRBD_HELPER } from '../../../../src/env/paths.ts';
+import { DRBD_HELPER_PATH } from '../../../../src/env/paths.ts';
 import {
   type DrbdFacts,
-  POLICY_OPTION as POLICY,
-  planHandlerOff,
-  planHandlerOn,
+  FENCING_POLICY_OPTION as POLICY,
+  planDisableHandler,
+  planEnableHandler,
 } from '../../../../src/setup/rules/drbd.ts';
 import type { SetupStep } from '../../../../src/setup/rules/facts.ts';
 import { facts } from './hosts.ts';
@@ -51,7 +51,7 @@ const setOptions = (options: string) => `gnt-cluster modify --disk-parameters=dr
 const setGroup = (options: string) => `gnt-group modify --disk-parameters=drbd:disk-custom=${options} far`;
 
 const SITE = '/usr/local/sbin/drbd-events';
-const ARMED = { helper: DRBD_HELPER, options: POLICY, hasProperty: true };
+const ARMED = { helper: DRBD_HELPER_PATH, options: POLICY, hasProperty: true };
 
 type Case = readonly [title: string, given: Given, steps: readonly string[]];
 
@@ -59,7 +59,7 @@ describe('an armed setup', () => {
   const install = (site = '/bin/true') => [
     `${PROPERTY} --update ${site}`,
     onNodes('sync'),
-    setHelper(DRBD_HELPER),
+    setHelper(DRBD_HELPER_PATH),
   ];
   const cases: readonly Case[] = [
     [
@@ -99,7 +99,7 @@ describe('an armed setup', () => {
     ['enables the handler again in a new Pacemaker cluster', { ...ARMED, hasProperty: false }, install()],
   ];
   for (const [title, given, steps] of cases) {
-    it(title, () => assert.deepEqual(planHandlerOn(FACTS, drbdOf(given)).map(formatStep), steps));
+    it(title, () => assert.deepEqual(planEnableHandler(FACTS, drbdOf(given)).map(formatStep), steps));
   }
 });
 
@@ -121,12 +121,12 @@ describe('a setup that disarms', () => {
     ["leaves the site's own policy alone", { helper: SITE, options: POLICY }, []],
     [
       'goes on after an interruption, and while Pacemaker is stopped',
-      { helper: DRBD_HELPER },
+      { helper: DRBD_HELPER_PATH },
       remove().slice(1),
     ],
     ['undoes an armed setup that was interrupted', { hasProperty: true }, remove().slice(0, 2)],
   ];
   for (const [title, given, steps] of cases) {
-    it(title, () => assert.deepEqual(planHandlerOff(FACTS, drbdOf(given)).map(formatStep), steps));
+    it(title, () => assert.deepEqual(planDisableHandler(FACTS, drbdOf(given)).map(formatStep), steps));
   }
 });

@@ -5,10 +5,10 @@ import { it } from 'node:test';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import {
   findAdditionRefusal,
-  findAdvice,
+  findAdviceAfterNodeChange,
   findChangeRefusal,
   findRemovalRefusal,
-  mayLeave,
+  mayLeaveCluster,
   type NodeChange,
   readNodeChange,
 } from '../../../../src/setup/rules/hook.ts';
@@ -55,14 +55,23 @@ it('each flag that ends a candidacy is a change, and its opposite is none', () =
 });
 
 it('there is an advice only if Ganeti and Pacemaker have different nodes', () => {
-  assert.match(findAdvice('node-add', 'h4.test', undefined) ?? '', /does not watch it.*gnt-ha setup$/);
-  assert.match(findAdvice('node-remove', 'h4.test', { online: true }) ?? '', /still has it.*gnt-ha setup$/);
-  assert.equal(findAdvice('node-add', 'h4.test', { online: true }), undefined);
-  assert.equal(findAdvice('node-remove', 'h4.test', undefined), undefined);
+  assert.match(
+    findAdviceAfterNodeChange('node-add', 'h4.test', undefined) ?? '',
+    /does not watch it.*gnt-ha setup$/,
+  );
+  assert.match(
+    findAdviceAfterNodeChange('node-remove', 'h4.test', { online: true }) ?? '',
+    /still has it.*gnt-ha setup$/,
+  );
+  assert.equal(findAdviceAfterNodeChange('node-add', 'h4.test', { online: true }), undefined);
+  assert.equal(findAdviceAfterNodeChange('node-remove', 'h4.test', undefined), undefined);
 });
 
 it('a new machine under an old name has to join, although Pacemaker knows the name', () =>
-  assert.match(findAdvice('node-add', 'h4.test', { online: false }) ?? '', /does not watch it/));
+  assert.match(
+    findAdviceAfterNodeChange('node-add', 'h4.test', { online: false }) ?? '',
+    /does not watch it/,
+  ));
 
 const exited = (code: number, stdout = '') =>
   ({ kind: 'exited', code, stdout, stderr: '', durationMs: 1 }) as const;
@@ -120,5 +129,5 @@ for (const [title, thirdNode, inService, maintenanceMode, expected] of [
   ['stays in maintenance mode', UP, 3, true, false],
 ] as const) {
   it(`a removed member ${title}`, () =>
-    assert.equal(mayLeave({ nodes: [UP, UP, thirdNode], maintenanceMode }, inService), expected));
+    assert.equal(mayLeaveCluster({ nodes: [UP, UP, thirdNode], maintenanceMode }, inService), expected));
 }

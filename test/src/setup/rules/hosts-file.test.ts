@@ -8,7 +8,11 @@ import { join } from 'node:path';
 import { after, it } from 'node:test';
 import { HOSTS_FILE, isWrittenByTool, parseHosts } from '../../../../src/cluster/rules/hosts-file.ts';
 import type { SetupFacts, SetupStep } from '../../../../src/setup/rules/facts.ts';
-import { hasOwnLines, planHostsFiles, planHostsUndo } from '../../../../src/setup/rules/hosts-file.ts';
+import {
+  hasManagedHostsLines,
+  planHostsFiles,
+  planHostsUndo,
+} from '../../../../src/setup/rules/hosts-file.ts';
 import { facts } from './hosts.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'gha-hosts-'));
@@ -53,7 +57,7 @@ it('each node gets the names of all nodes and the cluster, a second run does not
   const before = { h1: BARE, h2: BARE };
   const mended = mend(before);
   assert.deepEqual(mended, { h1: MENDED, h2: MENDED });
-  assert.deepEqual([before, mended].map(factsOf).map(hasOwnLines), [false, true]);
+  assert.deepEqual([before, mended].map(factsOf).map(hasManagedHostsLines), [false, true]);
   assert.deepEqual(planHostsFiles(factsOf(mended)).steps, []);
   assert.deepEqual(carryOut(mended, planHostsUndo(factsOf(mended))), before);
 });

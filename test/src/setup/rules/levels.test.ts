@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type FenceDevice, findUnsafeDevice } from '../../../../src/fencing/rules.ts';
-import { parseXml, type XmlElement } from '../../../../src/pacemaker/tools.ts';
-import { fencingConfiguration } from '../../../../src/setup/cib.ts';
+import { parseXml, type XmlElement } from '../../../../src/pacemaker/xml.ts';
+import { buildFenceDevicesXml } from '../../../../src/setup/cib.ts';
 import { planDevices } from '../../../../src/setup/rules/devices.ts';
-import { planLevels, planWaitRemoval } from '../../../../src/setup/rules/levels.ts';
+import { planFencingLevels, planWaitDeviceRemoval } from '../../../../src/setup/rules/levels.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { facts } from './hosts.ts';
 
@@ -32,7 +32,7 @@ const STRIPS = strips('h1=a/1+b/1,h2=a/2');
 
 function configured(devices: readonly FenceDevice[], levels: string): Promise<XmlElement | undefined> {
   const topology = `<fencing-topology>${levels}</fencing-topology></configuration>`;
-  return parseXml(fencingConfiguration(devices).replace('</configuration>', topology));
+  return parseXml(buildFenceDevicesXml(devices).replace('</configuration>', topology));
 }
 
 const levelsIn = (xml = ''): readonly string[] =>
@@ -44,7 +44,7 @@ describe('the fencing levels', () => {
   it('lose the second devices when the file lists only one', async () => {
     const level = '<fencing-level id="gnt-ha-level-h2-2" target="h2" index="2" devices="fence2-h2-1"/>';
     const present = await configured([...BMCS, ...STRIPS], level);
-    const { removals } = planLevels({
+    const { removals } = planFencingLevels({
       facts: TWO,
       devices: [],
       present,
@@ -59,18 +59,18 @@ describe('the fencing levels', () => {
 
   it('stay when a cluster is armed again, and the second device can be removed before that', async () => {
     const off = (devices: readonly FenceDevice[]) =>
-      parseXml(fencingConfiguration(devices).replace('"true"', '"false"'));
+      parseXml(buildFenceDevicesXml(devices).replace('"true"', '"false"'));
     const given = { facts: TWO, waitSeconds: undefined };
-    const { xml } = planLevels({ ...given, devices: BMCS, present: await off(BMCS) });
+    const { xml } = planFencingLevels({ ...given, devices: BMCS, present: await off(BMCS) });
     assert.deepEqual(levelsIn(xml), ['h1 1 ganeti-wait-1,fence-h1', 'h2 1 ganeti-wait-1,fence-h2']);
     const present = await off([...BMCS, ...STRIPS]);
-    const plan = planLevels({ ...given, devices: [], present, dropsSecond: true });
+    const plan = planFencingLevels({ ...given, devices: [], present, dropsSecond: true });
     assert.equal(plan.removals.length, STRIPS.length);
     assert.doesNotMatch(plan.xml ?? '', /stonith-enabled/);
   });
 
   it('are the BMC, then all cords together, then the watchdog', () => {
-    const { xml } = planLevels({
+    const { xml } = planFencingLevels({
       facts: TWO,
       devices: [...BMCS, ...STRIPS],
       present: undefined,
@@ -84,7 +84,7 @@ describe('the fencing levels', () => {
   });
 
   it('each begin with a waiting device of their own, if there is no watchdog', () => {
-    const { xml = '' } = planLevels({
+    const { xml = '' } = planFencingLevels({
       facts: TWO,
       devices: [...BMCS, ...STRIPS],
       present: undefined,
@@ -98,8 +98,8 @@ describe('the fencing levels', () => {
   });
 
   it('do not shut out a device that a person has added', async () => {
-    const other = fencingConfiguration([...BMCS, ...STRIPS.slice(-1)]).replaceAll('fence2-h2-1', 'strip');
-    const { xml } = planLevels({
+    const other = buildFenceDevicesXml([...BMCS, ...STRIPS.slice(-1)]).replaceAll('fence2-h2-1', 'strip');
+    const { xml } = planFencingLevels({
       facts: TWO,
       devices: [],
       present: await parseXml(other),
@@ -109,14 +109,14 @@ describe('the fencing levels', () => {
   });
 
   it('lose their waiting devices before those are deleted', async () => {
-    const { xml = '' } = planLevels({
+    const { xml = '' } = planFencingLevels({
       facts: TWO,
       devices: [...BMCS, ...STRIPS.slice(-1)],
       present: undefined,
       waitSeconds: undefined,
     });
     assert.deepEqual(
-      planWaitRemoval(await parseXml(xml))
+      planWaitDeviceRemoval(await parseXml(xml))
         .map(describeSetupStep)
         .slice(0, 4),
       [
@@ -130,20 +130,25 @@ describe('the fencing levels', () => {
 
   it('are not needed for a watchdog alone', () => {
     const given = { facts: TWO, present: undefined };
-    const { xml = '' } = planLevels({ ...given, devices: [], waitSeconds: 30 });
+    const { xml = '' } = planFencingLevels({ ...given, devices: [], waitSeconds: 30 });
     assert.deepEqual([levelsIn(xml), /stonith-watchdog-timeout" value="30s"/.test(xml)], [[], true]);
   });
 
   it('keep the second devices in a run that names only the first', async () => {
     const present = await configured([...BMCS, ...STRIPS], '');
-    const { xml, removals } = planLevels({ facts: TWO, devices: BMCS, present, waitSeconds: undefined });
+    const { xml, removals } = planFencingLevels({
+      facts: TWO,
+      devices: BMCS,
+      present,
+      waitSeconds: undefined,
+    });
     assert.deepEqual([levelsIn(xml).at(-1), removals], ['h2 2 ganeti-wait-2,fence2-h2-1', []]);
   });
 
   it('go with their node, and so do its second devices', async () => {
     const level = '<fencing-level id="gnt-ha-level-h2-2" target="h2" index="2" devices="fence2-h2-1"/>';
     const present = await configured([...BMCS, ...STRIPS], level);
-    const { removals } = planLevels({
+    const { removals } = planFencingLevels({
       facts: facts({ h1: {} }),
       devices: [],
       present,
@@ -158,7 +163,12 @@ describe('the fencing levels', () => {
       BMCS,
       '<fencing-level id="x" target="h1" index="1" devices="fence-h1"/>',
     );
-    const { xml, foreign, removals } = planLevels({ facts: TWO, devices: [], present, waitSeconds: 30 });
+    const { xml, foreign, removals } = planFencingLevels({
+      facts: TWO,
+      devices: [],
+      present,
+      waitSeconds: 30,
+    });
     assert.deepEqual([levelsIn(xml), foreign, removals], [['h2 1 fence-h2', 'h2 3 watchdog'], ['h1'], []]);
   });
 });

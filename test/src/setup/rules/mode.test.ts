@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
-import { parseXml } from '../../../../src/pacemaker/tools.ts';
-import { fencingConfiguration, ROLE_CONFIGURATION, remoteConfiguration } from '../../../../src/setup/cib.ts';
+import { parseXml } from '../../../../src/pacemaker/xml.ts';
+import { AGENT_RESOURCES_XML, buildFenceDevicesXml, buildRemoteNodesXml } from '../../../../src/setup/cib.ts';
 import {
   findArmingObstacle,
-  findModeObstacle,
-  planMode,
+  findObserveModeObstacle,
+  planModeChange,
   wantsArmed,
 } from '../../../../src/setup/rules/mode.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
@@ -41,9 +41,9 @@ describe('observe mode in the configuration file', () => {
 
 describe('the change of the mode', () => {
   it('sets the tag before anything else, and only once', () => {
-    const { first, last } = planMode(ARMED, { mode: 'observe' });
+    const { first, last } = planModeChange(ARMED, { mode: 'observe' });
     assert.deepEqual([first.map(describeSetupStep), last], [['gnt-cluster add-tags ocf:observe-only'], []]);
-    assert.deepEqual(planMode(OBSERVING, { mode: 'observe' }), {
+    assert.deepEqual(planModeChange(OBSERVING, { mode: 'observe' }), {
       outline: [],
       first: [],
       disable: [],
@@ -52,7 +52,7 @@ describe('the change of the mode', () => {
   });
 
   it('removes the tag only when the fencing is on, and then admits the other candidates', () => {
-    const { first, last } = planMode(OBSERVING, { mode: 'armed' });
+    const { first, last } = planModeChange(OBSERVING, { mode: 'armed' });
     assert.deepEqual(first, []);
     assert.deepEqual(last.map(describeSetupStep), [
       'crm_attribute --name stonith-enabled --update true',
@@ -62,9 +62,13 @@ describe('the change of the mode', () => {
   });
 
   it('corrects a fencing that was switched by hand against the mode of the file', async () => {
-    const xml = fencingConfiguration([{ node: 'h1', agent: 'fence_ipmilan', options: {} }]);
-    const { disable } = planMode(OBSERVING, { mode: 'observe' }, await parseXml(xml));
-    const { last } = planMode(ARMED, { mode: 'armed' }, await parseXml(xml.replace('"true"', '"false"')));
+    const xml = buildFenceDevicesXml([{ node: 'h1', agent: 'fence_ipmilan', options: {} }]);
+    const { disable } = planModeChange(OBSERVING, { mode: 'observe' }, await parseXml(xml));
+    const { last } = planModeChange(
+      ARMED,
+      { mode: 'armed' },
+      await parseXml(xml.replace('"true"', '"false"')),
+    );
     assert.deepEqual(
       [...disable, ...last].map(({ text }) => text),
       ['switch fencing off', 'switch fencing on'],
@@ -73,14 +77,14 @@ describe('the change of the mode', () => {
 });
 
 describe('observe mode in a Pacemaker cluster that exists', () => {
-  const find = async (xml: string): Promise<string> => findModeObstacle(await parseXml(xml)) ?? '';
+  const find = async (xml: string): Promise<string> => findObserveModeObstacle(await parseXml(xml)) ?? '';
   const beside = (primitive: string): string =>
-    ROLE_CONFIGURATION.replace('<resources>', `<resources><primitive class="ocf" ${primitive}/>`);
+    AGENT_RESOURCES_XML.replace('<resources>', `<resources><primitive class="ocf" ${primitive}/>`);
 
   it('accepts all that setup has made', async () => {
-    const devices = fencingConfiguration([{ node: 'h1', agent: 'fence_ipmilan', options: {} }]);
-    const remote = remoteConfiguration([{ name: 'h4', address: 'h4' }]);
-    for (const xml of [ROLE_CONFIGURATION, devices, remote]) assert.equal(await find(xml), '');
+    const devices = buildFenceDevicesXml([{ node: 'h1', agent: 'fence_ipmilan', options: {} }]);
+    const remote = buildRemoteNodesXml([{ name: 'h4', address: 'h4' }]);
+    for (const xml of [AGENT_RESOURCES_XML, devices, remote]) assert.equal(await find(xml), '');
   });
 
   it('does not take the fencing from other resources', async () => {
@@ -123,7 +127,7 @@ describe('a node that is offline when the fencing is switched on', () => {
 });
 
 it('a setup that starts an armed cluster says that it arms it', () => {
-  const outline = (isRunning: boolean) => planMode(facts({ h1: { isRunning } }), {}).outline.join();
+  const outline = (isRunning: boolean) => planModeChange(facts({ h1: { isRunning } }), {}).outline.join();
   assert.match(outline(false), /^ARM the cluster/);
   assert.equal(outline(true), '');
 });

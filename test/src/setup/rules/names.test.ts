@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { parseXml } from '../../../../src/pacemaker/tools.ts';
-import { planNames } from '../../../../src/setup/rules/names.ts';
+import { parseXml } from '../../../../src/pacemaker/xml.ts';
+import { planNodeNameAttributes } from '../../../../src/setup/rules/names.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { facts } from './hosts.ts';
 
@@ -13,7 +13,7 @@ const CLUSTER = facts({ h1: {}, h2: { hostname: 'blade7' } });
 async function listCommands(nodes?: string): Promise<readonly string[]> {
   const present =
     nodes && (await parseXml(`<configuration><nodes><node uname="h1"/>${nodes}</nodes></configuration>`));
-  const steps = planNames(CLUSTER, CLUSTER.nodes, present || undefined);
+  const steps = planNodeNameAttributes(CLUSTER, CLUSTER.nodes, present || undefined);
   return steps.flatMap((step) => ('program' in step ? describeSetupStep(step).replaceAll("'", '') : []));
 }
 

@@ -2,24 +2,24 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { parseXml, type XmlElement } from '../../../../src/pacemaker/tools.ts';
+import { parseXml, type XmlElement } from '../../../../src/pacemaker/xml.ts';
 import {
-  fencingConfiguration,
+  AGENT_RESOURCES_XML,
+  buildAgentResourcesXml,
+  buildFenceDevicesXml,
   findDifferences,
-  findOtherAgents,
   hasFenceDevices,
-  keepProperties,
-  ROLE_CONFIGURATION,
-  readOwnDevices,
+  listCustomAgentIds,
+  readManagedFenceDevices,
 } from '../../../../src/setup/cib.ts';
 import { planConfiguration } from '../../../../src/setup/rules/configuration.ts';
-import { deviceFor } from '../../../../src/setup/rules/devices.ts';
+import { findOrCopyDevice } from '../../../../src/setup/rules/devices.ts';
 import type { SetupFacts } from '../../../../src/setup/rules/facts.ts';
 import {
-  areAllNodesOwn,
   findUndoObstacle,
+  mayTearDownCluster,
   planMembership,
-  planNodesOnly,
+  planUnattendedMembership,
 } from '../../../../src/setup/rules/plan.ts';
 import { planRemoteUndo } from '../../../../src/setup/rules/remote.ts';
 import { facts, planned, refusal } from './hosts.ts';
@@ -131,9 +131,9 @@ describe('the configuration of Pacemaker', () => {
     (await parseXml(text)) ?? assert.fail('not well-formed');
 
   it('differs only in what is missing or has another value', async () => {
-    const wanted = await parse(ROLE_CONFIGURATION);
+    const wanted = await parse(AGENT_RESOURCES_XML);
     assert.deepEqual(findDifferences(wanted, wanted), []);
-    const withoutNotify = ROLE_CONFIGURATION.replace('"notify" value="true"', '"notify" value="false"');
+    const withoutNotify = AGENT_RESOURCES_XML.replace('"notify" value="true"', '"notify" value="false"');
     const changed = await parse(withoutNotify.replace(/<rsc_order[^>]*>/, ''));
     assert.deepEqual(findDifferences(wanted, changed), [
       'ganeti-node-clone-meta_attributes-notify',
@@ -142,9 +142,9 @@ describe('the configuration of Pacemaker', () => {
   });
 
   it("keeps the administrator's properties, and names those that differ", async () => {
-    assert.deepEqual(keepProperties(undefined), { xml: ROLE_CONFIGURATION, conflicts: [] });
-    const { xml, conflicts } = keepProperties(
-      await parse(ROLE_CONFIGURATION.replace('value="stop"', 'value="freeze"')),
+    assert.deepEqual(buildAgentResourcesXml(undefined), { xml: AGENT_RESOURCES_XML, conflicts: [] });
+    const { xml, conflicts } = buildAgentResourcesXml(
+      await parse(AGENT_RESOURCES_XML.replace('value="stop"', 'value="freeze"')),
     );
     assert.doesNotMatch(xml, /no-quorum-policy/);
     assert.match(
@@ -154,19 +154,19 @@ describe('the configuration of Pacemaker', () => {
   });
 
   it('names our agents that have other ids', async () => {
-    assert.deepEqual(findOtherAgents(await parse(ROLE_CONFIGURATION)), []);
-    const renamed = await parse(ROLE_CONFIGURATION.replace('id="ganeti-master"', 'id="boss"'));
-    assert.deepEqual(findOtherAgents(renamed), ['boss']);
+    assert.deepEqual(listCustomAgentIds(await parse(AGENT_RESOURCES_XML)), []);
+    const renamed = await parse(AGENT_RESOURCES_XML.replace('id="ganeti-master"', 'id="boss"'));
+    assert.deepEqual(listCustomAgentIds(renamed), ['boss']);
   });
 
   it('keeps every character of a password', async () => {
     const password = `a"b<c>&'d`;
     const device = { node: 'h1', agent: 'fence_ipmilan', options: { password } };
-    const text = fencingConfiguration([device]);
+    const text = buildFenceDevicesXml([device]);
     const values = JSON.stringify(await parse(text));
     assert.ok(values.includes(JSON.stringify(password)), values);
     assert.match(text, /name="stonith-enabled" value="true"/);
-    assert.match(fencingConfiguration([]), /name="stonith-enabled" value="false"/);
+    assert.match(buildFenceDevicesXml([]), /name="stonith-enabled" value="false"/);
   });
 });
 
@@ -211,7 +211,7 @@ describe('a cluster with more nodes than members', () => {
       const { wanted } = planConfiguration(membership, undefined, present, isNodesOnly);
       return wanted.flatMap(({ xml }) => /"notify" value="(\w+)"/.exec(xml)?.[1] ?? []);
     };
-    const running = await parseXml(ROLE_CONFIGURATION);
+    const running = await parseXml(AGENT_RESOURCES_XML);
     assert.deepEqual(notifyOf(fresh, undefined, false), ['false']);
     assert.deepEqual(notifyOf(fresh, running, true), ['false']);
     assert.deepEqual(notifyOf(fresh, undefined, true), [], 'a hook makes no clone');
@@ -236,7 +236,7 @@ describe('a cluster with more nodes than members', () => {
   it('gets a further member from a hook only if --members has room', () => {
     const given = incapable(facts({ ...members, h4: REMOTE, h5: { canBeRemote: true } }));
     const countRemote = (maxMembers: number) => {
-      const plan = planNodesOnly({ ...given, maxMembers });
+      const plan = planUnattendedMembership({ ...given, maxMembers });
       return plan.kind === 'planned' ? plan.remote.length : assert.fail(plan.text);
     };
     assert.deepEqual([given.maxMembers, 3, 4].map(countRemote), [2, 2, 1]);
@@ -266,9 +266,9 @@ describe('an undo', () => {
   const own = { corosyncConf: upOfThree.corosyncConf, resources: 2 };
 
   it('ends the cluster also if a node has left it already, but not that of a person', () => {
-    assert.equal(areAllNodesOwn(facts({ h1: own, h2: {}, h3: undefined }, ['h3.lab.test'])), true);
-    assert.equal(areAllNodesOwn(facts({ h1: own, h2: { resources: 1 } })), false);
-    assert.equal(areAllNodesOwn(facts({ h1: {}, h2: {} })), false);
+    assert.equal(mayTearDownCluster(facts({ h1: own, h2: {}, h3: undefined }, ['h3.lab.test'])), true);
+    assert.equal(mayTearDownCluster(facts({ h1: own, h2: { resources: 1 } })), false);
+    assert.equal(mayTearDownCluster(facts({ h1: {}, h2: {} })), false);
   });
 
   it('does not begin if it could not stop a node, or remove its tag', () => {
@@ -312,7 +312,7 @@ describe('corosync.conf', () => {
   });
 
   it('keeps what a person has set when a hook adds a node', () => {
-    const plan = planNodesOnly(
+    const plan = planUnattendedMembership(
       running(upOfThree.corosyncConf.replace('totem {', 'totem {\n  token: 9000'), { h4: {} }),
     );
     assert.match(JSON.stringify(plan), /token: 9000.*name: h4/);
@@ -364,7 +364,7 @@ describe('corosync.conf', () => {
 
   it('gets no new addresses from a hook, or while a member is offline', () => {
     assert.match(
-      JSON.stringify(planNodesOnly(renumbered(running(upOfThree.corosyncConf)))),
+      JSON.stringify(planUnattendedMembership(renumbered(running(upOfThree.corosyncConf)))),
       /refused.*restarted/,
     );
     const away = { ...running(upOfThree.corosyncConf, { h3: undefined }), offline: ['h3.lab.test'] };
@@ -404,7 +404,10 @@ describe('the setup that a hook starts', () => {
     facts({ h1: up, h2: { ...up, corosyncConf: up.corosyncConf.replace(old, text) }, h3: {} });
 
   it('adds a node', () => {
-    assert.equal(planNodesOnly(facts({ h1: up, h2: up, h3: { isRunning: false } })).kind, 'planned');
+    assert.equal(
+      planUnattendedMembership(facts({ h1: up, h2: up, h3: { isRunning: false } })).kind,
+      'planned',
+    );
   });
 
   for (const [title, given] of [
@@ -415,11 +418,11 @@ describe('the setup that a hook starts', () => {
     ['starts no Pacemaker that was stopped', facts({ h1: up, h2: { ...up, isRunning: false }, h3: {} })],
     ['changes nothing while a node is offline', facts({ h1: up, h2: undefined, h3: {} }, ['h2.lab.test'])],
   ] as const) {
-    it(title, () => assert.equal(planNodesOnly(given).kind, 'refused'));
+    it(title, () => assert.equal(planUnattendedMembership(given).kind, 'refused'));
   }
 
   const configured = (...all: readonly Record<string, string>[]): string =>
-    fencingConfiguration(all.map((options, index) => ({ node: `h${index}`, agent: 'fence_x', options })));
+    buildFenceDevicesXml(all.map((options, index) => ({ node: `h${index}`, agent: 'fence_x', options })));
 
   for (const [title, xml, options] of [
     [
@@ -432,7 +435,10 @@ describe('the setup that a hook starts', () => {
     ['copies nothing while fencing is off', configured({}, {}).replace('"true"', '"false"'), undefined],
   ] as const) {
     it(title, async () =>
-      assert.deepEqual(deviceFor(readOwnDevices(await parseXml(xml)), 'new')?.options, options),
+      assert.deepEqual(
+        findOrCopyDevice(readManagedFenceDevices(await parseXml(xml)), 'new')?.options,
+        options,
+      ),
     );
   }
 
@@ -441,6 +447,6 @@ describe('the setup that a hook starts', () => {
       configured({}, {}).replace(/<primitive.*<\/primitive>/s, '<group id="g">$&</group>'),
     );
     assert.equal(hasFenceDevices(grouped), true);
-    assert.deepEqual(readOwnDevices(grouped), []);
+    assert.deepEqual(readManagedFenceDevices(grouped), []);
   });
 });

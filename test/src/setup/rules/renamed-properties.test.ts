@@ -4,11 +4,14 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { readFencingSetup } from '../../../../src/fencing/devices.ts';
 import { readClusterProperties, readWatchdogSeconds } from '../../../../src/pacemaker/cluster-properties.ts';
-import { parseXml } from '../../../../src/pacemaker/tools.ts';
-import { fencingConfiguration, keepProperties, usesFenceDevices } from '../../../../src/setup/cib.ts';
-import { planMode } from '../../../../src/setup/rules/mode.ts';
+import { parseXml } from '../../../../src/pacemaker/xml.ts';
+import { buildAgentResourcesXml, buildFenceDevicesXml, usesFenceDevices } from '../../../../src/setup/cib.ts';
+import { planModeChange } from '../../../../src/setup/rules/mode.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
-import { addRenamedPairs, addRenamedSteps } from '../../../../src/setup/rules/renamed-properties.ts';
+import {
+  addNewPropertyNamesToSteps,
+  addNewPropertyNamesToXml,
+} from '../../../../src/setup/rules/renamed-properties.ts';
 import { facts } from './hosts.ts';
 
 function configured(properties: Readonly<Record<string, string>>) {
@@ -47,7 +50,7 @@ describe('a property with both names', () => {
     assert.equal(usesFenceDevices(present), false);
     assert.equal(readFencingSetup(present).devices[0]?.timeoutSeconds, 7);
     assert.equal(readWatchdogSeconds(present), 30);
-    assert.doesNotMatch(keepProperties(present).xml, /stonith-action/);
+    assert.doesNotMatch(buildAgentResourcesXml(present).xml, /stonith-action/);
   });
 });
 
@@ -57,16 +60,16 @@ describe('setup', () => {
 
   it('switches the fencing off under both names, and changes the property that the site has set', async () => {
     const present = await configured({ 'fencing-enabled': 'true' });
-    assert.deepEqual(addRenamedPairs(NEW, fencingConfiguration([]), present).match(/<nvpair .*/g), [
+    assert.deepEqual(addNewPropertyNamesToXml(NEW, buildFenceDevicesXml([]), present).match(/<nvpair .*/g), [
       '<nvpair id="cib-bootstrap-options-stonith-enabled" name="stonith-enabled" value="false"/>',
       '<nvpair id="site-fencing-enabled" name="fencing-enabled" value="false"/>',
     ]);
   });
 
-  const arming = planMode({ ...NEW, tags: ['ocf:observe-only'] }, { mode: 'armed' }).last;
+  const arming = planModeChange({ ...NEW, tags: ['ocf:observe-only'] }, { mode: 'armed' }).last;
 
   it('switches the fencing on under both names before it ends observe-only', () => {
-    assert.deepEqual(addRenamedSteps(NEW, arming).slice(0, 3).map(describeSetupStep), [
+    assert.deepEqual(addNewPropertyNamesToSteps(NEW, arming).slice(0, 3).map(describeSetupStep), [
       'crm_attribute --name stonith-enabled --update true',
       'crm_attribute --name fencing-enabled --update true',
       'gnt-cluster remove-tags ocf:observe-only',
@@ -74,7 +77,7 @@ describe('setup', () => {
   });
 
   it('gives an older Pacemaker no new name', () => {
-    assert.deepEqual(addRenamedSteps(OLD, arming), arming);
-    assert.doesNotMatch(addRenamedPairs(OLD, fencingConfiguration([]), undefined), /fencing-/);
+    assert.deepEqual(addNewPropertyNamesToSteps(OLD, arming), arming);
+    assert.doesNotMatch(addNewPropertyNamesToXml(OLD, buildFenceDevicesXml([]), undefined), /fencing-/);
   });
 });

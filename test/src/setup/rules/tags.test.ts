@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { findDrift } from '../../../../src/cluster/rules/setting-tags.ts';
+import { findSettingsDrift } from '../../../../src/cluster/rules/setting-tags.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { listWantedTags, planTags } from '../../../../src/setup/rules/tags.ts';
@@ -45,14 +45,14 @@ it('the plan says what a removed setting means, and which value destroys data', 
 
 it('a second tag for the policy is drift, although the first one still counts', () => {
   assert.match(
-    findDrift([MIGRATE], [MIGRATE, FAILOVER])?.text ?? '',
+    findSettingsDrift([MIGRATE], [MIGRATE, FAILOVER])?.text ?? '',
     /is migrate and failover instead of migrate$/,
   );
 });
 
 it('tags that are no setting stay and are no drift, and the mode has steps of its own', () => {
   assert.deepEqual(planTags([], [...WITHOUT_KEY, 'ocf:observe-only']), []);
-  assert.equal(findDrift([], WITHOUT_KEY), undefined);
+  assert.equal(findSettingsDrift([], WITHOUT_KEY), undefined);
 });
 
 it('the first setup adopts the tags of keys that it is not given, and a later one does not', async (t) => {
@@ -69,7 +69,7 @@ it('a changed, an added and a removed tag are drift, and the advised command kee
   const site = new Site(t);
   const { record } = await site.setUp('--autorepair failover --set web.port=0');
   site.tags = [MIGRATE, 'ocf:balance:on'];
-  const { text, remedy } = findDrift(record?.tags ?? [], site.tags) ?? assert.fail();
+  const { text, remedy } = findSettingsDrift(record?.tags ?? [], site.tags) ?? assert.fail();
   assert.match(
     text,
     /policy is migrate instead of failover; .*true instead of false; web.port is unset instead of 0$/,

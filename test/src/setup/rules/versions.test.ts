@@ -2,19 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findOtherVersions } from '../../../../src/setup/rules/versions.ts';
+import { findVersionMismatch } from '../../../../src/setup/rules/versions.ts';
 import { facts } from './hosts.ts';
 
 describe('setup', () => {
   it('names each node with another version', () => {
     const mixed = facts({ h1: {}, h2: { version: 'ganeti-ha 0' }, h3: { version: 'ganeti-ha 2' } });
     assert.match(
-      findOtherVersions(mixed) ?? '',
+      findVersionMismatch(mixed) ?? '',
       /^h2\.lab\.test has ganeti-ha 0, h3\.lab\.test has ganeti-ha 2, and h1\.lab\.test has ganeti-ha 1\./,
     );
   });
 
   it('works beside an offline node, whose version is not known', () => {
-    assert.equal(findOtherVersions(facts({ h1: {}, h2: {}, h3: undefined }, ['h3.lab.test'])), undefined);
+    assert.equal(findVersionMismatch(facts({ h1: {}, h2: {}, h3: undefined }, ['h3.lab.test'])), undefined);
   });
 });

@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { HostReport, SetupFacts } from '../../../../src/setup/rules/facts.ts';
-import { describeSetupStep, planMembership, planNodesOnly } from '../../../../src/setup/rules/plan.ts';
+import {
+  describeSetupStep,
+  planMembership,
+  planUnattendedMembership,
+} from '../../../../src/setup/rules/plan.ts';
 import { describeWatchdog } from '../../../../src/setup/rules/watchdog.ts';
 import { facts, IDLE_SBD, planned, refusal, SBD } from './hosts.ts';
 
@@ -101,7 +105,7 @@ describe('setup --set fencing.watchdog=true', () => {
   });
 
   it('is given to a new node by the hook, and the others go on', () => {
-    const plan = planNodesOnly(facts({ h1: ARMED, h2: ARMED, h3: ARMED, h4: { sbd: IDLE_SBD } }));
+    const plan = planUnattendedMembership(facts({ h1: ARMED, h2: ARMED, h3: ARMED, h4: { sbd: IDLE_SBD } }));
     const lines = plan.kind === 'planned' ? plan.steps.map(describeSetupStep) : assert.fail(plan.text);
     assert.ok(lines.includes("gnt-cluster command -n h4.lab.test 'systemctl enable sbd'"), lines.join('\n'));
     assert.doesNotMatch(lines.join('\n'), /-n h[123].*stop/);
@@ -113,7 +117,7 @@ describe('setup --set fencing.watchdog=true', () => {
   });
 
   it('is no reason for a hook to restart the cluster', () => {
-    assert.equal(planNodesOnly(three(ARMED, { ...ARMED, sbd: IDLE_SBD })).kind, 'refused');
+    assert.equal(planUnattendedMembership(three(ARMED, { ...ARMED, sbd: IDLE_SBD })).kind, 'refused');
   });
 
   it('is not switched on by the mere package, which Debian enables', () => {

@@ -3,21 +3,21 @@
 import { findNode } from '../../cluster/rules/node.ts';
 import { hasVanished } from '../../cluster/rules/node-state.ts';
 import { type ClusterSnapshot, findNodeState } from '../../cluster/rules/snapshot.ts';
-import { isoSeconds } from '../../env/format.ts';
+import { formatIsoSeconds } from '../../env/format.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { FenceEvent } from '../../pacemaker/crm-mon.ts';
 import { findLastFencing, findRequesterOf } from '../../pacemaker/fencing.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { isRepairProgressing } from '../../repair/summary.ts';
 import type { LogEntry } from '../../state/event-log.ts';
-import type { FailedNode, FailureRecord, HitInstance, Withheld } from '../records.ts';
+import type { AffectedInstance, FailedNode, FailureRecord, WithheldFencing } from '../records.ts';
 
 /** What the master knows after a pass. All times are in milliseconds since the epoch. */
 export interface FailureFacts {
   readonly nowMs: number;
   readonly ssconf: Pick<Ssconf, 'nodeList' | 'offlineNodes'>;
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'states'>;
-  /** This host's event log entries of the last `RECENT_MS`. */
+  /** This host's event log entries of the last `RECENT_FAILURE_MS`. */
   readonly entries: readonly LogEntry[];
   /** When Corosync's membership last changed, or undefined if this host joined with that change. */
   readonly ringMs: number | undefined;
@@ -30,27 +30,27 @@ export interface FailureFacts {
   /**
    * What an armed cluster would have done about each lost node, by Ganeti name. Used only in observe mode.
    */
-  readonly withheld?: ReadonlyMap<string, Withheld>;
+  readonly withheld?: ReadonlyMap<string, WithheldFencing>;
   /** The end times of the jobs that marked nodes offline, by job id. */
   readonly jobEnds: ReadonlyMap<number, number>;
   /** What the repair pass observed, `off` if repairs are disabled, or undefined if the pass has no result. */
   readonly pass: PassFacts | 'off' | undefined;
 }
 
-type PassFacts = Pick<RepairSnapshot, 'facts' | 'plan' | 'observation'>;
+type PassFacts = Pick<RepairSnapshot, 'facts' | 'plan' | 'instancesSnapshot'>;
 
 /**
  * The age beyond which evidence starts no failure record, and a recovery without progress counts as ended.
  */
-export const RECENT_MS = 600_000;
+export const RECENT_FAILURE_MS = 600_000;
 
 /**
  * The most instances in one failure record. The limit keeps the logbook small enough to send to other nodes.
  */
-export const MAX_INSTANCES = 1_000;
+export const MAX_INSTANCES_PER_FAILURE = 1_000;
 
 /** Returns the failure records, updated with new failures and with the progress of known ones. */
-export function followFailures(before: readonly FailureRecord[], facts: FailureFacts): FailureRecord[] {
+export function updateFailureRecords(before: readonly FailureRecord[], facts: FailureFacts): FailureRecord[] {
   const { cluster, ssconf, nowMs } = facts;
 
   // Without quorum, this host may be the one that has failed.
@@ -61,7 +61,7 @@ export function followFailures(before: readonly FailureRecord[], facts: FailureF
     .map((node) => findNewFailure(node, before, facts))
     .filter((node) => node !== undefined);
   const last = before.at(-1);
-  const isRecovering = last?.endedMs === null && nowMs - last.changedMs < RECENT_MS;
+  const isRecovering = last?.endedMs === null && nowMs - last.changedMs < RECENT_FAILURE_MS;
   const [first] = failed;
   const records = first === undefined || isRecovering ? before : [...before, beginRecord(first.node, facts)];
 
@@ -85,7 +85,7 @@ function advanceRecord(
 }
 
 function beginRecord(node: string, { nowMs }: FailureFacts): FailureRecord {
-  const timestamp = isoSeconds(nowMs).replaceAll(/[-:Z]/g, '').replace('T', '-');
+  const timestamp = formatIsoSeconds(nowMs).replaceAll(/[-:Z]/g, '').replace('T', '-');
   const [shortName] = node.split('.');
 
   return {
@@ -115,7 +115,7 @@ function findNewFailure(
   if (known.some(({ returnedMs }) => returnedMs === null)) return undefined;
 
   const returnMs = Math.max(0, ...known.map(({ returnedMs }) => returnedMs ?? 0));
-  const sinceMs = Math.max(nowMs - RECENT_MS, returnMs);
+  const sinceMs = Math.max(nowMs - RECENT_FAILURE_MS, returnMs);
   const isMarkedOffline = entries.some(
     (entry) =>
       entry.event === 'offline-submitted' && entry.node === node && entry.at > sinceMs && entry.at <= nowMs,
@@ -225,12 +225,12 @@ function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord
  * report.
  * Scenario: `a-later-outage-does-not-change-a-report`.
  */
-function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): HitInstance[] | null {
+function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): AffectedInstance[] | null {
   if (instances === null || pass === undefined || pass === 'off') return instances;
 
   return instances.map((hit) => {
     if (hit.runningMs !== null || hit.lateOn !== undefined) return hit;
-    if (pass.observation.instances.get(hit.instance)?.state.kind !== 'running') return hit;
+    if (pass.instancesSnapshot.instances.get(hit.instance)?.state.kind !== 'running') return hit;
 
     const lateOn = pass.facts.instances.find(({ name }) => name === hit.instance)?.primary;
     return lateOn === undefined ? hit : { ...hit, lateOn };
@@ -242,14 +242,14 @@ function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): Hi
  * Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
  */
 function addGivenUp(
-  hits: HitInstance[] | null,
+  hits: AffectedInstance[] | null,
   nodes: readonly FailedNode[],
   { pass }: FailureFacts,
-): HitInstance[] | null {
+): AffectedInstance[] | null {
   if (hits === null || pass === undefined || pass === 'off') return hits;
 
   return hits.map((hit) => {
-    const givenUp = pass.observation.instances.get(hit.instance)?.givenUp;
+    const givenUp = pass.instancesSnapshot.instances.get(hit.instance)?.givenUp;
     const isOfFailure = nodes.some(
       ({ node, returnedMs }) =>
         node === givenUp?.node && (returnedMs ?? Number.POSITIVE_INFINITY) > givenUp.sinceMs,
@@ -257,7 +257,9 @@ function addGivenUp(
     if (givenUp === undefined || !isOfFailure) return hit;
 
     // Nothing is lost until the instance leaves the node that has the writes.
-    const primary = pass.observation.cluster.instances.find(({ name }) => name === hit.instance)?.primary;
+    const primary = pass.instancesSnapshot.cluster.instances.find(
+      ({ name }) => name === hit.instance,
+    )?.primary;
     return primary === givenUp.node ? hit : { ...hit, givenUpSinceMs: givenUp.sinceMs };
   });
 }
@@ -318,7 +320,7 @@ function findOfflineTime(node: string, failedMs: number | null, facts: FailureFa
 }
 
 /** Updates the list of instances that a failure has affected. */
-function followInstances(record: FailureRecord, facts: FailureFacts): HitInstance[] | null {
+function followInstances(record: FailureRecord, facts: FailureFacts): AffectedInstance[] | null {
   const { pass, cluster, nowMs } = facts;
   if (pass === undefined || pass === 'off') return record.instances;
 
@@ -327,7 +329,7 @@ function followInstances(record: FailureRecord, facts: FailureFacts): HitInstanc
 
   for (const instance of pass.facts.instances) {
     const before = hits.get(instance.name);
-    if (before === undefined && hits.size >= MAX_INSTANCES) continue;
+    if (before === undefined && hits.size >= MAX_INSTANCES_PER_FAILURE) continue;
 
     const after = followInstance(instance, before, { record, gone, pass, cluster, nowMs });
     if (after === undefined) {
@@ -337,7 +339,7 @@ function followInstances(record: FailureRecord, facts: FailureFacts): HitInstanc
     }
   }
 
-  const isComplete = pass.observation.cluster.unreadable.length === 0;
+  const isComplete = pass.instancesSnapshot.cluster.unreadable.length === 0;
   return isComplete ? dropUnwanted([...hits.values()], pass.facts) : [...hits.values()];
 }
 
@@ -351,16 +353,16 @@ interface OutageFacts extends Pick<FailureFacts, 'cluster' | 'nowMs'> {
 /** Returns the updated outage of one instance, or undefined if the failure has not affected the instance. */
 function followInstance(
   { name, primary, adminState, observed }: PassFacts['facts']['instances'][number],
-  before: HitInstance | undefined,
+  before: AffectedInstance | undefined,
   { record, gone, pass, cluster, nowMs }: OutageFacts,
-): HitInstance | undefined {
+): AffectedInstance | undefined {
   if (before?.hasKeptRunning === true && !gone.includes(before.to ?? '')) return before;
 
   // An outage begins again if the instance's new node fails too.
   let hit = before;
   const shouldRun = adminState === 'up' && observed.state.kind !== 'user-down';
   if (shouldRun && gone.includes(primary)) {
-    hit = beginOutage(name, before?.from ?? primary, gone, pass.observation, nowMs);
+    hit = beginOutage(name, before?.from ?? primary, gone, pass.instancesSnapshot, nowMs);
   } else if (before?.runningMs === null && observed.state.kind === 'down') {
     hit = { ...before, wasDown: true };
   }
@@ -376,11 +378,11 @@ function followInstance(
  * stopped, because its node was only cut off.
  */
 function endOutage(
-  { instance, from, wasDown }: HitInstance,
+  { instance, from, wasDown }: AffectedInstance,
   to: string,
   { nodes, seenMs }: FailureRecord,
   { jobs, nowMs }: Pick<RepairSnapshot['facts'], 'jobs' | 'nowMs'>,
-): HitInstance | undefined {
+): AffectedInstance | undefined {
   const ends = jobs
     .filter(
       (job) => job.instances.includes(instance) && job.status === 'success' && STARTS.includes(job.step),
@@ -400,9 +402,9 @@ function endOutage(
  * Scenario: `an-instance-that-a-person-stops-during-a-recovery-is-not-missed`.
  */
 function dropUnwanted(
-  hits: readonly HitInstance[],
+  hits: readonly AffectedInstance[],
   { instances, jobs }: RepairSnapshot['facts'],
-): HitInstance[] {
+): AffectedInstance[] {
   const wanted = new Set([
     ...instances.filter(({ adminState }) => adminState === 'up').map(({ name }) => name),
     // A reinstallation stops its instance.
@@ -421,9 +423,9 @@ function beginOutage(
   instance: string,
   from: string,
   gone: readonly string[],
-  { instances, jobs }: RepairSnapshot['observation'],
+  { instances, jobs }: RepairSnapshot['instancesSnapshot'],
   nowMs: number,
-): HitInstance {
+): AffectedInstance {
   const isStarted = jobs.some(
     (job) => job.instances.includes(instance) && job.opcodes.includes('OP_INSTANCE_FAILOVER'),
   );
@@ -452,7 +454,7 @@ function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs 
   const waiting = instances?.filter(({ runningMs }) => runningMs === null) ?? [];
   const homes = nodes.filter(({ node }) => waiting.some(({ from }) => from === node));
   if (homes.some((failed) => isStartExpected(failed, nowMs))) return false;
-  if (nowMs - changedMs >= RECENT_MS) return true;
+  if (nowMs - changedMs >= RECENT_FAILURE_MS) return true;
 
   const names = new Set(waiting.map(({ instance }) => instance));
   if (pass === undefined) return false;
@@ -470,7 +472,7 @@ function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs 
 function isStartExpected({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode, nowMs: number): boolean {
   const sinceReturnMs = nowMs - (returnedMs ?? nowMs);
   const isOnlyObserved = withheld !== undefined && fencedMs === null;
-  if (isOnlyObserved) return sinceReturnMs < RECENT_MS;
+  if (isOnlyObserved) return sinceReturnMs < RECENT_FAILURE_MS;
 
   return offlineMs === null && sinceReturnMs < BOOT_MS;
 }

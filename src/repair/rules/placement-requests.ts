@@ -1,7 +1,7 @@
 // Translates repair steps into requests for `src/placement`.
 
-import type { Need, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
-import type { RepairFacts, RepairInstance, Retry, StepKind } from '../facts.ts';
+import type { PlacementFacts, PlacementRequest, ResourceNeed } from '../../placement/facts.ts';
+import type { RepairFacts, RepairInstance, RetryPlacement, StepKind } from '../facts.ts';
 import { groupOnlineNodes } from './diagnose.ts';
 
 /** Returns the input of the placement rules, with the online nodes as targets. */
@@ -18,12 +18,12 @@ export function toPlacementFacts(facts: RepairFacts): PlacementFacts {
  *
  * @param willRun Whether the instance runs after the step, and so needs memory.
  */
-export function requestPlace(
+export function toPlacementRequest(
   { nodes }: RepairFacts,
   instance: RepairInstance,
   step: StepKind,
   willRun: boolean,
-  { tried, resting = [], givesWay }: Partial<Retry> = {},
+  { tried, resting = [], givesWay }: Partial<RetryPlacement> = {},
 ): PlacementRequest {
   const excluded = givesWay ? resting : [];
   const needs = listNeeds(step, instance, willRun).map((need) => ({
@@ -47,20 +47,20 @@ function classifyMove(step: StepKind, { adminState, observed }: RepairInstance):
 }
 
 /** Restricts a request to the node to which a job is already moving the instance, if there is such a job. */
-export function keepPlace({ layout }: RepairFacts, request: PlacementRequest): PlacementRequest {
+export function pinToJobTarget({ layout }: RepairFacts, request: PlacementRequest): PlacementRequest {
   const [need] = request.needs;
   if (request.move === 'none' || need === undefined) return request;
 
   // The layout has a moving instance on its target, and any other on the node that it has to leave.
-  const node = layout?.residents.get(request.instance)?.primary;
+  const node = layout?.instances.get(request.instance)?.primary;
   const isMoving = node !== undefined && !need.not.includes(node);
   return isMoving ? { ...request, needs: [{ ...need, on: node }] } : request;
 }
 
 /** Returns the resources that a step needs on each of its new nodes. */
-function listNeeds(step: StepKind, instance: RepairInstance, willRun: boolean): readonly Need[] {
+function listNeeds(step: StepKind, instance: RepairInstance, willRun: boolean): readonly ResourceNeed[] {
   const { template, primary } = instance;
-  const ownNodes = listOwnNodes(instance);
+  const ownNodes = listNodesOfInstance(instance);
   const [, secondary] = ownNodes;
   const memory = willRun ? instance.memory : 0;
 
@@ -79,13 +79,13 @@ function listNeeds(step: StepKind, instance: RepairInstance, willRun: boolean): 
     case 'move':
       return [{ memory, disk, on: undefined, not: [primary] }];
     case 'reinstall': {
-      const onPrimary: Need = { memory, disk, on: undefined, not: ownNodes };
+      const onPrimary: ResourceNeed = { memory, disk, on: undefined, not: ownNodes };
       return template === 'drbd' ? [onPrimary, { ...onPrimary, memory: 0 }] : [onPrimary];
     }
   }
 }
 
 /** Returns the primary node of an instance, followed by its secondary node if it uses DRBD. */
-export function listOwnNodes({ template, primary, secondary }: RepairInstance): readonly string[] {
+export function listNodesOfInstance({ template, primary, secondary }: RepairInstance): readonly string[] {
   return template === 'drbd' && secondary !== undefined ? [primary, secondary] : [primary];
 }

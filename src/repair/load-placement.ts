@@ -3,37 +3,37 @@
 import type { Env } from '../env/env.ts';
 import { isAgentSource } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
-import { answerTimeoutMs, surveyNodes } from '../ganeti/needs.ts';
 import { queryLocks, queryNodes } from '../ganeti/queries.ts';
+import { computeSurveyTimeoutMs, surveyNodes } from '../ganeti/requirements.ts';
 import { askHail, type HailAnswer, observeLayout } from '../placement/observe.ts';
 import type { RepairFacts, RepairPlan } from './facts.ts';
-import type { Loaded, RepairSnapshot } from './load.ts';
+import type { RepairInputs, RepairSnapshot } from './load.ts';
 import { isOwnUrgentJob } from './rules/jobs.ts';
-import { listOpenRequests, needsFreeResources, planAhead } from './rules/plan.ts';
-import { toPlacementFacts } from './rules/requests.ts';
+import { toPlacementFacts } from './rules/placement-requests.ts';
+import { listPlacementRequests, needsFreeResources, planTagsAndSteps } from './rules/plan.ts';
 
 /** The timeout for the query of Ganeti's locks. Without an answer, no node counts as locked. */
 const LOCKS_TIMEOUT_MS = 3_000;
 
-type PlanningInput = Pick<Loaded, 'facts' | 'observation' | 'living'>;
+type PlanningInput = Pick<RepairInputs, 'facts' | 'instancesSnapshot' | 'living'>;
 
 /** Makes the repair plan. The nodes and `hail` are asked only if an instance needs a place. */
-export async function planWithPlaces(
+export async function planWithPlacement(
   env: Env,
   input: PlanningInput,
 ): Promise<Pick<RepairSnapshot, 'facts' | 'plan' | 'hailProblem'>> {
   const newId = (): string => env.host.uuid();
-  const draft = planAhead(input.facts, newId);
+  const draft = planTagsAndSteps(input.facts, newId);
   if (!needsFreeResources(draft)) return { facts: input.facts, plan: draft };
 
   const [withResources, nodes] = await Promise.all([
     loadForPlan(env, input, draft),
     markLockedNodes(env, input),
   ]);
-  const { advice, problem } = await askHailAbout(env, { ...withResources, nodes });
+  const { advice, problem } = await askHailAboutRepairs(env, { ...withResources, nodes });
 
   const facts = { ...withResources, nodes, advice };
-  return { facts, plan: planAhead(facts, newId), hailProblem: problem };
+  return { facts, plan: planTagsAndSteps(facts, newId), hailProblem: problem };
 }
 
 /**
@@ -43,7 +43,7 @@ export async function planWithPlaces(
 async function markLockedNodes(env: Env, input: PlanningInput): Promise<RepairFacts['nodes']> {
   const { facts } = input;
   const urgentIds = facts.jobs.filter(isOwnUrgentJob).map(({ id }) => id);
-  const otherJobs = input.observation.jobs.filter(
+  const otherJobs = input.instancesSnapshot.jobs.filter(
     ({ id, source, tagsOnly }) => !tagsOnly && !isAgentSource(source) && !urgentIds.includes(id),
   );
   if (otherJobs.length === 0) return facts.nodes;
@@ -70,7 +70,7 @@ function loadForPlan(env: Env, input: PlanningInput, plan: RepairPlan): Promise<
 
   const living = input.living.filter((name) => groups.has(nodes.get(name)?.group));
   const moving = unhealthy.map(({ instance }) => instance);
-  return loadPlaces(env, { ...input, living }, moving);
+  return loadPlacementFacts(env, { ...input, living }, moving);
 }
 
 /**
@@ -79,15 +79,17 @@ function loadForPlan(env: Env, input: PlanningInput, plan: RepairPlan): Promise<
  *
  * The query has its own connection. luxid answers in order, so a slow node would delay all later queries.
  */
-export async function loadPlaces(
+export async function loadPlacementFacts(
   env: Env,
-  { facts, observation: snapshot, living }: PlanningInput,
+  { facts, instancesSnapshot: snapshot, living }: PlanningInput,
   moving: readonly string[] = [],
 ): Promise<RepairFacts> {
   // Leave out silent nodes. luxid would wait for a hung noded, and we would get no report at all.
   const nodes = living.filter((name) => snapshot.answers.get(name)?.kind !== 'no-reply');
   const [answer, survey] = await Promise.all([
-    withLuxi(env, answerTimeoutMs(moving.length), (call) => observeLayout(call, snapshot, { nodes, moving })),
+    withLuxi(env, computeSurveyTimeoutMs(moving.length), (call) =>
+      observeLayout(call, snapshot, { nodes, moving }),
+    ),
     surveyNodes(env, snapshot.access?.config, nodes, moving),
   ]);
 
@@ -95,6 +97,6 @@ export async function loadPlaces(
 }
 
 /** Asks `hail` about the instances that the plan for these facts moves. */
-export function askHailAbout(env: Env, facts: RepairFacts): Promise<HailAnswer> {
-  return askHail(env, toPlacementFacts(facts), listOpenRequests(facts));
+export function askHailAboutRepairs(env: Env, facts: RepairFacts): Promise<HailAnswer> {
+  return askHail(env, toPlacementFacts(facts), listPlacementRequests(facts));
 }

@@ -9,7 +9,7 @@ import { hasSiteHooks } from './conditions.ts';
 import { type GanetiConfig, readConfig, type StoredDisk } from './config.ts';
 import type { GuestConfig } from './guest-config.ts';
 import { askHook } from './hooks.ts';
-import { callFunction, type Noded } from './noded.ts';
+import { callNodedFunction, type Noded } from './noded.ts';
 
 /**
  * What a node must have in order to be the master, and to run each instance.
@@ -17,7 +17,7 @@ import { callFunction, type Noded } from './noded.ts';
  * A need is a path, or a text that begins with one of `STORAGE_PREFIXES`. A network device is given as its
  * directory in `/sys/class/net`.
  */
-export interface Needs extends Pick<GanetiConfig, 'serial' | 'notAscii'> {
+export interface NodeRequirements extends Pick<GanetiConfig, 'serial' | 'notAscii'> {
   readonly ofMaster: readonly string[];
   /** The needs of each instance, by instance name. */
   readonly ofInstances: ReadonlyMap<string, readonly string[]>;
@@ -43,12 +43,12 @@ const NETWORK_DEVICES = '/sys/class/net';
 const EXTERNAL_MASTER_IP_SCRIPT = '/etc/ganeti/scripts/master-ip-setup';
 
 /** Derives the needs of the master role and of all instances from config.data. */
-export function readNeeds(env: Pick<Env, 'files'>): Result<Needs> {
+export function readNodeRequirements(env: Pick<Env, 'files'>): Result<NodeRequirements> {
   const config = readConfig(env);
   return config.kind === 'ok' ? { kind: 'ok', value: listNeeds(config.value) } : config;
 }
 
-function listNeeds({ serial, cluster, instances, disks, notAscii }: GanetiConfig): Needs {
+function listNeeds({ serial, cluster, instances, disks, notAscii }: GanetiConfig): NodeRequirements {
   const ofInstances = new Map<string, readonly string[]>();
   const preallocating = new Set<string>();
 
@@ -110,7 +110,7 @@ function listDiskNeeds(disk: StoredDisk | undefined): readonly string[] {
  * Returns the kinds of storage of an instance that no node can prove to be shared: the name of each `ext`
  * provider, and `blockdev` for a device whose path does not identify one disk.
  */
-export function listProviders({ instance, source }: GuestConfig, name: string): readonly string[] {
+export function listUnverifiableStorage({ instance, source }: GuestConfig, name: string): readonly string[] {
   const providers: string[] = [];
 
   for (const uuid of instance(name)?.disks ?? []) {
@@ -129,7 +129,7 @@ export function listProviders({ instance, source }: GuestConfig, name: string): 
 export const CHECK_HOOK = 'maintd-check';
 
 /** The schema of the request that asks a node which of the given paths it lacks. */
-export const EQUIPMENT_REQUEST = v.object({
+export const REQUIREMENTS_REQUEST = v.object({
   kind: v.literal('report-equipment'),
   paths: v.array(v.string()),
 });
@@ -142,12 +142,15 @@ const EQUIPMENT = v.object({
 });
 
 /** A node's answer about a list of needs: which of them it lacks, and its free huge pages. */
-export type Equipment = v.InferOutput<typeof EQUIPMENT>;
+export type RequirementsReport = v.InferOutput<typeof EQUIPMENT>;
 
 /**
  * Reports which of the paths this node lacks, and how much memory is free in huge pages. It changes nothing.
  */
-export function reportEquipment(env: Pick<Env, 'files'>, paths: readonly string[]): Equipment {
+export function checkLocalRequirements(
+  env: Pick<Env, 'files'>,
+  paths: readonly string[],
+): RequirementsReport {
   const missing = paths.filter((path) => ['missing', 'unreadable'].includes(env.files.stat(path).kind));
 
   const mounts = readText(env, '/proc/mounts').matchAll(/^\S+ (\S+) hugetlbfs \S*pagesize=(\d+)([KM])/gm);
@@ -166,7 +169,10 @@ export function reportEquipment(env: Pick<Env, 'files'>, paths: readonly string[
 const PATHS_PER_REQUEST = 500;
 
 /** Asks a node which of these needs it meets. Fails unless the node has looked at all of them. */
-export async function askForEquipment(noded: Noded, needs: readonly string[]): Promise<Result<Equipment>> {
+export async function checkRequirementsOn(
+  noded: Noded,
+  needs: readonly string[],
+): Promise<Result<RequirementsReport>> {
   const wanted = [...new Set(needs)];
   const [ofPaths, ofStorage] = await Promise.all([
     askForPaths(noded, wanted.filter(isPath)),
@@ -179,8 +185,8 @@ export async function askForEquipment(noded: Noded, needs: readonly string[]): P
   return { kind: 'ok', value: { ...ofPaths.value, missing } };
 }
 
-async function askForPaths(noded: Noded, paths: readonly string[]): Promise<Result<Equipment>> {
-  let found: Equipment = { missing: [] };
+async function askForPaths(noded: Noded, paths: readonly string[]): Promise<Result<RequirementsReport>> {
+  let found: RequirementsReport = { missing: [] };
 
   for (let first = 0; first < paths.length; first += PATHS_PER_REQUEST) {
     const request = { kind: 'report-equipment', paths: paths.slice(first, first + PATHS_PER_REQUEST) };
@@ -210,20 +216,20 @@ async function askForStorage(noded: Noded, needs: readonly string[]): Promise<Re
 
   for (const need of named(STORAGE_PREFIXES.folder)) {
     const args = [{ 'shared-file-storage-path': need.slice(STORAGE_PREFIXES.folder.length) }, '', {}];
-    const answer = await callFunction(noded, 'node_verify', args, PATH_RESULT);
+    const answer = await callNodedFunction(noded, 'node_verify', args, PATH_RESULT);
     if (answer.kind === 'failed') return answer;
     if (answer.value['shared-file-storage-path'] === undefined) present.push(need);
   }
 
   if (named(STORAGE_PREFIXES.provider).length > 0) {
-    const answer = await callFunction(noded, 'extstorage_diagnose', [], PROVIDERS);
+    const answer = await callNodedFunction(noded, 'extstorage_diagnose', [], PROVIDERS);
     if (answer.kind === 'failed') return answer;
     const valid = answer.value.filter(([, , isValid]) => isValid);
     present.push(...valid.map(([name]) => STORAGE_PREFIXES.provider + name));
   }
 
   if (named(STORAGE_PREFIXES.group).length > 0) {
-    const answer = await callFunction(noded, 'vg_list', [], VOLUME_GROUPS);
+    const answer = await callNodedFunction(noded, 'vg_list', [], VOLUME_GROUPS);
     if (answer.kind === 'failed') return answer;
     present.push(...Object.keys(answer.value).map((name) => STORAGE_PREFIXES.group + name));
   }
@@ -235,16 +241,16 @@ async function askForStorage(noded: Noded, needs: readonly string[]): Promise<Re
  * What the nodes have answered about the needs of instances. Repairs, maintenances, balancing and `check` all
  * use it.
  */
-export interface Survey {
-  readonly needs: Pick<Needs, 'ofInstances' | 'preallocating'>;
+export interface RequirementsSurvey {
+  readonly needs: Pick<NodeRequirements, 'ofInstances' | 'preallocating'>;
   /** The answer of each node that has answered, by node name. */
-  readonly answers: ReadonlyMap<string, Equipment>;
+  readonly answers: ReadonlyMap<string, RequirementsReport>;
   /** Whether the site has hooks that run before a guest starts, and may provide what a node lacks now. */
   readonly mayBePrepared?: boolean;
 }
 
 /**
- * The terms of `answerTimeoutMs`. They are short, because guests are down meanwhile, and an idle node answers
+ * The terms of `computeSurveyTimeoutMs`. They are short, because guests are down meanwhile, and an idle node answers
  * within tenths of a second.
  */
 const ANSWER_MS = { first: 3_000, eachFurther: 400, max: 20_000 } as const;
@@ -256,7 +262,7 @@ const ANSWER_MS = { first: 3_000, eachFurther: 400, max: 20_000 } as const;
  * over 3 s (`npm run bench -- size`).
  * Scenario: `many-failovers-wait-for-the-answers-of-busy-nodes`.
  */
-export function answerTimeoutMs(instances: number): number {
+export function computeSurveyTimeoutMs(instances: number): number {
   return Math.min(ANSWER_MS.max, ANSWER_MS.first + ANSWER_MS.eachFurther * Math.max(0, instances - 1));
 }
 
@@ -269,23 +275,23 @@ export async function surveyNodes(
   config: GuestConfig | undefined,
   nodes: readonly string[],
   instances: readonly string[],
-): Promise<Survey | undefined> {
+): Promise<RequirementsSurvey | undefined> {
   if (config === undefined) return undefined;
 
   const needs = listNeeds(config.source);
   const wanted = instances.flatMap((name) => needs.ofInstances.get(name) ?? []);
-  const timeoutMs = answerTimeoutMs(instances.length);
+  const timeoutMs = computeSurveyTimeoutMs(instances.length);
 
-  const ask = async (node: string): Promise<Equipment | undefined> => {
+  const ask = async (node: string): Promise<RequirementsReport | undefined> => {
     const address = config.nodes.get(node)?.primaryIp;
     if (!address) return undefined;
 
-    const answer = await askForEquipment({ env, address, timeoutMs }, wanted);
+    const answer = await checkRequirementsOn({ env, address, timeoutMs }, wanted);
     return answer.value;
   };
   const replies = await Promise.all(nodes.map(ask));
 
-  const answers = new Map<string, Equipment>();
+  const answers = new Map<string, RequirementsReport>();
   for (const [index, node] of nodes.entries()) {
     const reply = replies[index];
     if (reply !== undefined) answers.set(node, reply);
@@ -302,8 +308,8 @@ export async function surveyNodes(
  * @param getsDisks Whether the node is to get new disks. A volume group counts only then, because DRBD knows
  *   better whether an existing mirror works.
  */
-export function findLack(
-  survey: Survey | undefined,
+export function findUnmetRequirement(
+  survey: RequirementsSurvey | undefined,
   instance: string,
   node: string,
   getsDisks: boolean,

@@ -1,9 +1,9 @@
 // Tracks whether the maintenance daemon makes progress, and how often it had to be restarted.
 
 import type { Env } from '../env/env.ts';
-import { MAINTD_PID_FILE, MAINTD_PROGRESS, MAINTD_RESTARTS } from '../env/paths.ts';
-import { isOwnerRunning, uptimeMs } from '../env/process.ts';
-import { isSuspended } from '../ganeti/daemons.ts';
+import { MAINTD_PID_FILE, MAINTD_PROGRESS_FILE, MAINTD_RESTARTS_FILE } from '../env/paths.ts';
+import { isSameProcessRunning, readUptimeMs } from '../env/process.ts';
+import { isProcessSuspended } from '../ganeti/daemons.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { isNumber, isText, readStateFile } from './state-file.ts';
@@ -16,7 +16,7 @@ export type DaemonProgress =
   | { readonly kind: 'stuck'; readonly pid: number; readonly because: string };
 
 interface DaemonHeartbeat {
-  /** The daemon's process, in the format of `ownerLine`. */
+  /** The daemon's process, in the format of `formatProcessIdentity`. */
   readonly owner: string;
   /** The uptime by which the next heartbeat is due. */
   readonly dueMs: number;
@@ -25,10 +25,10 @@ interface DaemonHeartbeat {
 /**
  * Writes the daemon's heartbeat, which says that it will finish its pass or look for work within `withinMs`.
  */
-export function promiseProgress(env: Env, owner: string, withinMs: number): void {
-  const nowMs = uptimeMs(env);
+export function writeDaemonHeartbeat(env: Env, owner: string, withinMs: number): void {
+  const nowMs = readUptimeMs(env);
   if (nowMs !== undefined) {
-    env.files.write(MAINTD_PROGRESS, JSON.stringify({ owner, dueMs: nowMs + withinMs }));
+    env.files.write(MAINTD_PROGRESS_FILE, JSON.stringify({ owner, dueMs: nowMs + withinMs }));
   }
 }
 
@@ -36,13 +36,16 @@ export function promiseProgress(env: Env, owner: string, withinMs: number): void
 export function readDaemonProgress(env: Env): DaemonProgress {
   const owner = env.files.read(MAINTD_PID_FILE);
   if (owner.kind !== 'ok') return { kind: 'none' };
-  if (!isOwnerRunning(env, owner.value)) return { kind: 'died' };
+  if (!isSameProcessRunning(env, owner.value)) return { kind: 'died' };
 
   const pid = Number.parseInt(owner.value, 10);
-  if (isSuspended(env, pid)) return { kind: 'stuck', pid, because: 'a signal has stopped it' };
+  if (isProcessSuspended(env, pid)) return { kind: 'stuck', pid, because: 'a signal has stopped it' };
 
-  const heartbeat = readStateFile<DaemonHeartbeat>(env, MAINTD_PROGRESS, { owner: isText, dueMs: isNumber });
-  const nowMs = uptimeMs(env) ?? Number.NEGATIVE_INFINITY;
+  const heartbeat = readStateFile<DaemonHeartbeat>(env, MAINTD_PROGRESS_FILE, {
+    owner: isText,
+    dueMs: isNumber,
+  });
+  const nowMs = readUptimeMs(env) ?? Number.NEGATIVE_INFINITY;
   if (heartbeat?.owner !== owner.value) return { kind: 'stuck', pid, because: 'it reports no progress' };
   if (nowMs <= heartbeat.dueMs) return { kind: 'works' };
 
@@ -59,14 +62,14 @@ const TOO_MANY_RESTARTS = 3;
 
 /** Returns the uptime of each recent restart of the daemon. */
 function readRestarts(env: Env): readonly number[] {
-  const stored = readStateFile<{ atMs: number[] }>(env, MAINTD_RESTARTS, { atMs: Array.isArray });
-  return stored?.atMs.filter((ms) => (uptimeMs(env) ?? 0) - ms < RESTART_WINDOW_MS) ?? [];
+  const stored = readStateFile<{ atMs: number[] }>(env, MAINTD_RESTARTS_FILE, { atMs: Array.isArray });
+  return stored?.atMs.filter((ms) => (readUptimeMs(env) ?? 0) - ms < RESTART_WINDOW_MS) ?? [];
 }
 
 /** Records that the maintenance daemon had to be restarted. */
-export function noteRestart(env: Env): void {
-  const atMs = [...readRestarts(env), uptimeMs(env) ?? 0];
-  env.files.write(MAINTD_RESTARTS, JSON.stringify({ atMs }));
+export function recordDaemonRestart(env: Env): void {
+  const atMs = [...readRestarts(env), readUptimeMs(env) ?? 0];
+  env.files.write(MAINTD_RESTARTS_FILE, JSON.stringify({ atMs }));
 }
 
 /** Returns a problem if the maintenance daemon has been restarted too often lately. */

@@ -38,7 +38,7 @@ export function hasMajority(
  * Scenarios: `of-two-nodes-only-the-one-that-has-fenced-the-other-writes-alone`,
  * `one-of-three-nodes-does-not-write-alone-on-a-borrowed-quorum`.
  */
-export function findWhyNoAuthority({ state, hasQuorum, members }: PartitionFacts): string | undefined {
+export function findWhyNoWriteQuorum({ state, hasQuorum, members }: PartitionFacts): string | undefined {
   const isInPartition = ({ name }: PacemakerNode): boolean => members.includes(name);
 
   if (!hasQuorum) return 'this node has no quorum';

@@ -1,15 +1,21 @@
 // The master's changes to the DRBD records: giving up writes with consent, and removing orphaned records.
 
-import { aheadProperty, EXEMPT_PROPERTY, findRecord, findRival, formatAhead } from '../drbd/rules/records.ts';
-import { CIB_TIMEOUT_MS, checkAuthority, commit } from '../drbd/store.ts';
+import {
+  EXEMPT_PROPERTY,
+  findPeerRecord,
+  findRecord,
+  formatAheadRecord,
+  toAheadPropertyName,
+} from '../drbd/rules/records.ts';
+import { CIB_TIMEOUT_MS, checkWriteQuorum, commitProperties } from '../drbd/store.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { type DrbdDisk, readGuestConfig } from '../ganeti/guest-config.ts';
-import { isInPacemaker } from '../pacemaker/cib.ts';
-import { orderGuestsHook } from '../permissions/nodes.ts';
+import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
+import { sendGuestsHookOrder } from '../permissions/nodes.ts';
 import { deleteProperties, setProperties } from '../permissions/records.ts';
 import { findRefusal, type Situation } from '../permissions/rules/table.ts';
-import { listDisks, nodedOf, toCopies } from './ask-nodes.ts';
+import { listDrbdDisks, toHookCopies, toNodedEndpoint } from './ask-nodes.ts';
 import type { BadCopy } from './facts.ts';
 import type { InstancesSnapshot } from './observe.ts';
 
@@ -34,20 +40,20 @@ export async function giveUpWrites(
   if (refusal !== undefined) return failure(refusal.text);
 
   const { env } = access;
-  const disks = listDisks(target, instance);
-  if (records !== undefined && isInPacemaker(env)) {
-    const writeQuorum = await checkAuthority(env);
+  const disks = listDrbdDisks(target, instance);
+  if (records !== undefined && isGanetiManagedByPacemaker(env)) {
+    const writeQuorum = await checkWriteQuorum(env);
     if (writeQuorum.kind === 'failed') return writeQuorum;
 
     const givenUp = disks.map(({ volume }) =>
-      formatAhead({ volume, node: aheadNode, sinceMs: sinceMs ?? env.clock.now(), isGivenUp: true }),
+      formatAheadRecord({ volume, node: aheadNode, sinceMs: sinceMs ?? env.clock.now(), isGivenUp: true }),
     );
-    const committed = await commit(env, givenUp);
+    const committed = await commitProperties(env, givenUp);
     if (committed.kind === 'failed') return committed;
   }
 
-  const request = { kind: 'accept-outdated', copies: toCopies(disks) } as const;
-  const result = await orderGuestsHook(nodedOf(access, target), situation, request);
+  const request = { kind: 'accept-outdated', copies: toHookCopies(disks) } as const;
+  const result = await sendGuestsHookOrder(toNodedEndpoint(access, target), situation, request);
   if (result.kind === 'failed') return result;
 
   return result.value.outdated.length === 0 ? DONE : failure(`DRBD on ${node} still calls its copy outdated`);
@@ -60,7 +66,7 @@ export async function giveUpWrites(
  *
  * @param exemptInstances The names of the instances that prefer availability.
  */
-export async function tendRecords(
+export async function maintainDrbdRecords(
   env: Env,
   snapshot: InstancesSnapshot,
   exemptInstances: ReadonlySet<string>,
@@ -74,7 +80,7 @@ export async function tendRecords(
   const orphaned = records.ahead.filter(
     ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),
   );
-  await deleteProperties(env, orphaned.map(aheadProperty), CIB_TIMEOUT_MS);
+  await deleteProperties(env, orphaned.map(toAheadPropertyName), CIB_TIMEOUT_MS);
 
   // A node that is cut off keeps using the old list, so a volume leaves it only while its mirror is in sync.
   const isExempt = ({ instance, volume }: DrbdDisk): boolean =>
@@ -108,13 +114,13 @@ export async function outdateReplacedCopies(
       if (record === undefined) return false;
 
       const isAbandoned = record.isGivenUp || node.primaries?.includes(instance) === false;
-      const isPeerAhead = findRival(records, volume, node.name) !== undefined;
+      const isPeerAhead = findPeerRecord(records, volume, node.name) !== undefined;
       const isMarked = answer.drbd.get(volume)?.device?.disk === 'Outdated';
       return isAbandoned && isPeerAhead && !isMarked;
     });
     if (replaced.length === 0) continue;
 
-    const request = { kind: 'mark-outdated', copies: toCopies(replaced) } as const;
-    await orderGuestsHook(nodedOf(access, node), situation, request);
+    const request = { kind: 'mark-outdated', copies: toHookCopies(replaced) } as const;
+    await sendGuestsHookOrder(toNodedEndpoint(access, node), situation, request);
   }
 }

@@ -77,6 +77,6 @@ export async function queryXml(env: Env, words: CommandLine, timeoutMs: number):
 }
 
 /** Returns the command that deletes an element from the CIB. `name` is its XML tag, such as `nvpair`. */
-export function deleteElement(name: string, id: string): CommandLine {
+export function buildCibDeleteCommand(name: string, id: string): CommandLine {
   return ['cibadmin', '--delete', '--xml-text', `<${name} id="${escapeXml(id)}"/>`];
 }

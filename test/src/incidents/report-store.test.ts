@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { KEPT_REPORTS } from '../../../src/env/paths.ts';
-import { answerWithReports, type KeptReport } from '../../../src/incidents/kept-reports.ts';
+import { INCIDENT_REPORTS_FILE } from '../../../src/env/paths.ts';
+import { answerWithReports, type StoredFaultReport } from '../../../src/incidents/report-store.ts';
 import { describeFault } from '../../../src/state/incident-tags.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 
-function report(uuid: string, atMs: number, details = 'sdb'): KeptReport {
+function report(uuid: string, atMs: number, details = 'sdb'): StoredFaultReport {
   return { uuid, script: 'disks', action: 'evacuate', original: { status: 'evacuate', details }, atMs };
 }
 
@@ -28,7 +28,7 @@ it('a candidate tells a master what that has missed, and keeps the later of two 
 it('only root can read the reports', () => {
   const { files, send } = candidate();
   send([report('a', 1)]);
-  assert.partialDeepStrictEqual(files.stat(KEPT_REPORTS), { mode: 0o600 });
+  assert.partialDeepStrictEqual(files.stat(INCIDENT_REPORTS_FILE), { mode: 0o600 });
 });
 
 it('the oldest reports make room, so that all fit into one environment variable', () => {

@@ -3,20 +3,20 @@
 import * as v from 'valibot';
 import { type Attempt, DONE } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { DRBD_STATE } from '../env/paths.ts';
+import { DRBD_STATE_FILE } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
-import { replaceLastingFile } from '../state/state-file.ts';
-import type { Duty, Unrecorded } from './rules/node.ts';
+import { replacePersistentFile } from '../state/state-file.ts';
+import type { AheadSinceByVolume, GuardScope } from './rules/node.ts';
 import { type AheadRecord, type DrbdRecords, findRecord } from './rules/records.ts';
 
 interface LocalDrbdState {
   /** The volumes that this node's guard covers. */
-  readonly duty: Duty;
+  readonly duty: GuardScope;
   /** The volumes to which this node has written alone, and whose records are not in the CIB yet. */
-  readonly unrecorded: Unrecorded;
+  readonly unrecorded: AheadSinceByVolume;
   /** This node's own records, as last read from the CIB. */
-  readonly recorded: Unrecorded;
-  /** The peers' records that make copies on this node outdated. See `listLastingRivals`. */
+  readonly recorded: AheadSinceByVolume;
+  /** The peers' records that make copies on this node outdated. See `listBlockingPeerRecords`. */
   readonly rivals: readonly AheadRecord[];
 }
 
@@ -45,8 +45,8 @@ function parseLocalState(content: unknown): LocalDrbdState {
  * Reads the local DRBD state. A node without the file has never had a guard. A node with a damaged file may
  * have one, so it counts as guarded.
  */
-export function readMemory({ files }: Env): LocalDrbdState {
-  const read = files.read(DRBD_STATE);
+export function readLocalDrbdState({ files }: Env): LocalDrbdState {
+  const read = files.read(DRBD_STATE_FILE);
   if (read.kind === 'missing') return { duty: { kind: 'none' }, unrecorded: {}, recorded: {}, rivals: [] };
 
   return parseLocalState(read.kind === 'ok' ? parseJson(read.value) : undefined);
@@ -59,12 +59,12 @@ export function readMemory({ files }: Env): LocalDrbdState {
  *
  * @param currentScope What this node's guard covers now.
  */
-export function recallUnrecorded(
+export function recallUnrecordedWrites(
   local: LocalDrbdState,
   records: DrbdRecords,
-  currentScope: Duty,
+  currentScope: GuardScope,
   me: string,
-): Unrecorded {
+): AheadSinceByVolume {
   const hasLostGuard = local.duty.kind === 'all' && currentScope.kind === 'none';
   const formerRecords = hasLostGuard ? Object.entries(local.recorded) : [];
   const lostRecords = formerRecords.filter(([volume]) => findRecord(records, volume, me) === undefined);
@@ -73,10 +73,10 @@ export function recallUnrecorded(
 }
 
 /** Merges `change` into the local DRBD state. The file is written only if its content changes. */
-export function remember(env: Env, change: Partial<LocalDrbdState>): Attempt {
-  const before = readMemory(env);
+export function updateLocalDrbdState(env: Env, change: Partial<LocalDrbdState>): Attempt {
+  const before = readLocalDrbdState(env);
   const text = JSON.stringify({ ...before, ...change });
   if (text === JSON.stringify(before)) return DONE;
 
-  return replaceLastingFile(env, { path: DRBD_STATE, rewrite: parseLocalState }, text);
+  return replacePersistentFile(env, { path: DRBD_STATE_FILE, rewrite: parseLocalState }, text);
 }

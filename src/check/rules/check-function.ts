@@ -1,27 +1,29 @@
 // The type of a single check in `gnt-ha check`, and helpers for checks whose facts may be missing.
 
-import { listSome } from '../../env/format.ts';
+import { formatTruncatedList } from '../../env/format.ts';
 import type { ReasonCode } from '../../problems/codes.ts';
-import { type Problem, remedyOf } from '../../problems/problem.ts';
+import { getRemedy, type Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
-import { adviseSilent, SEE_PACEMAKER } from './advice.ts';
-import { type Answer, type CheckFacts, type FactsOnMaster, isOnMaster } from './facts.ts';
-import { critical, type Finding, findWorst, unknown, warning } from './finding.ts';
+import { adviseOnUnresponsiveNodes, SEE_PACEMAKER } from './advice.ts';
+import { type Answer, type CheckFacts, type CheckFactsOnMaster, isOnMaster } from './facts.ts';
+import { critical, type Finding, mergeWorstFindings, unknown, warning } from './finding.ts';
 
 /**
  * One check of `gnt-ha check`. Returns undefined if the check needs the master and this host is not the
  * master.
  */
-export type Question = (facts: CheckFacts) => Finding | undefined;
+export type CheckFunction = (facts: CheckFacts) => Finding | undefined;
 
 /** Wraps a check that only the master can run. */
-export function onMaster(assess: (facts: FactsOnMaster) => Finding): Question {
+export function checkOnMasterOnly(assess: (facts: CheckFactsOnMaster) => Finding): CheckFunction {
   return (facts) => (isOnMaster(facts) ? assess(facts) : undefined);
 }
 
 /** Wraps a check that needs Pacemaker's configuration, and reports `unknown` if that is unreadable. */
-export function withSetup(assess: (setup: PacemakerSetup) => Finding): (facts: CheckFacts) => Finding {
+export function withPacemakerSetup(
+  assess: (setup: PacemakerSetup) => Finding,
+): (facts: CheckFacts) => Finding {
   return ({ setup }) => (setup === undefined ? CIB_UNREADABLE : assess(setup));
 }
 
@@ -40,16 +42,16 @@ export function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>> = new Ma
     if (answer.kind === 'ok') {
       known.push({ ...answer.value, node });
     } else {
-      missing.push(unknown(`${node}: ${answer.message}`, adviseSilent(answers.values())));
+      missing.push(unknown(`${node}: ${answer.message}`, adviseOnUnresponsiveNodes(answers.values())));
     }
   }
 
-  return { known, unresponsive: findWorst(missing) };
+  return { known, unresponsive: mergeWorstFindings(missing) };
 }
 
 /** Formats the nodes of these answers as a short list. */
-export function nameNodes(answers: readonly { readonly node: string }[]): string {
-  return listSome(answers.map(({ node }) => node));
+export function formatNodeNames(answers: readonly { readonly node: string }[]): string {
+  return formatTruncatedList(answers.map(({ node }) => node));
 }
 
 /**
@@ -57,7 +59,7 @@ export function nameNodes(answers: readonly { readonly node: string }[]): string
  *
  * @param isFatal Whether a problem is critical. By default each is a warning.
  */
-export function selectProblems(
+export function reportHealthProblems(
   { problems }: Pick<CheckFacts, 'problems'>,
   isSelected: (problem: Problem) => boolean,
   isFatal: (problem: Problem) => boolean = () => false,
@@ -71,10 +73,10 @@ export function selectProblems(
   const findings = selected.map((problem) => {
     const { code, text, node } = problem;
     const toFinding = isFatal(problem) ? critical : warning;
-    const finding = toFinding(`${code} ${text.replace(/\.$/, '')}`, remedy ?? remedyOf(problem));
+    const finding = toFinding(`${code} ${text.replace(/\.$/, '')}`, remedy ?? getRemedy(problem));
     return node === undefined ? finding : { ...finding, cause: { key: code, subject: node } };
   });
-  return findWorst(findings);
+  return mergeWorstFindings(findings);
 }
 
 /** Returns a predicate that matches problems with any of the reason codes. */
@@ -83,12 +85,12 @@ export function hasCode(...codes: readonly ReasonCode[]): (problem: Problem) => 
 }
 
 /** The cause shared by all findings that are unknown because Pacemaker does not answer. */
-export const NO_PACEMAKER = { key: 'no-pacemaker', subject: '' } as const;
+export const NO_PACEMAKER_CAUSE = { key: 'no-pacemaker', subject: '' } as const;
 
 /** Returns the finding of a check that needs Pacemaker while Pacemaker does not answer. */
-export function noPacemaker({ snapshot: { cluster } }: CheckFacts): Finding {
+export function reportPacemakerUnavailable({ snapshot: { cluster } }: CheckFacts): Finding {
   const why = cluster.answer.kind === 'unavailable' ? cluster.answer.message : 'its answer was incomplete';
-  return { ...unknown(`Pacemaker does not answer: ${why}`, SEE_PACEMAKER), cause: NO_PACEMAKER };
+  return { ...unknown(`Pacemaker does not answer: ${why}`, SEE_PACEMAKER), cause: NO_PACEMAKER_CAUSE };
 }
 
 export const CIB_UNREADABLE = unknown(

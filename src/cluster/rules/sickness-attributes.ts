@@ -3,7 +3,7 @@
 
 import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import { SICK_PARTS, type SickPart } from '../../state/sickness.ts';
+import { HOST_FAULT_PARTS, type HostFaultPart } from '../../state/host-faults.ts';
 
 /** A node attribute of the form `SECONDS:WORD`. */
 interface NodeMark<Word> {
@@ -19,12 +19,12 @@ function readMark<Word>(value: string | undefined, words: readonly Word[]): Node
 }
 
 /** Returns which part a node has reported as broken and since when, or undefined if it has reported none. */
-export function readSickMark(node: PacemakerNode | undefined): NodeMark<SickPart> | undefined {
-  return readMark(node?.attributes[SICK_ATTRIBUTE], SICK_PARTS);
+export function readSickMark(node: PacemakerNode | undefined): NodeMark<HostFaultPart> | undefined {
+  return readMark(node?.attributes[SICK_ATTRIBUTE], HOST_FAULT_PARTS);
 }
 
 /** Returns the directory that a node has reported as unwritable, if any. */
-export function findUnwritable(node: PacemakerNode | undefined): string | undefined {
+export function findUnwritableDirectory(node: PacemakerNode | undefined): string | undefined {
   const part = readSickMark(node)?.word;
   // A crashing maintenance daemon matters only while its node is master.
   return part === 'ganeti-maintd' ? undefined : part;

@@ -2,7 +2,7 @@
 
 import { listGuestsOn } from '../ganeti/noded.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import type { AskedCluster, NodeAccess } from './ask-nodes.ts';
+import type { InstanceQueryResults, NodeAccess } from './ask-nodes.ts';
 import type { Guest } from './facts.ts';
 
 /**
@@ -12,7 +12,7 @@ import type { Guest } from './facts.ts';
  * @param busy The names of the instances that have an unfinished job.
  */
 export async function listSilentNodes(
-  { cluster, answers, access }: AskedCluster,
+  { cluster, answers, access }: InstanceQueryResults,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
   busy: Pick<ReadonlySet<string>, 'has'>,
 ): Promise<readonly string[]> {

@@ -49,7 +49,7 @@ export async function queryDetectionTime(env: Env): Promise<Result<DetectionTime
 }
 
 /** Asks Corosync for its detection time, and for the state of its links to the other members. */
-export async function queryDetection(env: Env): Promise<DetectionAnswer> {
+export async function queryDetectionTimeAndLinks(env: Env): Promise<DetectionAnswer> {
   const [time, links] = await Promise.all([
     queryDetectionTime(env),
     runTool(env, ['corosync-cfgtool', '-n'], TIMEOUT_MS),

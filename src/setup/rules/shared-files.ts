@@ -2,11 +2,11 @@
 // newest.
 
 import { failure, type Result } from '../../env/attempt.ts';
-import { listSome } from '../../env/format.ts';
-import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD, WEBHOOK_FILE_PREFIX } from '../../env/paths.ts';
-import { isEdited, type SetupRecord } from '../../state/setup-record.ts';
+import { formatTruncatedList } from '../../env/format.ts';
+import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD_FILE, WEBHOOK_FILE_PREFIX } from '../../env/paths.ts';
+import { isSetupFileEdited, type SetupRecord } from '../../state/setup-record.ts';
 import type { OutlinedSteps, SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { copyTo, isRemoteNow, reportOfMaster, runOn } from './remote.ts';
+import { findMasterReport, isConfiguredAsRemote, planCommandOnNodes, planCopyToNodes } from './remote.ts';
 
 /** The desired content of a file that setup keeps identical on all nodes. */
 export interface SharedFile {
@@ -19,7 +19,7 @@ export interface SharedFile {
 }
 
 /** The files that setup distributes, by their path on the nodes. */
-export type Copies = ReadonlyMap<string, SharedFile>;
+export type SharedFiles = ReadonlyMap<string, SharedFile>;
 
 /**
  * Chooses the node that has the newest configuration file and secrets.
@@ -30,12 +30,12 @@ export type Copies = ReadonlyMap<string, SharedFile>;
  *
  * @returns A failure if the master's old file was edited, because one of the two changes would be lost.
  */
-export function chooseNewest(facts: SetupFacts): Result<SetupNode> {
+export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> {
   // Among equally new nodes, prefer one that has the file, and then the master.
   const rank = ({ name, report }: SetupNode): number =>
     (report?.copies[SETUP_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
 
-  const master = reportOfMaster(facts);
+  const master = findMasterReport(facts);
   const cluster = master?.record?.cluster ?? facts.clusterName;
   const [node] = facts.nodes
     .filter(({ name, isCandidate }) => isCandidate || name === facts.self)
@@ -44,7 +44,8 @@ export function chooseNewest(facts: SetupFacts): Result<SetupNode> {
   if (node === undefined || master === undefined) return failure(`${facts.self} did not answer`);
 
   const hash = master.copies[SETUP_FILE];
-  const hasConflictingEdit = isEdited(hash, master.record) && hash !== node.report?.copies[SETUP_FILE];
+  const hasConflictingEdit =
+    isSetupFileEdited(hash, master.record) && hash !== node.report?.copies[SETUP_FILE];
   if (hasConflictingEdit) {
     return failure(
       `${facts.self} has missed a setup, and its ${SETUP_FILE} was edited. ${node.name} has the file of that setup. To use that one, delete the file here. To use this one, copy it there`,
@@ -55,7 +56,7 @@ export function chooseNewest(facts: SetupFacts): Result<SetupNode> {
 }
 
 /** Returns the setup record of this run, which equals `before` if nothing changes. */
-export function planRecord(
+export function planSetupRecord(
   before: SetupRecord | undefined,
   copies: Iterable<readonly [path: string, copy: Omit<SharedFile, 'content'>]>,
   { optionNames, tags }: Pick<SetupRecord, 'optionNames' | 'tags'>,
@@ -81,15 +82,15 @@ export function planRecord(
  * @param hasDevices Whether the file describes the first fence devices. If not, their passwords are kept.
  * @param remote The nodes that this run makes remote nodes.
  */
-export function planCopies(
+export function planFileDistribution(
   facts: SetupFacts,
-  { copies, record }: { readonly copies: Copies; readonly record: SetupRecord | undefined },
+  { copies, record }: { readonly copies: SharedFiles; readonly record: SetupRecord | undefined },
   hasDevices: boolean,
   remote: readonly SetupNode[],
 ): OutlinedSteps {
   // Remote nodes never fence, so they keep no secret of a fence device.
   const isWithheld = (node: SetupNode, path: string): boolean =>
-    (remote.includes(node) || isRemoteNow(facts, node)) &&
+    (remote.includes(node) || isConfiguredAsRemote(facts, node)) &&
     path !== SETUP_FILE &&
     !path.startsWith(WEBHOOK_FILE_PREFIX);
 
@@ -103,14 +104,14 @@ export function planCopies(
     if (unused.size === 0) continue;
 
     const quotedPaths = [...unused].map((path) => `"${path}"`).join(' ');
-    steps.push(...runOn('remove secrets that are not used', [node], `rm -f ${quotedPaths}`));
+    steps.push(...planCommandOnNodes('remove secrets that are not used', [node], `rm -f ${quotedPaths}`));
   }
 
   // The record comes last, so that a run after an interruption finds the same differences.
   if (record !== undefined) {
     const recordText = JSON.stringify(record);
     const isBehind = ({ report }: SetupNode): boolean => JSON.stringify(report?.record) !== recordText;
-    steps.push(...shareFile(facts, SETUP_RECORD, recordText, isBehind));
+    steps.push(...shareFile(facts, SETUP_RECORD_FILE, recordText, isBehind));
   }
 
   return { steps, outline: steps.length === 0 ? [] : outlineCopies(facts, copies) };
@@ -128,22 +129,23 @@ function shareFile(
   const stale = facts.nodes.filter((node) => node.report !== undefined && isStale(node));
   const others = stale.filter(({ name }) => name !== facts.self);
   const isMasterStale = stale.length > others.length;
-  if (!isMasterStale) return copyTo(others, file);
+  if (!isMasterStale) return planCopyToNodes(others, file);
 
   const write = { text: `write ${file}`, file, content };
-  return [file === SETUP_FILE ? write : { ...write, isSecret: true }, ...copyTo(others, file)];
+  return [file === SETUP_FILE ? write : { ...write, isSecret: true }, ...planCopyToNodes(others, file)];
 }
 
-function outlineCopies(facts: SetupFacts, copies: Copies): readonly string[] {
+function outlineCopies(facts: SetupFacts, copies: SharedFiles): readonly string[] {
   const edited = facts.nodes.filter(
     ({ name, report }) =>
       name !== facts.self &&
-      isEdited(report?.copies[SETUP_FILE], report?.record) &&
+      isSetupFileEdited(report?.copies[SETUP_FILE], report?.record) &&
       report?.copies[SETUP_FILE] !== copies.get(SETUP_FILE)?.hash,
   );
-  const source = chooseNewest(facts).value;
+  const source = chooseNodeWithNewestFiles(facts).value;
   const ignored = facts.nodes.filter((node) => !node.isCandidate && source && timeOf(node) > timeOf(source));
-  const listNames = (nodes: readonly SetupNode[]): string => listSome(nodes.map(({ name }) => name));
+  const listNames = (nodes: readonly SetupNode[]): string =>
+    formatTruncatedList(nodes.map(({ name }) => name));
 
   const outline: string[] = [];
   if (source !== undefined && source.name !== facts.self) {
@@ -163,7 +165,7 @@ function timeOf({ report }: SetupNode): number {
 }
 
 /** Lists the files that setup has created on a node and that are no longer needed. */
-function listUnused({ report }: SetupNode, copies: Copies, hasDevices: boolean): readonly string[] {
+function listUnused({ report }: SetupNode, copies: SharedFiles, hasDevices: boolean): readonly string[] {
   const unused = Object.entries(report?.record?.copies ?? {}).filter(([path, { source }]) => {
     const isCreatedBySetup = source !== path || path.includes('/webhook-');
     // A device that the configuration file no longer describes may still need its password.

@@ -4,7 +4,7 @@ import type { RepairNode } from '../../repair/facts.ts';
 import { type FaultReport, readIncidentTags } from '../../state/incident-tags.ts';
 
 /** The last answer of each node about its faults, by node name. Nodes that have not answered are missing. */
-export interface NodeAnswers {
+export interface NodeDiagnoses {
   readonly reports: ReadonlyMap<string, readonly FaultReport[]>;
   /**
    * The errors of each node's diagnose scripts. A node with errors may have faults that it does not report.
@@ -29,7 +29,7 @@ export interface ReportedFaults {
  * Returns the faults of a node after one more answer. A fault is confirmed when it is reported again, and has
  * lasted.
  */
-export function mergeReports(
+export function mergeFaultReports(
   before: readonly FaultReport[],
   read: ReportedFaults,
   tags: RepairNode['tags'],
@@ -62,12 +62,15 @@ export interface CommonFault {
  * group. Reports from the same script count as the same fault, whichever action they ask for.
  * Scenario: `nothing-moves-if-most-nodes-report-the-same`.
  */
-export function findCommonFaults(nodes: readonly RepairNode[], answers: NodeAnswers): readonly CommonFault[] {
+export function findCommonFaults(
+  nodes: readonly RepairNode[],
+  answers: NodeDiagnoses,
+): readonly CommonFault[] {
   const groups = Map.groupBy(nodes, ({ group }) => group).values();
   return [nodes, ...groups].flatMap((scope) => findMajorityFaults(scope, answers));
 }
 
-function findMajorityFaults(nodes: readonly RepairNode[], answers: NodeAnswers): readonly CommonFault[] {
+function findMajorityFaults(nodes: readonly RepairNode[], answers: NodeDiagnoses): readonly CommonFault[] {
   const names = nodes.map(({ name }) => name);
   const isMajority = (count: number): boolean => count > 1 && 2 * count > names.length;
   const scripts = new Set(names.flatMap((node) => listEvacuatingScripts(node, answers)));
@@ -88,13 +91,13 @@ function findMajorityFaults(nodes: readonly RepairNode[], answers: NodeAnswers):
 }
 
 /** Returns the node's scripts that report a fault for which instances have to move. */
-function listEvacuatingScripts(node: string, answers: NodeAnswers): readonly string[] {
+function listEvacuatingScripts(node: string, answers: NodeDiagnoses): readonly string[] {
   const reports = answers.reports.get(node) ?? [];
   return reports.filter(({ action }) => action !== 'live-repair').map(({ script }) => script);
 }
 
 /** Whether the node's diagnosis has errors, and the script has not reported the node as healthy. */
-function mayHideFault(node: string, script: string, answers: NodeAnswers): boolean {
+function mayHideFault(node: string, script: string, answers: NodeDiagnoses): boolean {
   const problems = answers.problems.get(node) ?? [];
   return problems.length > 0 && answers.healthy?.get(node)?.includes(script) !== true;
 }

@@ -3,11 +3,11 @@
 
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
-import { KEPT_REPORTS } from '../env/paths.ts';
+import { INCIDENT_REPORTS_FILE } from '../env/paths.ts';
 import { runHookOn } from '../ganeti/hooks.ts';
-import { asciiJson, asList, parseAs, parseJson } from '../ganeti/json.ts';
+import { asList, parseAs, parseJson, toAsciiJson } from '../ganeti/json.ts';
 import { INCIDENT_ACTIONS } from '../state/incident-tags.ts';
-import { type LastingFile, replaceLastingFile } from '../state/state-file.ts';
+import { type PersistentFile, replacePersistentFile } from '../state/state-file.ts';
 
 /** The name of the node hook through which the reports are exchanged. */
 export const REPORTS_HOOK = 'maintd-reports';
@@ -25,7 +25,7 @@ const KEPT_REPORT = v.object({
  * The stored fault report of an incident. A report may contain a secret, so it is not put into a tag or a
  * job, which Ganeti's RAPI shows without a login.
  */
-export type KeptReport = v.InferOutput<typeof KEPT_REPORT>;
+export type StoredFaultReport = v.InferOutput<typeof KEPT_REPORT>;
 
 /** The maximum JSON length of all reports. They travel in one environment variable, which holds 128 KiB. */
 const MAX_LENGTH = 96_000;
@@ -33,44 +33,47 @@ const MAX_LENGTH = 96_000;
 const TIMEOUT_MS = 10_000;
 
 /** Parses a list of reports, and skips those that only a newer version can read. */
-function listReports(content: unknown): readonly KeptReport[] {
+function listReports(content: unknown): readonly StoredFaultReport[] {
   return asList(content)
     .map((report) => parseAs(KEPT_REPORT, report))
     .filter((report) => report !== undefined);
 }
 
-const FILE: LastingFile = { path: KEPT_REPORTS, rewrite: listReports };
+const FILE: PersistentFile = { path: INCIDENT_REPORTS_FILE, rewrite: listReports };
 
 /** Adds reports to this node's file, and returns its content, newest first. Drops the oldest to make room. */
-function store({ files }: Pick<Env, 'files'>, added: readonly KeptReport[]): readonly KeptReport[] {
-  const before = files.read(KEPT_REPORTS).value ?? '[]';
+function store(
+  { files }: Pick<Env, 'files'>,
+  added: readonly StoredFaultReport[],
+): readonly StoredFaultReport[] {
+  const before = files.read(INCIDENT_REPORTS_FILE).value ?? '[]';
   const newestFirst = [...added, ...listReports(parseJson(before))].sort(
     (left, right) => right.atMs - left.atMs || left.uuid.localeCompare(right.uuid),
   );
 
-  const kept: KeptReport[] = [];
+  const kept: StoredFaultReport[] = [];
   let length = 0;
   for (const report of newestFirst) {
     if (kept.some(({ uuid }) => uuid === report.uuid)) continue;
 
-    length += asciiJson(report).length + 1;
+    length += toAsciiJson(report).length + 1;
     if (length >= MAX_LENGTH) break;
     kept.push(report);
   }
 
-  const after = asciiJson(kept);
-  if (after !== before) replaceLastingFile({ files }, FILE, after);
+  const after = toAsciiJson(kept);
+  if (after !== before) replacePersistentFile({ files }, FILE, after);
   return kept;
 }
 
 /** Implements the hook on a master candidate: stores the master's reports, and returns all stored reports. */
-export function answerWithReports(env: Pick<Env, 'files' | 'vars'>): readonly KeptReport[] {
+export function answerWithReports(env: Pick<Env, 'files' | 'vars'>): readonly StoredFaultReport[] {
   return store(env, listReports(parseJson(env.vars.GANETI_MAINTD_REPORTS)));
 }
 
 /** The master's store of fault reports. Exchanges go both ways, so the master gets reports that it missed. */
-export class ReportCopies {
-  kept: readonly KeptReport[];
+export class FaultReportStore {
+  kept: readonly StoredFaultReport[];
   /** A counter that increases whenever a candidate supplies a report that was missing here. */
   changes = 0;
   readonly #env: Env;
@@ -83,8 +86,8 @@ export class ReportCopies {
   }
 
   /** Stores the reports that are new or have changed. */
-  add(reports: readonly Omit<KeptReport, 'atMs'>[]): void {
-    const changed: KeptReport[] = [];
+  add(reports: readonly Omit<StoredFaultReport, 'atMs'>[]): void {
+    const changed: StoredFaultReport[] = [];
     for (const { uuid, script, action, original } of reports) {
       const old = this.kept.find((report) => report.uuid === uuid);
       if (JSON.stringify(old?.original) === JSON.stringify(original)) continue;
@@ -103,7 +106,7 @@ export class ReportCopies {
    * @returns Whether the candidate has all reports. After a failure, the next call tries again.
    */
   async exchangeWith(address: string): Promise<boolean> {
-    const text = asciiJson(this.kept);
+    const text = toAsciiJson(this.kept);
     if (this.#sent.get(address) === text) return true;
 
     const vars = { GANETI_MAINTD_REPORTS: text };
@@ -112,7 +115,7 @@ export class ReportCopies {
 
     this.#sent.set(address, text);
     this.kept = store(this.#env, [...this.kept, ...listReports(parseJson(answer.value))]);
-    if (asciiJson(this.kept) !== text) this.changes += 1;
+    if (toAsciiJson(this.kept) !== text) this.changes += 1;
     return true;
   }
 }

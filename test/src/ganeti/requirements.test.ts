@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import * as v from 'valibot';
-import { askForEquipment, reportEquipment } from '../../../src/ganeti/needs.ts';
+import { checkLocalRequirements, checkRequirementsOn } from '../../../src/ganeti/requirements.ts';
 import type { ClusterOnWorld } from '../../luxi-cluster/on-world.ts';
 import type { World } from '../../programs/world.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
@@ -26,7 +26,7 @@ function ask(luxid: ClusterOnWorld, world: World, atLast: 'answers' | 'fails') {
     if (missing.length > 0 && atLast === 'fails') return [false, 'no luck'];
     return [true, [['maintd-check-post.d/ganeti-ha', 2, JSON.stringify({ missing })]]];
   };
-  return askForEquipment({ env: mortal(world.root).env, address: world.address(H2) }, PATHS);
+  return checkRequirementsOn({ env: mortal(world.root).env, address: world.address(H2) }, PATHS);
 }
 
 withInstance('a node is asked for the last of 1,200 paths, too', async (luxid, world) => {
@@ -47,7 +47,7 @@ it('a node reports the free huge pages of the file system in which a mem_path li
   files.put('/sys/kernel/mm/hugepages/hugepages-1048576kB/free_hugepages', '3\n');
   const paths = ['/dev/hugepages', '/mnt/huge/guests', '/mnt/hugely'];
   assert.deepEqual(
-    paths.map((path) => reportEquipment({ files }, [path]).hugeMemory),
+    paths.map((path) => checkLocalRequirements({ files }, [path]).hugeMemory),
     [20, 3_072, undefined],
   );
 });

@@ -4,7 +4,7 @@
 import { type Device, isAsynchronous, isConnected } from './device.ts';
 
 /** When a device was last connected to its peer, and how that connection ended. */
-export interface Witness {
+export interface ConnectionHistory {
   /** When the device was last seen connected, in milliseconds since the epoch. A reboot clears this time. */
   readonly connectedMs?: number | undefined;
   /**
@@ -17,7 +17,7 @@ export interface Witness {
 }
 
 /** The connection history of each device, by minor. */
-export type Witnesses = Readonly<Record<number, Witness>>;
+export type ConnectionHistories = Readonly<Record<number, ConnectionHistory>>;
 
 /**
  * The time allowed for disconnecting from a fenced peer. No fenced node reboots and reconnects so quickly.
@@ -29,13 +29,13 @@ const DISCONNECT_MS = 5_000;
  *
  * @param fenced The minors whose peers have just been fenced.
  */
-export function updateWitnesses(
-  before: Witnesses,
+export function updateConnectionHistories(
+  before: ConnectionHistories,
   devices: readonly Device[],
   fenced: readonly number[],
   nowMs: number,
-): Witnesses {
-  const histories: Record<number, Witness> = { ...before };
+): ConnectionHistories {
+  const histories: Record<number, ConnectionHistory> = { ...before };
 
   for (const device of devices) {
     const previous = before[device.minor] ?? {};
@@ -47,7 +47,12 @@ export function updateWitnesses(
   return histories;
 }
 
-function updateConnection(previous: Witness, device: Device, isPeerFenced: boolean, nowMs: number): Witness {
+function updateConnection(
+  previous: ConnectionHistory,
+  device: Device,
+  isPeerFenced: boolean,
+  nowMs: number,
+): ConnectionHistory {
   const { connectedMs, end = 'lost' } = previous;
   if (!isConnected(device)) return { connectedMs, end };
   if (isPeerFenced) return { connectedMs: nowMs, end: 'fenced' };
@@ -58,7 +63,7 @@ function updateConnection(previous: Witness, device: Device, isPeerFenced: boole
 }
 
 /** Marks each open connection as lost. While Pacemaker is stopped, no monitor would notice a real loss. */
-export function endWitnesses(histories: Witnesses): Witnesses {
+export function markConnectionsLost(histories: ConnectionHistories): ConnectionHistories {
   const entries = Object.entries(histories);
   return Object.fromEntries(
     entries.map(([minor, history]) => [minor, { ...history, end: history.end ?? 'lost' }]),
@@ -68,6 +73,6 @@ export function endWitnesses(histories: Witnesses): Witnesses {
 /**
  * Whether any device has been connected since its node booted. If none has, the node may have missed records.
  */
-export function hasMetPeer(histories: readonly (Witness | undefined)[]): boolean {
+export function hasConnectedSinceBoot(histories: readonly (ConnectionHistory | undefined)[]): boolean {
   return histories.some((history) => history?.connectedMs !== undefined);
 }

@@ -1,7 +1,7 @@
 // The task that marks a fenced node offline when Pacemaker's notification about the fencing gets lost.
 
 import { observeForAgent } from '../cluster/observe.ts';
-import { nodesWithState } from '../cluster/rules/snapshot.ts';
+import { findNodesWithState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
 import { resolveName } from '../ganeti/names.ts';
@@ -9,8 +9,8 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { runMasterPass } from '../nodes/pass.ts';
 import { readSimulations } from '../ocf/simulation.ts';
 import { CIB_FILE } from '../pacemaker/cib.ts';
-import { DEVICE_MS, readStoredHolds } from '../pacemaker/holds.ts';
-import { cibIdentity } from '../pacemaker/membership.ts';
+import { DEFAULT_DEVICE_TIMEOUT_MS, readStoredHolds } from '../pacemaker/holds.ts';
+import { readCibFingerprint } from '../pacemaker/membership.ts';
 import { isNodeStarted } from '../state/run-state.ts';
 import type { LastRun, Task } from '../state/task.ts';
 
@@ -29,7 +29,7 @@ const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
  * during the fencing.
  * Scenario: `a-record-during-a-fencing-delays-no-failover`.
  */
-export class HoldTask implements Task {
+export class PassAfterFencingTask implements Task {
   readonly name = 'pass-after-fencing';
   readonly #env: Env;
   #cib: string | undefined;
@@ -50,7 +50,7 @@ export class HoldTask implements Task {
     const isFencingAfterHold = [...this.#holds].some(
       ([node, hold]) =>
         hold?.state === 'over' &&
-        Math.abs(env.clock.now() - hold.writtenMs) <= DEVICE_MS &&
+        Math.abs(env.clock.now() - hold.writtenMs) <= DEFAULT_DEVICE_TIMEOUT_MS &&
         !isOffline(env, node),
     );
     const hasRecentDrbdRecord = env.clock.monotonic() < this.#watchedUntilMs;
@@ -63,7 +63,7 @@ export class HoldTask implements Task {
     if (ssconf === undefined) return false;
 
     const context = { env, simulations: readSimulations(env, 'ganeti-node') };
-    const { view: cluster } = await runMasterPass(context, {
+    const { cluster: cluster } = await runMasterPass(context, {
       ssconf,
       source: 'ocf:ganeti:ganeti-node',
       trigger: 'maintd',
@@ -73,14 +73,14 @@ export class HoldTask implements Task {
     if (cluster === undefined) return false;
 
     // Without a lost node, there is no fencing left to wait for.
-    if (nodesWithState(cluster, 'lost').size === 0) this.#watchedUntilMs = 0;
+    if (findNodesWithState(cluster, 'lost').size === 0) this.#watchedUntilMs = 0;
     return true;
   }
 
   /** Rereads the holds and the DRBD records if Pacemaker's configuration has changed. */
   #followCib(): void {
     const env = this.#env;
-    const cib = cibIdentity(env);
+    const cib = readCibFingerprint(env);
     if (cib === this.#cib) return;
 
     this.#holds = readStoredHolds(env);
@@ -88,7 +88,7 @@ export class HoldTask implements Task {
 
     const records = (readText(env, CIB_FILE).match(DRBD_RECORD) ?? []).join();
     const hasChangedRecords = this.#drbdRecords !== undefined && records !== this.#drbdRecords;
-    if (hasChangedRecords) this.#watchedUntilMs = env.clock.monotonic() + DEVICE_MS;
+    if (hasChangedRecords) this.#watchedUntilMs = env.clock.monotonic() + DEFAULT_DEVICE_TIMEOUT_MS;
     this.#drbdRecords = records;
   }
 }
