@@ -7,6 +7,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { describeFailedMasterStarts, type RecoverContext } from '../maintenance/recover.ts';
 import { formatProblemForTerminal } from '../problems/problem.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { AffectedInstance, FailureRecord } from '../report/records.ts';
 import { findClusterObstacle } from './why-facts.ts';
@@ -71,7 +72,10 @@ export async function followRecovery(
   }
 
   return failure(
-    `Nothing has happened for ${MAX_IDLE_MS / 60_000} minutes. For the reason, see: gnt-ha status`,
+    formatWithRemedy(
+      `Nothing has happened for ${MAX_IDLE_MS / 60_000} minutes`,
+      advise('For the reason, see', 'gnt-ha status'),
+    ),
   );
 }
 

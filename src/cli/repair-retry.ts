@@ -5,6 +5,7 @@ import { formatOperatorName } from '../env/process.ts';
 import { changeTags } from '../ganeti/opcodes.ts';
 import { runJobOnMaster } from '../maintenance/session.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import type { RepairRequest } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/log.ts';
@@ -20,7 +21,8 @@ export async function forgetFailedRepairs(
   snapshot: RepairSnapshot,
 ): Promise<Attempt> {
   const { facts, plan } = snapshot;
-  const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}. See: gnt-ha status --all`);
+  const refuse = (why: string): Attempt =>
+    failure(formatWithRemedy(`Nothing was done: ${why}`, advise('See', 'gnt-ha status --all')));
 
   const refusal = findRefusal(facts.situation, 'start-instance');
   if (refusal !== undefined) return refuse(refusal.text);

@@ -11,6 +11,7 @@ import {
 } from '../maintenance/cleanup.ts';
 import { describePauses, listActivePauses, type Pause } from '../permissions/rules/overrides.ts';
 import { endPause, readOverrides } from '../permissions/stored-overrides.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { acceptOldConfiguration } from '../state/run-state.ts';
 import { readMasterTime } from './pause.ts';
 import { type ChangeFlags, NOT_CONFIRMED, type Subcommand } from './shared.ts';
@@ -47,7 +48,9 @@ async function resume(env: Env, command: Command, terminal: CommandIo): Promise<
 
   const result = await readOverrides(env);
   if (result.kind === 'unknown') {
-    return failure(`Nothing was changed: ${result.message}. See: systemctl status pacemaker`);
+    return failure(
+      formatWithRemedy(`Nothing was changed: ${result.message}`, advise('See', 'systemctl status pacemaker')),
+    );
   }
   const overrides = result.value;
 
@@ -58,7 +61,10 @@ async function resume(env: Env, command: Command, terminal: CommandIo): Promise<
   const unknown = ids.find((id) => !pauses.some((pause) => pause.id === id));
   if (unknown !== undefined) {
     return failure(
-      `Nothing was changed: no active pause has the ID ${unknown}. See: gnt-ha resume --dry-run`,
+      formatWithRemedy(
+        `Nothing was changed: no active pause has the ID ${unknown}`,
+        advise('See', 'gnt-ha resume --dry-run'),
+      ),
     );
   }
 

@@ -14,6 +14,7 @@ import { planNodePass } from '../nodes/rules/plan.ts';
 import { Reason, type ReasonCode } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { matchReason } from '../problems/reasons.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import { observeRepairs } from '../repair/pass.ts';
 import { readLogbook } from '../report/logbook.ts';
@@ -126,7 +127,9 @@ function fromJson(_: string, value: unknown): unknown {
 /** Reads a file of `gnt-ha report --bug`, and returns what `use` makes of it. It may come from another version. */
 export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyFacts) => T): T | Failure {
   const unusable = (why: string): Failure =>
-    failure(`${path} ${why}. To write a new one, run: gnt-ha report --bug FILE`);
+    failure(
+      formatWithRemedy(`${path} ${why}`, advise('To write a new one, run', 'gnt-ha report --bug FILE')),
+    );
 
   const read = files.read(path, MAX_BYTES);
   if (read.kind !== 'ok') {

@@ -43,7 +43,7 @@ export function explainInstance(name: string, facts: WhyFacts): Explanation {
     ? `${name} is stopped for the maintenance of ${primary}`
     : describeInstance(instance);
   const outlook = isForMaintenance
-    ? [`It starts again when you run: gnt-ha readmit ${primary}`]
+    ? formatRemedyLines(advise('It starts again when you run', `gnt-ha readmit ${primary}`))
     : describeOutlook(instance, instancePlan, facts);
 
   return {
@@ -134,12 +134,17 @@ function describeOutlook(
   { health, failures }: WhyFacts,
 ): readonly string[] {
   if (state.kind === 'stopped' || state.kind === 'user-down') {
-    return [`ganeti-ha does not start it. To start it, run: gnt-instance startup ${name}`];
+    return formatRemedyLines(
+      advise('ganeti-ha does not start it. To start it, run', `gnt-instance startup ${name}`),
+    );
   }
 
   if (instancePlan !== undefined && instancePlan.state !== 'healthy') {
     return isRepairProgressing(instancePlan)
-      ? [`Work is in progress: ${instancePlan.because}.`, 'To follow it, run: gnt-ha status --watch']
+      ? [
+          `Work is in progress: ${instancePlan.because}.`,
+          ...formatRemedyLines(advise('To follow it, run', 'gnt-ha status --watch')),
+        ]
       : [`It is not being repaired: ${describeCause(instancePlan)}.`];
   }
 

@@ -94,6 +94,8 @@ export interface ResourceBan {
   readonly resource: string;
   readonly node: string;
   readonly kind: 'banned' | 'failed';
+  /** The ID of the constraint or rule that bans the resource, unless the ban is due to a failure. */
+  readonly constraint?: string | undefined;
   /**
    * The reason for messages: `banned by CONSTRAINT-ID`, or `failed there` with the number of failures if
    * known.
@@ -121,8 +123,9 @@ export async function queryPlacement(env: Env, timeoutMs: number): Promise<Resou
   const bans: ResourceBan[] = [];
   for (const ban of childrenOf(childOf(root, 'bans'), 'ban')) {
     const { id = '', resource = '', node = '', weight } = ban.attributes;
-    if (parseScore(weight) <= -INFINITY)
-      bans.push({ resource, node, kind: 'banned', why: `banned by ${id}` });
+    if (parseScore(weight) <= -INFINITY) {
+      bans.push({ resource, node, kind: 'banned', constraint: id, why: `banned by ${id}` });
+    }
   }
 
   const failures = childrenOf(childOf(root, 'failures'), 'failure');

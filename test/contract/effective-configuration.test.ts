@@ -45,7 +45,13 @@ describe("the resource configuration from Pacemaker's own tools", { skip: needsR
     const [role] = placement.instances.filter(({ type }) => type === 'ganeti-master');
     assert.deepEqual(role?.containers, ['role'], 'what bans the group bans the role');
     assert.deepEqual(placement.bans, [
-      { resource: 'role', node: 'h2', kind: 'banned', why: 'banned by cli-ban-role-on-h2' },
+      {
+        resource: 'role',
+        node: 'h2',
+        kind: 'banned',
+        constraint: 'cli-ban-role-on-h2',
+        why: 'banned by cli-ban-role-on-h2',
+      },
     ]);
   });
 });

@@ -30,8 +30,12 @@ interface SuccessorObstacle {
 type SsconfFacts = Pick<Ssconf, 'nodeList' | 'masterNode' | 'masterCandidates' | 'offlineNodes'> &
   Partial<Pick<Ssconf, 'clusterTags'>>;
 
-/** Matches a ban by the rule that keeps the role on candidates, under the ids of setup, pcs and crmsh. */
-const CANDIDATE_RULE = / (?:location-ganeti-master|master-on-candidates)-rule$/;
+/** The IDs that setup, pcs and crmsh give to the rule that keeps the role on master candidates. */
+const CANDIDATE_RULE_IDS = ['location-ganeti-master-rule', 'master-on-candidates-rule'];
+
+function isCandidateBan({ constraint }: ResourceBan): boolean {
+  return constraint !== undefined && CANDIDATE_RULE_IDS.includes(constraint);
+}
 
 /** The remedy that clears Pacemaker's recorded failures, and any setting that holds a resource back. */
 export const RUN_RESUME_REMEDY = advise('Run', 'gnt-ha resume');
@@ -50,8 +54,8 @@ export function findMasterSuccessors(
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
 
   // In observe mode, ganeti-ha itself bans the role from all other nodes. `gnt-ha recover` lifts that ban.
-  const isOwnBan = ({ why }: ResourceBan): boolean =>
-    isObserveOnly(ssconf.clusterTags ?? []) && CANDIDATE_RULE.test(why);
+  const isOwnBan = (ban: ResourceBan): boolean =>
+    isObserveOnly(ssconf.clusterTags ?? []) && isCandidateBan(ban);
   const allowed = { ...placement, bans: placement.bans.filter((ban) => !isOwnBan(ban)) };
 
   // A remote node never takes the role, and no remedy changes that.
@@ -60,7 +64,7 @@ export function findMasterSuccessors(
   );
 
   const able: string[] = [];
-  const unable: SuccessorObstacle[] = [];
+  const obstacles: Obstacle[] = [];
   for (const node of others) {
     const { pacemaker } = findNode(cluster, node);
     const obstacle =
@@ -68,16 +72,17 @@ export function findMasterSuccessors(
     if (obstacle === undefined) {
       able.push(node);
     } else {
-      unable.push({ node, ...obstacle });
+      obstacles.push({ node, ...obstacle });
     }
   }
 
+  const unable = obstacles.map(({ node, kind, why }) => ({ node, kind, why }));
   const stopped = explainStoppedRole(role, answer.value);
   if (stopped !== null) return { able: [], unable, stopped, remedy: RUN_RESUME_REMEDY };
   if (able.length > 0) return { able, unable, stopped, remedy: null };
 
   const isMasterUp = findNode(cluster, ssconf.masterNode).state === 'member';
-  return { able, unable, stopped, remedy: remedyFor(unable, isMasterUp ? undefined : ssconf.masterNode) };
+  return { able, unable, stopped, remedy: remedyFor(obstacles, isMasterUp ? undefined : ssconf.masterNode) };
 }
 
 /** Returns why Pacemaker would not start the master role on any node, or null if it would. */
@@ -114,7 +119,12 @@ export function describeSuccessorObstacles({ unable, stopped }: Successors): str
   return stopped ?? (listed || 'there is no other node');
 }
 
-type FoundObstacle = Omit<SuccessorObstacle, 'node'> | undefined;
+interface Obstacle extends SuccessorObstacle {
+  /** Pacemaker's ban, if that is what keeps the role off the node. */
+  readonly ban?: ResourceBan;
+}
+
+type FoundObstacle = Omit<Obstacle, 'node'> | undefined;
 
 function findNodeObstacle(
   seen: PacemakerNode | undefined,
@@ -143,7 +153,7 @@ function findPlacementObstacle(
 ): FoundObstacle {
   const name = seen?.name ?? '';
   const ban = bans.find(({ node, resource }) => node === name && [id, ...containers].includes(resource));
-  if (ban !== undefined) return { kind: ban.kind, why: ban.why };
+  if (ban !== undefined) return { kind: ban.kind, why: ban.why, ban };
 
   // Our documentation asks for this colocation: the master role runs only on nodes with the node role.
   const roles = instances.filter(({ type }) => type === 'ganeti-node');
@@ -152,11 +162,9 @@ function findPlacementObstacle(
 }
 
 /** Returns the remedy for the first obstacle that can be removed at once. */
-function remedyFor(unable: readonly SuccessorObstacle[], deadMaster: string | undefined): Remedy {
+function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined): Remedy {
   // A ban by the candidate rule needs no cleanup, because the node's own agent lifts it.
-  const isHeldBack = unable.some(
-    ({ kind, why }) => kind === 'failed' || (kind === 'banned' && !CANDIDATE_RULE.test(why)),
-  );
+  const isHeldBack = unable.some(({ ban }) => ban !== undefined && !isCandidateBan(ban));
   if (isHeldBack) return RUN_RESUME_REMEDY;
 
   const nonCandidate = unable.find(({ kind }) => kind === 'no-candidate');

@@ -2,6 +2,7 @@
 
 import { type Failure, failure } from '../../env/attempt.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import {
   describeFault,
   findObsoleteTags,
@@ -70,10 +71,10 @@ export function planIncidentClosure(
   );
   const fault = answer.reports.find((report) => !ignored.some(({ uuid }) => uuid === report.uuid));
   if (fault !== undefined) {
-    const again = offline ? '' : ` To react to it again: gnt-ha readmit --retry ${name} #`;
-    return failure(
-      `${name} still reports a fault (${describeFault(fault)}). Repair it first.${again} To ignore it: gnt-ha incidents cancel ${fault.uuid.slice(0, 8)}`,
-    );
+    const retry = offline ? [] : advise('To react to it again', `gnt-ha readmit --retry ${name}`);
+    const ignore = advise('To ignore it', `gnt-ha incidents cancel ${fault.uuid.slice(0, 8)}`);
+    const text = `${name} still reports a fault (${describeFault(fault)}). Repair it first.`;
+    return failure(formatWithRemedy(text, [...retry, ...ignore]));
   }
   if (answer.problems.length > 0) return unknown(answer.problems.join(' '));
 

@@ -4,7 +4,7 @@ import { formatTruncatedList } from '../../env/format.ts';
 import { findRefusal } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { advise } from '../../problems/remedy.ts';
+import { advise, formatRemedy } from '../../problems/remedy.ts';
 import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { describeCause } from '../../repair/rules/problems.ts';
@@ -208,8 +208,9 @@ function describeEnd(tag: Exclude<IncidentTag, OpenIncident>, node: string): str
     return `the fault is ignored as long as ${node} reports it. To react to it again: gnt-ha readmit --retry ${node}`;
   }
 
-  const why = tag.status === 'failed' ? ` To see why: gnt-ha report --log ${node} #` : '';
-  return `${describeIncidentProgress(tag)}.${why} When ${node} is healthy, run: gnt-ha readmit ${node}`;
+  const why = tag.status === 'failed' ? advise('To see why', `gnt-ha report --log ${node}`) : [];
+  const remedy = [...why, ...advise(`When ${node} is healthy, run`, `gnt-ha readmit ${node}`)];
+  return `${describeIncidentProgress(tag)}. ${formatRemedy(remedy)}`;
 }
 
 interface NodeCase extends FaultyNode {
