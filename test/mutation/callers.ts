@@ -20,7 +20,7 @@ export const CALLERS: Readonly<Record<string, Folder>> = {
   },
   cluster: {
     sources: '{observe,hold-fencing,situation,power,peers}',
-    tests: '*',
+    tests: '{snapshot,hold-fencing,situation,power,peers}',
   },
   nodes: {
     sources: '{offline,missing,depose}',
@@ -28,7 +28,7 @@ export const CALLERS: Readonly<Record<string, Folder>> = {
   },
   master: {
     sources: '{failover,no-voting,follow,stop-daemons}',
-    tests: '*',
+    tests: '{failover,skip-vote,follow,stop-daemons}',
   },
   instances: {
     sources: '{observe,gate,instance-hook,migrations,reconcile}',
