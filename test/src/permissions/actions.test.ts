@@ -75,12 +75,12 @@ const ACTIONS: Readonly<
   restartOwnDaemon: [(given) => nodes.restartOwnDaemon(env, given, 'ganeti-noded', 1)],
   endGuest: [(given) => nodes.endGuest(NODED, given, 'end-guest', guest)],
   removeVolume: [(given) => nodes.removeVolume(NODED, given, 'vg/lv'), 'person'],
-  orderGuestsHook: [
+  sendGuestsHookOrder: [
     (given) => nodes.sendGuestsHookOrder(NODED, given, { kind: 'end-backup', instance: 'web' }),
   ],
   callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' })],
   continueAlone: [(given) => power.continueAlone(env, given), 'person'],
-  tryQueue: [(given) => jobs.submitTrialJob(call, env, given, 1), 'person'],
+  submitTrialJob: [(given) => jobs.submitTrialJob(call, env, given, 1), 'person'],
   drainForSwitchover: [(given) => queue.drainForSwitchover(call, env, given)],
   claimVoteOf: [(given) => master.claimVoteOf(NODED, given, 'h1')],
   giveUpConfiguration: [
@@ -93,7 +93,7 @@ const ACTIONS: Readonly<
   removeIncompleteBackup: [(given) => nodes.removeIncompleteBackup(NODED, given, 'web')],
   configurePacemaker: [(given) => pacemaker.configurePacemaker(env, given, ['cibadmin']), 'person'],
   disconnectPeer: [(given) => drbd.disconnectPeer(env, given, { local: 'a', remote: 'b' })],
-  leaveMirror: [(given) => drbd.takeDeviceDown(env, given, 0, 1)],
+  takeDeviceDown: [(given) => drbd.takeDeviceDown(env, given, 0, 1)],
   loadRuleset: [(given) => firewall.loadRuleset(env, given, 'block-dead-node', '')],
   dropNodedConnections: [(given) => firewall.dropNodedConnections(env, given, [NODED.address])],
 };
@@ -152,7 +152,7 @@ it('these are all functions of the folder, except for those that are always allo
     exported.filter((name) => !(name in ACTIONS)),
     `adjustDevice closeMigrationSocket setHelperParameter followMaster
       clearFailCounts clearFailedCibWrite clearFailedStarts clearResources enableWaitDevice unbanWaitDevice
-      cancelOwnJob endOwnDrainOn releaseHeldJobs restoreDrainFlag`.split(/\s+/),
+      cancelOwnJob releaseHeldJobs restoreDrainFlag undoSwitchoverDrainOn`.split(/\s+/),
   );
 });
 
