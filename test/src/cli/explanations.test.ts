@@ -15,7 +15,7 @@ const ANSWERS: Readonly<Record<string, Readonly<Record<string, readonly RegExp[]
     'h1 why web': [/^web is not running.*in progress: job \d/s, /^web is running on h1.*after h4 went down/s],
     'h1 why idle': [/^idle is stopped, because an administrator.*gnt-instance startup idle$/s],
     'h1 why local': [/^local is down: its only disks are on h4.*\nBoot h4/],
-    'h1 why untagged': [/^untagged is down: .*no repair policy.*\n.*repairs\.policy/s],
+    'h1 why untagged': [/^untagged is down: .*no repair policy.*(\n.*)+repairs\.policy/s],
     'h1 why frozen': [/^frozen.* paused .*\n.*resume/s],
     'h1 why huge': [/^huge is down: .*30000 MiB.*GNH404/],
     'h1 why stale': [/^stale is down: .*lacks the writes.*\nBoot h4.*--accept-old-copy stale$/s],

@@ -59,7 +59,7 @@ test('a file larger than the limit is unreadable, even if its reported size is 0
   assert.equal(files.read('/etc/ten').kind, 'unreadable');
   fs.symlinkSync('/proc/self/maps', `${root}/etc/maps`);
   assert.equal(files.read('/etc/maps', 5_000).kind, 'unreadable');
-  assert.match(files.read('/etc/maps').kind, /text/);
+  assert.equal(files.read('/etc/maps').kind, 'ok');
 });
 
 test('stat follows a symbolic link, lstat does not', () => {

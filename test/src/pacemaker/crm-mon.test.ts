@@ -61,7 +61,7 @@ describe('the cluster state from crm_mon', () => {
 
   it('accepts the name of the fencing option since Pacemaker 3.0.2', async () => {
     const xml = capture('crm_mon/healthy.xml').replace('stonith-enabled="true"', 'fencing-enabled="true"');
-    assert.partialDeepStrictEqual(await parseClusterState(xml), { state: { stonithEnabled: true } });
+    assert.partialDeepStrictEqual(await parseClusterState(xml), { value: { stonithEnabled: true } });
   });
 
   it('spells the target of a fencing like the node name, whatever was typed', async () => {
@@ -163,7 +163,7 @@ describe('the fencing history', () => {
       '</nodes>',
       '</nodes><fence_history status="102"/>',
     );
-    assert.partialDeepStrictEqual(await parseClusterState(xml), { state: { fenceHistoryKnown: false } });
+    assert.partialDeepStrictEqual(await parseClusterState(xml), { value: { fenceHistoryKnown: false } });
   });
 
   it('gives an event the same id in another time zone and with fractions of a second', async () => {

@@ -29,10 +29,7 @@ ${lines.join('\n')}`;
 
 it('the schedule has the fenced node, and the resources after the failure', () => {
   const schedule = after('    * ganeti-master\t(ocf:ganeti:ganeti-master):\t Started h2');
-  assert.deepEqual(schedule, {
-    kind: 'ok',
-    value: { fenced: ['h1'], masters: ['h2'], withNodeRole: ['h2', 'h3'] },
-  });
+  assert.deepEqual(schedule, { fenced: ['h1'], masters: ['h2'], withNodeRole: ['h2', 'h3'] });
 });
 
 it('a promotable clone has its master where it is promoted', () => {

@@ -24,6 +24,6 @@ it('a step of setup runs on the new master, but not on the one that it has repla
 
   assert.deepEqual(
     hosts.map(({ disk }) => disk.read(step.file).kind),
-    ['missing', 'text'],
+    ['missing', 'ok'],
   );
 });

@@ -9,7 +9,7 @@ import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { snapshotOf } from './small-snapshot.ts';
 
 const OFFLINE = { kind: 'ok', value: { role: 'offline', serial: 1 } } as const;
-const CANDIDATE = { ...OFFLINE, role: 'candidate' } as const;
+const CANDIDATE = { kind: 'ok', value: { role: 'candidate', serial: 1 } } as const;
 
 function advise(
   rival: Omit<RivalConfiguration, 'node'>,
