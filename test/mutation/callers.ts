@@ -31,8 +31,8 @@ export const CALLERS: Readonly<Record<string, Folder>> = {
     tests: '{failover,skip-vote,follow,stop-daemons}',
   },
   instances: {
-    sources: '{observe,gate,instance-hook,migrations,reconcile}',
-    tests: '*',
+    sources: '{ask-nodes,observe,gate,instance-hook,migrations,reconcile}',
+    tests: '{ask-nodes,observe-nodes,observe-jobs,gate,instance-hook,migrations,reconcile}',
   },
   repair: {
     sources: '{load,submit}',
