@@ -6,9 +6,9 @@ import type { GuestNode } from '../../../src/ganeti/guest-config.ts';
 import {
   askFingerprint,
   askNode,
-  type Depth,
+  type GuestQueryDepth,
   isFingerprintCheaper,
-  listDisks,
+  listDrbdDisks,
   type NodeAccess,
 } from '../../../src/instances/ask-nodes.ts';
 import type { NodeAnswer } from '../../../src/instances/facts.ts';
@@ -32,7 +32,11 @@ function expectAnswer(answer: NodeAnswer | undefined): Answered {
   return answer?.kind === 'answered' ? answer : assert.fail(`the answer is ${answer?.kind}`);
 }
 
-async function ask(cluster: ScriptedCluster, name: string, depth: Depth = 'inspect'): Promise<Answered> {
+async function ask(
+  cluster: ScriptedCluster,
+  name: string,
+  depth: GuestQueryDepth = 'inspect',
+): Promise<Answered> {
   return expectAnswer(await onNode(cluster, name, (access, node) => askNode(access, node, depth)));
 }
 
@@ -130,7 +134,9 @@ it('a guest has two primaries only if both ends of one of its own disks are prim
 });
 
 it('the disks of one instance are picked from those of its node', async () => {
-  const disks = await onNode(await scriptedCluster(TWO_MIRRORS), 'h3', (_, node) => listDisks(node, 'web'));
+  const disks = await onNode(await scriptedCluster(TWO_MIRRORS), 'h3', (_, node) =>
+    listDrbdDisks(node, 'web'),
+  );
   assert.deepEqual(
     disks.map(({ volume }) => volume),
     [VOLUME],
@@ -143,7 +149,7 @@ it('a report of the mirrors counts only if it is complete', async () => {
   cluster.setMirrors('h3', [device], { minors: { 0: HISTORY } }, { unrecorded: { [VOLUME]: 6 } });
   assert.partialDeepStrictEqual((await ask(cluster, 'h3')).drbd.get(VOLUME), {
     device: { connection: 'StandAlone' },
-    witness: HISTORY,
+    history: HISTORY,
     unrecordedSinceMs: 6,
   });
 
@@ -223,6 +229,6 @@ it('the unrecorded writes of an idle copy still make the copy on its offline pee
 
   const { answers, instances } = await cluster.observe();
   assert.deepEqual(cluster.listCalls(/inspect-copies/), ['h3 inspect-copies']);
-  assert.deepEqual(expectAnswer(answers.get('h3')).drbd.get(VOLUME)?.witness, HISTORY);
+  assert.deepEqual(expectAnswer(answers.get('h3')).drbd.get(VOLUME)?.history, HISTORY);
   assert.deepEqual(instances.get('web')?.badCopies, [{ node: 'h2', kind: 'outdated', sinceMs: 6 }]);
 });

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { GATE_FILE, GOING_DOWN_FILE, MASTER_STARTED } from '../../../src/env/paths.ts';
+import { GATE_FILE, GOING_DOWN_FILE, MASTER_STARTED_FILE } from '../../../src/env/paths.ts';
 import { FORCE_REASON } from '../../../src/ganeti/conditions.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
-import { publishDoubts, runGate } from '../../../src/instances/gate.ts';
-import { OBSERVE_ONLY } from '../../../src/permissions/rules/observe-only.ts';
-import { toVariables } from '../../simulator/ganeti/hook-variables.ts';
+import { runGate, writeGateFile } from '../../../src/instances/gate.ts';
+import { OBSERVE_ONLY_TAG } from '../../../src/permissions/rules/observe-only.ts';
+import { buildHookVariables } from '../../simulator/ganeti/hook-variables.ts';
 import { putRunningOpcode } from './running-opcode.ts';
 import {
   FENCED,
@@ -29,7 +29,7 @@ const REPLACED = /another node has become the master/;
 
 /** Writes the gate file, and returns its lines after the header. */
 async function publish(cluster: ScriptedCluster, membership = membershipWith()) {
-  await cluster.withSnapshot((snapshot, env) => publishDoubts(env, snapshot, 41_999), { membership });
+  await cluster.withSnapshot((snapshot, env) => writeGateFile(env, snapshot, 41_999), { membership });
   return cluster.disk.read(GATE_FILE).value?.split('\n').slice(1, -1);
 }
 
@@ -41,7 +41,7 @@ async function askGate(
 ): Promise<string> {
   if (hasJob) putRunningOpcode(cluster.disk, op);
   const name = String(op.instance_name);
-  const vars = toVariables({ op, name, primary: 'h3', isUp: false });
+  const vars = buildHookVariables({ op, name, primary: 'h3', isUp: false });
 
   const answer = await cluster.run((env) => runGate({ ...env, vars }, name, isInDoubt));
   return answer.kind === 'nothing' ? PASSED : answer.text;
@@ -89,7 +89,7 @@ it('an instance on an offline node is in doubt until that node is dead', async (
 
 it('an instance that was not observed is in doubt', async () => {
   const cluster = await scriptedCluster();
-  await cluster.withSnapshot((snapshot, env) => publishDoubts(env, { ...snapshot, instances: new Map() }, 0));
+  await cluster.withSnapshot((snapshot, env) => writeGateFile(env, { ...snapshot, instances: new Map() }, 0));
   assert.match(cluster.disk.read(GATE_FILE).value ?? '', /doubt web/);
 });
 
@@ -126,7 +126,7 @@ it('a node that is shutting down gets no guest, but allows cleanups and other op
 });
 
 it('in observe mode only our own jobs and those of a replaced master are refused', async () => {
-  const cluster = await withStrayGuest([OBSERVE_ONLY]);
+  const cluster = await withStrayGuest([OBSERVE_ONLY_TAG]);
   assert.equal(await askGate(cluster, START), PASSED);
   assert.match(await askGate(cluster, { ...START, ...submittedBy('gnt-ha') }), /could run twice/);
 
@@ -152,7 +152,7 @@ it('a master is replaced by a candidate whose configuration is as new, or has th
 it("a master that holds Pacemaker's role does not count as replaced", async () => {
   const cluster = await scriptedCluster();
   cluster.forkConfig('h2');
-  cluster.disk.put(MASTER_STARTED, '');
+  cluster.disk.put(MASTER_STARTED_FILE, '');
   assert.equal(await askGate(cluster, START), PASSED);
 });
 

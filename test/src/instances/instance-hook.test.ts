@@ -8,8 +8,8 @@ import {
   GATE_FILE,
   GOING_DOWN_FILE,
   MAINTD_PID_FILE,
-  MASTER_STARTED,
-  MASTER_STARTING,
+  MASTER_STARTED_FILE,
+  MASTER_STARTING_FILE,
   MIGRATIONS_DIR,
 } from '../../../src/env/paths.ts';
 import { readInstanceHookFacts } from '../../../src/instances/instance-hook.ts';
@@ -60,7 +60,7 @@ it('the uptime and the time of the last migration are whole seconds', () => {
 it('a configured master role is held only while it is starting or started', () => {
   const cib = { [CIB_FILE]: '<primitive type="ganeti-master"/>' };
   assert.equal(readFacts(cib).masterRole, 'not-held');
-  for (const file of [MASTER_STARTING, MASTER_STARTED]) {
+  for (const file of [MASTER_STARTING_FILE, MASTER_STARTED_FILE]) {
     assert.equal(readFacts({ ...cib, [file]: '' }).masterRole, 'held');
   }
 });

@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import type { CleanupPlan } from '../../../src/instances/facts.ts';
 import {
   endTransfersToDeadNodes,
-  killLeftovers,
+  killLeftoverProcesses,
   wakeFrozenGuests,
 } from '../../../src/instances/migrations.ts';
 import { MIGRATION_PORT } from '../../simulator/ganeti/config-file.ts';
@@ -69,7 +69,7 @@ async function withArrivedGuest(): Promise<ScriptedCluster> {
 
 function cleanUp(cluster: ScriptedCluster, plan: CleanupPlan, name = 'web', situation = ALLOWED) {
   return cluster.withAccess((access, { instances }) =>
-    killLeftovers(access, situation, name, instances.get('web')?.guests ?? [], plan),
+    killLeftoverProcesses(access, situation, name, instances.get('web')?.guests ?? [], plan),
   );
 }
 
@@ -109,6 +109,10 @@ it('a transfer goes on without permission, without a dead node, or with a living
 it('no connection is closed if the migration port is unknown', async () => {
   const cluster = await sendingToSilentNode();
   cluster.setConfigField('migration_port', undefined);
+  await endTransfers(cluster);
+  assertNothingTried(cluster);
+
+  cluster.renameInConfig('web');
   await endTransfers(cluster);
   assertNothingTried(cluster);
 });

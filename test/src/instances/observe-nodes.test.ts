@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { OFFLINING_MS } from '../../../src/cluster/rules/dead.ts';
+import { MAX_FENCING_TO_OFFLINE_MS } from '../../../src/cluster/rules/dead.ts';
 import { NO_RECORDS } from '../../../src/drbd/rules/records.ts';
 import type { NodeAnswer } from '../../../src/instances/facts.ts';
 import { type Membership, observeInstances, toMembership } from '../../../src/instances/observe.ts';
 import type { Reachability } from '../../../src/instances/task.ts';
-import { OBSERVE_ONLY } from '../../../src/permissions/rules/observe-only.ts';
+import { OBSERVE_ONLY_TAG } from '../../../src/permissions/rules/observe-only.ts';
 import { writeShunEntries } from '../../../src/state/shunned-nodes.ts';
 import { clusterOf, type StateText } from '../cluster/rules/small-snapshot.ts';
 import {
@@ -45,10 +45,10 @@ it('only fencing proves a death if Pacemaker may fence, or in observe mode', () 
   const cases = [
     [clusterOf([]), [], true],
     [clusterOf([], 'silent'), [], true],
-    [unfenced, [OBSERVE_ONLY], true],
+    [unfenced, [OBSERVE_ONLY_TAG], true],
     [unfenced, [], false],
     [clusterOf([]), [EVIDENCE_LOST], false],
-    [undefined, [OBSERVE_ONLY], false],
+    [undefined, [OBSERVE_ONLY_TAG], false],
   ] as const;
   for (const [index, [cluster, tags, expected]] of cases.entries()) {
     assert.equal(toMembership(cluster, tags).needsFencingProof, expected, `case ${index}`);
@@ -135,9 +135,9 @@ it("an old proof of fencing holds only if our agent's job was the last change of
   const agent = 'ocf:ganeti:ganeti-node';
   const jobs = [
     ['h2', agent, 0, 'no-reply'],
-    ['h3', agent, OFFLINING_MS - 1, 'dead'],
+    ['h3', agent, MAX_FENCING_TO_OFFLINE_MS - 1, 'dead'],
     ['h3', 'gnt:user', 0, 'no-reply'],
-    ['h3', agent, OFFLINING_MS, 'no-reply'],
+    ['h3', agent, MAX_FENCING_TO_OFFLINE_MS, 'no-reply'],
     ['h3', agent, 0, 'dead'],
   ] as const;
   for (const [node, source, earlierMs, expected] of jobs) {
@@ -164,7 +164,7 @@ it('a node without a sign of life seems switched off only if it has left cleanly
 
 it('the daemon does not wait for a lost or silent node, unless that node may answer', async () => {
   const cluster = await scriptedCluster();
-  const observing = (h3: StateText) => membershipWith({ h3 }, [OBSERVE_ONLY]);
+  const observing = (h3: StateText) => membershipWith({ h3 }, [OBSERVE_ONLY_TAG]);
   const cases = [
     [LOST, POLLED, 'no-reply'],
     [FENCED, POLLED, 'dead'],
@@ -173,7 +173,7 @@ it('the daemon does not wait for a lost or silent node, unless that node may ans
     ['member online', { ...POLLED, noReply: new Map([['h3', SILENT]]) }, 'no-reply'],
     [observing(LOST), POLLED, 'answered'],
     [observing(FENCED), POLLED, 'dead'],
-    [toMembership(clusterOf([]), [OBSERVE_ONLY]), POLLED, 'answered'],
+    [toMembership(clusterOf([]), [OBSERVE_ONLY_TAG]), POLLED, 'answered'],
   ] as const;
   for (const [index, [state, reachability, expected]] of cases.entries()) {
     assert.equal((await askH3(cluster, state, reachability)).kind, expected, `case ${index}`);
@@ -203,7 +203,7 @@ it('an offline member that rejects the master may serve another one, unless unch
   const mayServe = async (membership: Membership) =>
     'servesOtherMaster' in (await askH3(cluster, membership));
 
-  assert.equal(await mayServe(withFencingAt(changedMs - OFFLINING_MS)), true);
+  assert.equal(await mayServe(withFencingAt(changedMs - MAX_FENCING_TO_OFFLINE_MS)), true);
   assert.equal(await mayServe(withFencingAt(changedMs)), false);
   assert.deepEqual(await askH3(cluster, NO_PACEMAKER), { kind: 'dead' });
 

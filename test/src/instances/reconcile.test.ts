@@ -271,3 +271,19 @@ it('a cleanup waits during a suspension or a pause, and after its own job has fa
   cluster.addJob(cleanup, 'error');
   assert.deepEqual(await reconcile(cluster), WAITING);
 });
+
+it('nothing is done for an instance or a node that luxid has, but config.data lacks', async () => {
+  for (const name of ['web', 'h3']) {
+    const cluster = await withBrokenMirror();
+    cluster.sim.command('kill-guest web');
+    cluster.renameInConfig(name);
+    assert.deepEqual(await reconcile(cluster), IDLE);
+  }
+});
+
+it('nothing is done for an instance that the snapshot lacks', async () => {
+  const cluster = await withBrokenMirror();
+  const snapshot = await cluster.observe();
+  const instances = snapshot.cluster.instances.map((instance) => ({ ...instance, name: 'gone' }));
+  assert.deepEqual(await reconcile(cluster, { instances, repairable: new Set(['gone']) }), IDLE);
+});

@@ -15,7 +15,7 @@ import {
   observeInstances,
   toMembership,
 } from '../../../src/instances/observe.ts';
-import { summaryOf } from '../../simulator/ganeti/queue.ts';
+import { summarizeOpcode } from '../../simulator/ganeti/queue.ts';
 import { SCENARIO_START_MS } from '../../simulator/world/process.ts';
 import type { SimHost } from '../../simulator/world/world.ts';
 import { clusterOf, type StateText, stateOf } from '../cluster/rules/small-snapshot.ts';
@@ -92,7 +92,8 @@ export class ScriptedCluster {
   jobQueries: string[] = [];
   readonly #replies = new Map<string, readonly [isSuccess: boolean, payload: unknown]>();
   readonly #jobs: JobRow[] = [];
-  #isConfigHidden = false;
+  /** The file that ganeti-ha gets when it reads config.data. */
+  #configFile = CONFIG_FILE;
 
   constructor(sim: IdleCluster) {
     this.sim = sim;
@@ -149,7 +150,14 @@ export class ScriptedCluster {
 
   /** Makes config.data unreadable for ganeti-ha, while luxid keeps answering. */
   hideConfig(): void {
-    this.#isConfigHidden = true;
+    this.#configFile = '/missing';
+  }
+
+  /** Renames an instance or a node in config.data, as if that had happened just after luxid's answer. */
+  renameInConfig(name: string): void {
+    const text = this.disk.read(CONFIG_FILE).value ?? '';
+    this.#configFile = `/config-without-${name}`;
+    this.disk.put(this.#configFile, text.replaceAll(`"${name}"`, '"renamed"'));
   }
 
   /** Gives a node a configuration in which it is the master, with a serial relative to that of h1. */
@@ -170,7 +178,7 @@ export class ScriptedCluster {
       ops: [op],
       opstatus: [status],
       oplog: [[[log]]],
-      summary: [summaryOf(op)],
+      summary: [summarizeOpcode(op)],
       received_ts: time,
       end_ts: ['success', 'error'].includes(status) ? time : null,
     };
@@ -203,7 +211,7 @@ export class ScriptedCluster {
 
     return this.sim.on('h1', async (simulated) => {
       const { files } = simulated;
-      const redirect = (path: string) => (this.#isConfigHidden && path === CONFIG_FILE ? '/missing' : path);
+      const redirect = (path: string) => (path === CONFIG_FILE ? this.#configFile : path);
       const env: Env = {
         ...simulated,
         files: {
