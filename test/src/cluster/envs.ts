@@ -9,7 +9,7 @@ import { NO_SIMULATIONS } from '../../../src/ocf/simulation.ts';
 import { writePause } from '../../../src/permissions/stored-overrides.ts';
 
 export function ssconfOf(env: Env): Ssconf {
-  return readSsconf(env.files).ssconf ?? assert.fail('ssconf cannot be read');
+  return readSsconf(env.files).value ?? assert.fail('ssconf cannot be read');
 }
 
 /** Returns the context of a start of the master role. */

@@ -2,18 +2,18 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { holdFencing, predictHold } from '../../../src/cluster/hold-fencing.ts';
+import { holdFencing, predictFencingTime } from '../../../src/cluster/hold-fencing.ts';
 import { observeForCommand } from '../../../src/cluster/observe.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import type { Env } from '../../../src/env/env.ts';
 import {
-  ATTEMPT_MS,
+  type FencingHold,
   formatHold,
-  type Hold,
-  holdProperty,
+  formatHoldPropertyName,
+  HOLD_PER_ATTEMPT_MS,
   readStoredHolds,
 } from '../../../src/pacemaker/holds.ts';
-import { ringSequence } from '../../../src/pacemaker/membership.ts';
+import { readRingSequence } from '../../../src/pacemaker/membership.ts';
 import { setProperty } from '../../../src/permissions/records.ts';
 import { crmMonXml, type MonNode, type MonState } from '../../programs/pacemaker-xml.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
@@ -41,7 +41,7 @@ interface Setting {
   /** What crm_mon shows at each check. The last entry is repeated. */
   readonly shown?: readonly string[];
   /** The record of an earlier attempt. */
-  readonly stored?: Partial<Hold>;
+  readonly stored?: Partial<FencingHold>;
   readonly isPaused?: boolean;
   readonly wrap?: (env: Env) => Env;
 }
@@ -53,9 +53,9 @@ async function attempt({ commands = [], tags = [], shown = [LOST], stored, isPau
   if (isPaused) await cluster.on('h1', pause);
 
   const startMs = await cluster.on('h1', (env) => Math.round(env.clock.now()));
-  const ring = await cluster.on('h1', (env) => ringSequence(env) ?? 0);
+  const ring = await cluster.on('h1', (env) => readRingSequence(env) ?? 0);
   if (stored !== undefined) {
-    const hold: Hold = {
+    const hold: FencingHold = {
       state: 'held',
       reason: 'answers',
       writtenMs: startMs,
@@ -64,11 +64,11 @@ async function attempt({ commands = [], tags = [], shown = [LOST], stored, isPau
       failedMs: 0,
       ...stored,
     };
-    await cluster.on('h1', (env) => setProperty(env, holdProperty('h3'), formatHold(hold), 1_000));
+    await cluster.on('h1', (env) => setProperty(env, formatHoldPropertyName('h3'), formatHold(hold), 1_000));
   }
 
   let sleeps = 0;
-  const monotonic = () => (sleeps * ATTEMPT_MS) / 3;
+  const monotonic = () => (sleeps * HOLD_PER_ATTEMPT_MS) / 3;
   const sleep = async () => assert.ok(++sleeps <= 3, 'the attempt does not end');
   const clock = { monotonic, sleep, now: () => startMs + monotonic() };
   const log: string[] = [];
@@ -219,7 +219,7 @@ describe('the predicted fencing', () => {
   function predict(cluster: IdleCluster, noticedMs: number | null = 5_000, node = 'h3.lab.test') {
     return cluster.on('h1', async (env) => {
       const ssconf = ssconfOf(env);
-      return await predictHold(
+      return await predictFencingTime(
         env,
         ssconf,
         findNode(await observeForCommand(env, ssconf.nodeList), node),

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  askMasterOf,
-  askNetwork,
+  askIfNodesAreUp,
+  askNodeWhoIsMaster,
   askOnlineCandidates,
   askRivalConfigurations,
   findAnsweringNodes,
@@ -15,12 +15,12 @@ import {
 } from '../../../src/cluster/peers.ts';
 import type { PeerQuestion } from '../../../src/cluster/rules/votes.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { RETURNING_CANDIDATES } from '../../../src/env/paths.ts';
+import { RETURNING_CANDIDATES_FILE } from '../../../src/env/paths.ts';
 import { readText } from '../../../src/env/process.ts';
-import { NOT_BEGUN } from '../../../src/ocf/deadline.ts';
-import { powerCycleProperty } from '../../../src/pacemaker/power-cycles.ts';
+import { DEADLINE_PASSED_CODE } from '../../../src/ocf/deadline.ts';
+import { formatPowerCyclePropertyName } from '../../../src/pacemaker/power-cycles.ts';
 import { setProperty } from '../../../src/permissions/records.ts';
-import { markMasterStarted, markSteppedDown, rememberOffline } from '../../../src/state/run-state.ts';
+import { markConfigOutdated, markMasterStarted, markSteppedDown } from '../../../src/state/run-state.ts';
 import { writeShunEntries } from '../../../src/state/shunned-nodes.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 import { ssconfOf, withNetError } from './envs.ts';
@@ -45,9 +45,9 @@ function track(cluster: IdleCluster, when: 'role-started' | 'later'): Promise<st
   return cluster.on('h1', async (env) => {
     markMasterStarted(env);
     await trackReturningCandidates(env, ssconfOf(env), when);
-    return env.files.stat(RETURNING_CANDIDATES).kind === 'missing'
+    return env.files.stat(RETURNING_CANDIDATES_FILE).kind === 'missing'
       ? 'none'
-      : readText(env, RETURNING_CANDIDATES);
+      : readText(env, RETURNING_CANDIDATES_FILE);
   });
 }
 
@@ -72,7 +72,10 @@ describe('a poll', () => {
     });
     assert.match(JSON.stringify(role), /"candidate"/);
     assert.equal(mySerial, cluster.ganeti.validConfig().serial_no);
-    assert.equal(await cluster.on('h1', (env) => askMasterOf(env, ssconfOf(env), { node: 'h3' })), 'h2');
+    assert.equal(
+      await cluster.on('h1', (env) => askNodeWhoIsMaster(env, ssconfOf(env), { node: 'h3' })),
+      'h2',
+    );
   });
 
   it('has no role if no node can be asked, and no serial if only noded is asked', async () => {
@@ -125,7 +128,7 @@ describe('a returning candidate', () => {
 
   it('of an earlier start is forgotten if there is no other candidate now', async () => {
     const cluster = await idleCluster({ candidates: ['h1'] });
-    cluster.host('h1').disk.put(RETURNING_CANDIDATES, 'h3.lab.test');
+    cluster.host('h1').disk.put(RETURNING_CANDIDATES_FILE, 'h3.lab.test');
     assert.equal(await track(cluster, 'role-started'), 'none');
   });
 
@@ -177,7 +180,7 @@ describe('a node that is asked over the network', () => {
   /** Returns the answer of a node, and whether it counts as running. */
   function ask(cluster: IdleCluster, wrap = (env: Env) => env, node = 'h3') {
     return cluster.on('h1', async (env) => {
-      const [answer] = await askNetwork(wrap(env), [node], ssconfOf(env));
+      const [answer] = await askIfNodesAreUp(wrap(env), [node], ssconfOf(env));
       const answering = await findAnsweringNodes(wrap(env), [node], ssconfOf(env));
       return [answer?.answers, answering.includes(node)];
     });
@@ -202,7 +205,7 @@ describe('a node that is asked over the network', () => {
 
   it('is silent without an address', async () => {
     const cluster = await clusterAfter();
-    const [answer] = await cluster.on('h1', (env) => askNetwork(env, ['h9'], ssconfOf(env)));
+    const [answer] = await cluster.on('h1', (env) => askIfNodesAreUp(env, ['h9'], ssconfOf(env)));
     assert.deepEqual([answer?.answers, answer?.what], [false, 'not asked: no address is known']);
   });
 
@@ -218,7 +221,7 @@ describe('a node that is asked over the network', () => {
     it(`does not count as silent if no time was left for ${operation}`, async () => {
       const cluster = await clusterAfter('stop-daemon h3 confd');
       const [answer] = await cluster.on('h1', (env) =>
-        askNetwork(withNetError(env, operation, NOT_BEGUN), ['h3'], ssconfOf(env)),
+        askIfNodesAreUp(withNetError(env, operation, DEADLINE_PASSED_CODE), ['h3'], ssconfOf(env)),
       );
       assert.deepEqual([answer?.answers, answer?.what], [undefined, 'not asked: no time was left']);
     });
@@ -227,7 +230,7 @@ describe('a node that is asked over the network', () => {
   it('counts as rebooted only after a power cycle, and if its guests can be listed', async () => {
     const cluster = await clusterAfter();
     assert.deepEqual([await ask(cluster), cluster.effects('noded').length], [[true, true], 2]);
-    await cluster.on('h1', (env) => setProperty(env, powerCycleProperty('h3'), 'old-boot', 1_000));
+    await cluster.on('h1', (env) => setProperty(env, formatPowerCyclePropertyName('h3'), 'old-boot', 1_000));
     assert.deepEqual(await ask(cluster), ['rebooted', true]);
     cluster.host('h1').disk.remove(CONFIG_FILE);
     assert.deepEqual(await ask(cluster), [true, true]);
@@ -235,7 +238,7 @@ describe('a node that is asked over the network', () => {
 
   it('is left alone if it was up when it was shunned, even after a power cycle', async () => {
     const cluster = await clusterAfter();
-    await cluster.on('h1', (env) => setProperty(env, powerCycleProperty('h3'), 'old-boot', 1_000));
+    await cluster.on('h1', (env) => setProperty(env, formatPowerCyclePropertyName('h3'), 'old-boot', 1_000));
     await cluster.on('h1', (env) =>
       writeShunEntries(env, [{ node: 'h3', addresses: [], state: 'shunned-up', serial: 1 }]),
     );
@@ -297,9 +300,9 @@ it('a node knows that it is offline until its configuration has reached that ser
   const serial = cluster.ganeti.validConfig().serial_no;
   await cluster.on('h2', (env) => {
     assert.equal(readKnownOfflineSerial(env), undefined);
-    rememberOffline(env, serial);
+    markConfigOutdated(env, serial);
     assert.equal(readKnownOfflineSerial(env), undefined);
-    rememberOffline(env, serial + 1);
+    markConfigOutdated(env, serial + 1);
     assert.equal(readKnownOfflineSerial(env), serial + 1);
     env.files.remove(CONFIG_FILE);
     assert.equal(readKnownOfflineSerial(env), serial + 1);

@@ -3,27 +3,27 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  clockSetForward,
-  isStillValid,
+  isSnapshotCurrent,
+  measureForwardClockStep,
   observeForAgent,
   observeForCommand,
+  recordAnswersAfterFencing,
   recordHealthySince,
-  rememberAnswered,
 } from '../../../src/cluster/observe.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/pass-settings.ts';
 import { findNodeState } from '../../../src/cluster/rules/snapshot.ts';
 import type { Env } from '../../../src/env/env.ts';
 import {
-  CLOCK_FILE,
+  CLOCK_OFFSET_FILE,
   HEALTHY_SINCE_FILE,
   OBSERVATIONS_FILE,
-  OBSERVATIONS_LOCK,
+  OBSERVATIONS_LOCK_FILE,
 } from '../../../src/env/paths.ts';
-import { ownerLine, readText } from '../../../src/env/process.ts';
+import { formatProcessIdentity, readText } from '../../../src/env/process.ts';
 import { readSimulations } from '../../../src/ocf/simulation.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
-import { type DeviceFault, distrustId } from '../../../src/pacemaker/distrust.ts';
+import { type DeviceFault, formatDistrustConstraintId } from '../../../src/pacemaker/distrust.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 import { ssconfOf, withOutput, withoutProgram } from './envs.ts';
 
@@ -60,14 +60,14 @@ describe('an observation', () => {
     await cluster.on('h1', asCommand);
     assert.deepEqual(cluster.effects('write'), []);
     await cluster.on('h1', asAgent);
-    assert.deepEqual(cluster.effects('write'), [CLOCK_FILE, OBSERVATIONS_FILE]);
+    assert.deepEqual(cluster.effects('write'), [CLOCK_OFFSET_FILE, OBSERVATIONS_FILE]);
   });
 
   it('is stored even if the lock does not become free', async () => {
     const cluster = await afterFencing();
     assert.ok(
       await isFenced(cluster, (env) => {
-        env.files.write(OBSERVATIONS_LOCK, ownerLine(env));
+        env.files.write(OBSERVATIONS_LOCK_FILE, formatProcessIdentity(env));
         return asAgent(env);
       }),
     );
@@ -98,7 +98,7 @@ describe('an observation', () => {
     const snapshot = await cluster.on('h1', asCommand);
     const isValidAfter = (ms: number) =>
       cluster.on('h1', (env) =>
-        isStillValid(
+        isSnapshotCurrent(
           { ...env, clock: { ...env.clock, monotonic: () => 500 + ms } },
           { ...snapshot, observedMs: 500 },
           1_000,
@@ -112,7 +112,7 @@ describe('an observation', () => {
   });
 
   it('is never reused without a ring, or with remote nodes', async () => {
-    const isValid = async (env: Env) => isStillValid(env, await asCommand(env), 60_000);
+    const isValid = async (env: Env) => isSnapshotCurrent(env, await asCommand(env), 60_000);
     const plain = await idleCluster();
     assert.equal(
       await plain.on('h1', (env) => isValid({ ...env, files: { ...env.files, list: () => [] } })),
@@ -148,7 +148,7 @@ describe('a fencing', () => {
     const cluster = await afterFencing();
     const snapshot = await cluster.on('h1', asAgent);
     const remember = (env: Env) =>
-      rememberAnswered(env, [findNode(snapshot, 'h9'), findNode(snapshot, H3)], env.clock.now());
+      recordAnswersAfterFencing(env, [findNode(snapshot, 'h9'), findNode(snapshot, H3)], env.clock.now());
     await cluster.on('h1', remember);
     assert.equal(await isFenced(cluster), false);
 
@@ -167,7 +167,7 @@ describe('a fencing', () => {
     it(`by the watchdog ${title}`, async () => {
       const cluster = await idleCluster({ watchdog_seconds: 10 });
       const observe = (env: Env) => {
-        const entry = `<nvpair id="${distrustId({ fault, node: 'h3', device: 'watchdog' })}"/>`;
+        const entry = `<nvpair id="${formatDistrustConstraintId({ fault, node: 'h3', device: 'watchdog' })}"/>`;
         env.files.write(CIB_FILE, readText(env, CIB_FILE).replace('</configuration>', `${entry}$&`));
         return asAgent(env);
       };
@@ -206,14 +206,14 @@ describe('the offset of the clock from the uptime', () => {
   async function observeClock(offsets: unknown, upMs: number | undefined, offsetMs: number) {
     const cluster = await idleCluster();
     return await cluster.on('h1', (env) => {
-      env.files.write(CLOCK_FILE, JSON.stringify({ offsets }));
+      env.files.write(CLOCK_OFFSET_FILE, JSON.stringify({ offsets }));
       if (upMs !== undefined) env.files.write('/uptime', `${upMs / 1_000} 0\n`);
       const read = (path: string) => env.files.read(path.replace('/proc/', '/'));
       const clock = { ...env.clock, now: () => (upMs ?? 0) + offsetMs };
 
-      const step = clockSetForward({ ...env, clock, files: { ...env.files, read } });
+      const step = measureForwardClockStep({ ...env, clock, files: { ...env.files, read } });
       step.remember();
-      return [step.ms, JSON.parse(readText(env, CLOCK_FILE)).offsets];
+      return [step.ms, JSON.parse(readText(env, CLOCK_OFFSET_FILE)).offsets];
     });
   }
 

@@ -5,16 +5,16 @@ import { describe, it } from 'node:test';
 import { observeForCommand } from '../../../src/cluster/observe.ts';
 import type { ClusterSnapshot } from '../../../src/cluster/rules/snapshot.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { KNOWN_OFFLINE, MASTER_TAKEN, NO_VOTING } from '../../../src/env/paths.ts';
+import { KNOWN_OFFLINE_FILE, MASTER_TAKEOVER_FILE, NO_VOTING_FILE } from '../../../src/env/paths.ts';
 import { readText } from '../../../src/env/process.ts';
-import { claimVotes, runNewMasterPass, takeMasterRole } from '../../../src/master/failover.ts';
-import { deadlineIn } from '../../../src/ocf/deadline.ts';
+import { claimVotesOfOutdatedNodes, runNewMasterPass, takeMasterRole } from '../../../src/master/failover.ts';
+import { startDeadline } from '../../../src/ocf/deadline.ts';
 import { SUCCESS } from '../../../src/ocf/result.ts';
 import { GOING_DOWN_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
 import { setNodeAttribute } from '../../../src/permissions/records.ts';
 import { Reason } from '../../../src/problems/codes.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
-import { isNoVoting, rememberOffline } from '../../../src/state/run-state.ts';
+import { isVotingDisabled, markConfigOutdated } from '../../../src/state/run-state.ts';
 import { contextOf, ssconfOf, withLog, withNetError } from '../cluster/envs.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 import { printed } from '../pacemaker/fixtures.ts';
@@ -48,7 +48,7 @@ describe('a claim of votes', () => {
     const request = { do: 'claim-votes', nodes: ['h3', 'h1'], me: 'h2', ssconf, situation } as const;
     assert.ok(cluster.host('h1').addresses.has(ssconf.masterIp));
     const result = await cluster.on('h2', (env) =>
-      claimVotes(withoutProcedure(withLog(env, log), failingProcedure), request),
+      claimVotesOfOutdatedNodes(withoutProcedure(withLog(env, log), failingProcedure), request),
     );
 
     await cluster.pass(1);
@@ -107,8 +107,8 @@ function take(
 ) {
   cluster.world.programs.delete('ganeti-maintd');
   return cluster.on('h2', async (env) => {
-    rememberOffline(env, 999);
-    env.files.write(NO_VOTING, '');
+    markConfigOutdated(env, 999);
+    env.files.write(NO_VOTING_FILE, '');
     const request = {
       do: 'take-master-role',
       me: 'h2',
@@ -130,7 +130,7 @@ function take(
     const result = await takeMasterRole(
       contextOf(withLog({ ...env, run }, log)),
       request,
-      deadlineIn(env.clock, timeoutMs, 0),
+      startDeadline(env.clock, timeoutMs, 0),
     );
 
     return {
@@ -138,9 +138,9 @@ function take(
       log: log.join('\n'),
       timeoutMs: failover.timeoutMs,
       waitedMs: env.clock.now() - failover.endMs,
-      isKnownOffline: readText(env, KNOWN_OFFLINE) !== '',
-      isNoVoting: isNoVoting(env),
-      record: readText(env, MASTER_TAKEN),
+      isKnownOffline: readText(env, KNOWN_OFFLINE_FILE) !== '',
+      isVotingDisabled: isVotingDisabled(env),
+      record: readText(env, MASTER_TAKEOVER_FILE),
       events: openEventLog(env, 'test')
         .recent('master-taken', 60_000)
         .map(({ from, to, text }) => [from, to, text]),
@@ -177,7 +177,7 @@ describe('a takeover', () => {
     const taken = await take(cluster, REFUSED);
     assert.match(JSON.stringify(taken.result), /h1 is still master/);
     assert.match(taken.log, /master-failover, exit 1: "Not now"/);
-    assert.deepEqual([taken.isNoVoting, taken.isKnownOffline, taken.record], [false, true, '']);
+    assert.deepEqual([taken.isVotingDisabled, taken.isKnownOffline, taken.record], [false, true, '']);
     assert.deepEqual(cluster.effects('noded', 'luxid'), []);
     assert.ok(taken.waitedMs < 1_000);
   });
@@ -243,7 +243,7 @@ describe('the pass during the failover', () => {
     const cluster = await clusterAfter();
     const seen: string[] = [];
     const start = async (env: Env) => {
-      seen.push(readText(env, MASTER_TAKEN) + cluster.effects('luxid').join());
+      seen.push(readText(env, MASTER_TAKEOVER_FILE) + cluster.effects('luxid').join());
       return printed('');
     };
     await take(cluster, { programs: { 'ganeti-maintd': start } });
@@ -284,7 +284,7 @@ describe('the pass during the failover', () => {
           noVoting: false,
           situation: FORBIDDEN,
         } as const;
-        await takeMasterRole(contextOf(withLog(env, log)), request, deadlineIn(env.clock, 5_000));
+        await takeMasterRole(contextOf(withLog(env, log)), request, startDeadline(env.clock, 5_000));
       });
       assert.doesNotMatch([...cluster.effects('run'), ...log].join(), /ganeti-maintd|GNH011/);
     });

@@ -5,12 +5,16 @@ import { describe, it } from 'node:test';
 import { observeForCommand } from '../../../src/cluster/observe.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { KNOWN_OFFLINE, MASTER_STARTING } from '../../../src/env/paths.ts';
-import { ownerLine, readText } from '../../../src/env/process.ts';
+import { KNOWN_OFFLINE_FILE, MASTER_STARTING_FILE } from '../../../src/env/paths.ts';
+import { formatProcessIdentity, readText } from '../../../src/env/process.ts';
 import { KVM_DIR } from '../../../src/ganeti/qmp.ts';
-import { followWorkingMaster, publishGivenWay, publishGivenWayInProbe } from '../../../src/master/follow.ts';
-import type { FollowOccasion } from '../../../src/master/rules/follow.ts';
-import { GIVEN_WAY_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
+import {
+  followWorkingMaster,
+  publishIdleAfterFork,
+  publishIdleAfterForkInProbe,
+} from '../../../src/master/follow.ts';
+import type { FollowMasterTrigger } from '../../../src/master/rules/follow.ts';
+import { YIELDED_TO_MASTER_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
 import { Reason } from '../../../src/problems/codes.ts';
 import { markMasterStarted } from '../../../src/state/run-state.ts';
 import { contextOf, ssconfOf, withLog, withOutput } from '../cluster/envs.ts';
@@ -29,13 +33,17 @@ async function withTwoMasters(...commands: readonly string[]): Promise<IdleClust
 }
 
 /** Lets h2 follow. `wrap` runs after h2 has read its ssconf. */
-async function follow(cluster: IdleCluster, wrap = (env: Env) => env, occasion: FollowOccasion = 'claim') {
+async function follow(
+  cluster: IdleCluster,
+  wrap = (env: Env) => env,
+  occasion: FollowMasterTrigger = 'claim',
+) {
   const log: string[] = [];
   return await cluster.on('h2', async (env) => {
     const self = { me: 'h2', ssconf: ssconfOf(env) };
     const hasFollowed = await followWorkingMaster(withLog(wrap(env), log), self, occasion);
     const state = [hasFollowed, ssconfOf(env).masterNode, cluster.ganeti.daemonState('h2', 'luxid')];
-    return { state, log: log.join('\n'), offlineSerial: Number(readText(env, KNOWN_OFFLINE)) };
+    return { state, log: log.join('\n'), offlineSerial: Number(readText(env, KNOWN_OFFLINE_FILE)) };
   });
 }
 
@@ -93,7 +101,7 @@ describe('a replaced master', () => {
 
   const races: Record<string, (env: Env) => unknown> = {
     'the role has started here': markMasterStarted,
-    'the role is starting here': (env) => env.files.write(MASTER_STARTING, ownerLine(env)),
+    'the role is starting here': (env) => env.files.write(MASTER_STARTING_FILE, formatProcessIdentity(env)),
     'it has learned of another master': (env) =>
       env.files.write('/var/lib/ganeti/ssconf_master_node', 'h3\n'),
   };
@@ -130,7 +138,8 @@ it('the holder of the role does not ask itself whether to follow', async () => {
 describe('the declaration that a node has given way', () => {
   const readOwnNode = async (env: Env) =>
     findNode(await observeForCommand(env, ['h1', 'h2', 'h3']), env.host.nodename).pacemaker;
-  const readDeclaration = async (env: Env) => (await readOwnNode(env))?.attributes[GIVEN_WAY_ATTRIBUTE];
+  const readDeclaration = async (env: Env) =>
+    (await readOwnNode(env))?.attributes[YIELDED_TO_MASTER_ATTRIBUTE];
 
   /** Returns a cluster in which all nodes name a master that is not among their candidates. */
   async function forked(description: Parameters<typeof idleCluster>[0] = {}): Promise<IdleCluster> {
@@ -141,7 +150,7 @@ describe('the declaration that a node has given way', () => {
 
   function publish(cluster: IdleCluster, me = 'h2'): Promise<string | undefined> {
     return cluster.on(me, async (env) => {
-      await publishGivenWay(env, { me, ssconf: ssconfOf(env) }, await readOwnNode(env));
+      await publishIdleAfterFork(env, { me, ssconf: ssconfOf(env) }, await readOwnNode(env));
       return await readDeclaration(env);
     });
   }
@@ -149,7 +158,7 @@ describe('the declaration that a node has given way', () => {
   it('is made once by an idle node, and withdrawn once when the node accepts its master', async () => {
     const cluster = await forked();
     const countWrites = () =>
-      cluster.effects('run').filter((line) => line.includes(GIVEN_WAY_ATTRIBUTE)).length;
+      cluster.effects('run').filter((line) => line.includes(YIELDED_TO_MASTER_ATTRIBUTE)).length;
     for (const writes of [1, 0]) assert.deepEqual([await publish(cluster), countWrites()], ['h4', writes]);
     cluster.command('name-master h1 h2');
     for (const writes of [1, 0]) {
@@ -197,7 +206,7 @@ describe('the declaration that a node has given way', () => {
     const cluster = await forked();
     cluster.command('remove-ssconf h3 master_node');
     for (const [host, expected] of Object.entries({ h1: undefined, h2: 'h4', h3: undefined })) {
-      await cluster.on(host, (env) => publishGivenWayInProbe(contextOf(env)));
+      await cluster.on(host, (env) => publishIdleAfterForkInProbe(contextOf(env)));
       assert.equal(await cluster.on(host, readDeclaration), expected);
     }
   });

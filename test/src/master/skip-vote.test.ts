@@ -4,18 +4,23 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { failure } from '../../../src/env/attempt.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { MASTER_STARTED, MASTER_STEPPED_DOWN, NO_VOTING, NO_VOTING_ENV } from '../../../src/env/paths.ts';
-import { readText } from '../../../src/env/process.ts';
-import { DEFAULTS_FILE } from '../../../src/master/defaults.ts';
 import {
+  MASTER_STARTED_FILE,
+  MASTER_STEPPED_DOWN_FILE,
+  NO_VOTING_ENV_FILE,
+  NO_VOTING_FILE,
+} from '../../../src/env/paths.ts';
+import { readText } from '../../../src/env/process.ts';
+import { GANETI_DEFAULTS_FILE } from '../../../src/master/defaults.ts';
+import {
+  enableNoVoting,
   endNoVoting,
-  keepNoVoting,
   persistNoVotingOrWarn,
-  startWithoutVote,
+  reconcileNoVoting,
   watchNoVoting,
 } from '../../../src/master/no-voting.ts';
 import {
-  isNoVoting,
+  isVotingDisabled,
   markMasterStarted,
   restoreVoting,
   withStartMarker,
@@ -56,7 +61,9 @@ function underSystemd(title: string, body: Parameters<typeof onHost>[1]): void {
     const run: Env['run'] = async ({ args: [verb = '', , unit = ''] }) => {
       changes.push(verb);
       if (verb === 'daemon-reload') loaded = DROP_INS.filter((path) => readText(env, path) !== '');
-      const files = loaded.includes(dropInOf(unit)) ? [DEFAULTS_FILE, NO_VOTING_ENV] : [DEFAULTS_FILE];
+      const files = loaded.includes(dropInOf(unit))
+        ? [GANETI_DEFAULTS_FILE, NO_VOTING_ENV_FILE]
+        : [GANETI_DEFAULTS_FILE];
       const variable = unit.includes('luxid') ? '$LUXID_ARGS' : '$WCONFD_ARGS';
       const lines = files.map((file) => `EnvironmentFiles=${file} (ignore_errors=yes)`);
       return printed([...lines, `ExecStart={ argv[]=daemon ${variable} ; }`].join('\n'));
@@ -66,9 +73,9 @@ function underSystemd(title: string, body: Parameters<typeof onHost>[1]): void {
 }
 
 async function assertStillVotes(env: Env, message: RegExp): Promise<void> {
-  const result = await startWithoutVote(env);
+  const result = await enableNoVoting(env);
   assert.match(result.kind === 'failed' ? result.message : '', message);
-  assert.equal(isNoVoting(env), false);
+  assert.equal(isVotingDisabled(env), false);
 }
 
 function withFullDisk(env: Env): Env {
@@ -79,23 +86,23 @@ describe('under the init script, the vote', () => {
   onHost(
     'is skipped through the defaults file and a script, which are written once',
     async (env, changes) => {
-      assert.equal((await startWithoutVote(env)).kind, 'done');
-      assert.equal((await startWithoutVote(env)).kind, 'done');
-      assert.deepEqual(changes, [DEFAULTS_FILE, NO_VOTING]);
-      assert.ok(readText(env, NO_VOTING).includes(`EXTRA_LUXID_ARGS="$EXTRA_LUXID_ARGS ${SKIP}"`));
+      assert.equal((await enableNoVoting(env)).kind, 'done');
+      assert.equal((await enableNoVoting(env)).kind, 'done');
+      assert.deepEqual(changes, [GANETI_DEFAULTS_FILE, NO_VOTING_FILE]);
+      assert.ok(readText(env, NO_VOTING_FILE).includes(`EXTRA_LUXID_ARGS="$EXTRA_LUXID_ARGS ${SKIP}"`));
     },
   );
 
   onHost('is not restored while the role starts', async (env) => {
-    await startWithoutVote(env);
+    await enableNoVoting(env);
     await withStartMarker(env, async () => endNoVoting(env, 'enough nodes'));
-    assert.equal(isNoVoting(env), true);
+    assert.equal(isVotingDisabled(env), true);
   });
 
   onHost('causes a log message if it cannot be skipped or restored', async (env) => {
     const log: string[] = [];
     await persistNoVotingOrWarn(contextOf(withLog(withFullDisk(env), log)), 'too few nodes');
-    await startWithoutVote(env);
+    await enableNoVoting(env);
     endNoVoting(
       withLog({ ...env, files: { ...env.files, remove: () => failure('EIO') } }, log),
       'enough nodes',
@@ -106,7 +113,7 @@ describe('under the init script, the vote', () => {
 
 describe('under systemd, the vote', () => {
   underSystemd('is skipped only after systemd has loaded the drop-ins', async (env, changes) => {
-    assert.equal((await startWithoutVote(env)).kind, 'done');
+    assert.equal((await enableNoVoting(env)).kind, 'done');
     assert.deepEqual(changes, [
       'show',
       'show',
@@ -114,14 +121,14 @@ describe('under systemd, the vote', () => {
       'daemon-reload',
       'show',
       'show',
-      NO_VOTING_ENV,
-      NO_VOTING,
+      NO_VOTING_ENV_FILE,
+      NO_VOTING_FILE,
     ]);
   });
 
   underSystemd('is skipped again by restoring only what is missing', async (env, changes) => {
     const listChanges = async () => {
-      assert.equal((await startWithoutVote(env)).kind, 'done');
+      assert.equal((await enableNoVoting(env)).kind, 'done');
       return changes.splice(0);
     };
     await listChanges();
@@ -129,7 +136,7 @@ describe('under systemd, the vote', () => {
     env.files.remove(LUXID_DROP_IN);
     assert.deepEqual(await listChanges(), ['show', 'show', LUXID_DROP_IN]);
     restoreVoting(env);
-    assert.deepEqual(await listChanges(), ['show', 'show', NO_VOTING_ENV, NO_VOTING]);
+    assert.deepEqual(await listChanges(), ['show', 'show', NO_VOTING_ENV_FILE, NO_VOTING_FILE]);
   });
 
   const faults: readonly [string, (env: Env) => Env, RegExp][] = [
@@ -157,7 +164,7 @@ describe('under systemd, the vote', () => {
   ];
   for (const [when, wrap, message] of faults) {
     underSystemd(`is not skipped, and no file is left, if ${when}`, async (env) => {
-      env.files.write(NO_VOTING_ENV, 'left over');
+      env.files.write(NO_VOTING_ENV_FILE, 'left over');
       await assertStillVotes(wrap(env), message);
       assert.equal(readText(env, LUXID_DROP_IN), '');
     });
@@ -187,9 +194,9 @@ describe('under systemd, the vote', () => {
     "LUXID_ARGS='-d'\n# it's a \\ comment\n  ; it's one too",
   ]) {
     underSystemd(`is skipped with the arguments from ${JSON.stringify(defaults)}`, async (env) => {
-      env.files.write(DEFAULTS_FILE, defaults);
-      await startWithoutVote(env);
-      assert.equal(readText(env, NO_VOTING_ENV), `WCONFD_ARGS="${SKIP}"\nLUXID_ARGS="-d ${SKIP}"\n`);
+      env.files.write(GANETI_DEFAULTS_FILE, defaults);
+      await enableNoVoting(env);
+      assert.equal(readText(env, NO_VOTING_ENV_FILE), `WCONFD_ARGS="${SKIP}"\nLUXID_ARGS="-d ${SKIP}"\n`);
     });
   }
 
@@ -202,7 +209,7 @@ describe('under systemd, the vote', () => {
     'A="a # b\n',
   ]) {
     underSystemd(`is not skipped if the defaults file has ${JSON.stringify(defaults)}`, async (env) => {
-      env.files.write(DEFAULTS_FILE, defaults);
+      env.files.write(GANETI_DEFAULTS_FILE, defaults);
       await assertStillVotes(env, /is not supported/);
     });
   }
@@ -226,7 +233,7 @@ describe('the master of two nodes', () => {
     const log: string[] = [];
     return await cluster.on('h1', async (env) => {
       await watchNoVoting(contextOf(withLog(wrap(env), log)));
-      return { skips: isNoVoting(env), log: log.join('\n') };
+      return { skips: isVotingDisabled(env), log: log.join('\n') };
     });
   }
 
@@ -246,7 +253,7 @@ describe('the master of two nodes', () => {
 
   it('votes again if the other may be a hidden master', async () => {
     const cluster = await masterAfter(['fencing-fails h2', 'power-off h2']);
-    await cluster.on('h1', startWithoutVote);
+    await cluster.on('h1', enableNoVoting);
     const { skips, log } = await watch(cluster);
     assert.equal(skips, false);
     assert.match(log, /may still be up/);
@@ -274,30 +281,30 @@ describe('the master of two nodes', () => {
 
   it('votes, and asks no node, once it has stepped down', async () => {
     const cluster = await masterAfter([], { offline: ['h2'] });
-    cluster.host('h1').disk.put(MASTER_STEPPED_DOWN, '');
+    cluster.host('h1').disk.put(MASTER_STEPPED_DOWN_FILE, '');
     assert.deepEqual([await watch(cluster), cluster.effects('noded')], [VOTES, []]);
   });
 
   for (const [during, step, isWritten] of [
     ['the poll', '/master_node_name', false],
-    ['the last write', NO_VOTING, true],
+    ['the last write', NO_VOTING_FILE, true],
   ] as const) {
     it(`votes if its role is stopped during ${during}`, async () => {
       const cluster = await masterAfter([], { offline: ['h2'] });
       const { onEffect } = cluster.world;
       cluster.world.onEffect = (effect) => {
         onEffect?.(effect);
-        if (effect.text.startsWith(step)) effect.host.disk.remove(MASTER_STARTED);
+        if (effect.text.startsWith(step)) effect.host.disk.remove(MASTER_STARTED_FILE);
       };
       assert.equal((await watch(cluster)).skips, false);
-      assert.equal(cluster.effects('write').includes(NO_VOTING), isWritten);
+      assert.equal(cluster.effects('write').includes(NO_VOTING_FILE), isWritten);
     });
   }
 
   it('changes nothing without a snapshot, an answer of Pacemaker or ssconf', async () => {
     const cluster = await masterAfter([]);
-    await cluster.on('h1', startWithoutVote);
-    assert.deepEqual(await cluster.on('h1', (env) => keepNoVoting(env, ssconfOf(env))), []);
+    await cluster.on('h1', enableNoVoting);
+    assert.deepEqual(await cluster.on('h1', (env) => reconcileNoVoting(env, ssconfOf(env))), []);
     assert.deepEqual(await watch(cluster, (env) => withoutProgram(env, 'crm_mon')), KEEPS_SKIPPING);
     cluster.command('remove-ssconf h1 master_node');
     assert.deepEqual(await watch(cluster), KEEPS_SKIPPING);

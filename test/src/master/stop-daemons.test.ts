@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { applyStop } from '../../../src/master/stop-daemons.ts';
+import { applyMasterStopAction } from '../../../src/master/stop-daemons.ts';
 import type { MasterParts } from '../../../src/permissions/master-daemons.ts';
 import { Reason } from '../../../src/problems/codes.ts';
 import { contextOf, withLog } from '../cluster/envs.ts';
@@ -15,7 +15,9 @@ async function stop(host: string, parts: MasterParts, situation = situationWith(
   const cluster = await idleCluster();
   const log: string[] = [];
   const action = { do: 'stop-master-daemons', parts, because: 'h3 is master' } as const;
-  const text = await cluster.on(host, (env) => applyStop(contextOf(withLog(env, log)), situation, action));
+  const text = await cluster.on(host, (env) =>
+    applyMasterStopAction(contextOf(withLog(env, log)), situation, action),
+  );
   return { text, log, luxid: cluster.ganeti.daemonState(host, 'luxid') };
 }
 
