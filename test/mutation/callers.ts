@@ -24,7 +24,7 @@ export const CALLERS: Readonly<Record<string, Folder>> = {
   },
   nodes: {
     sources: '{offline,missing,depose}',
-    tests: '*',
+    tests: '{offline,missing,depose}',
   },
   master: {
     sources: '{failover,no-voting,follow,stop-daemons}',
@@ -36,10 +36,10 @@ export const CALLERS: Readonly<Record<string, Folder>> = {
   },
   repair: {
     sources: '{load,submit}',
-    tests: '*',
+    tests: '{load-facts,submit,submit-order}',
   },
   maintenance: {
     sources: 'recover',
-    tests: '*',
+    tests: 'recover',
   },
 };
