@@ -137,17 +137,6 @@ export function filterVoters(
   return new Set(nodes.filter((node) => node === me || getsUpdates(node)));
 }
 
-/**
- * Counts the nodes that can vote for this one, also in standby or maintenance, because noded answers there,
- * too.
- */
-export function countReachableVoters(cluster: ClusterSnapshot, ssconf: Ssconf, me: string): number {
-  const reachable = ssconf.nodeList.filter(
-    (node) => node === me || findNode(cluster, node).pacemaker?.online,
-  );
-  return filterVoters(reachable, cluster, ssconf, me).size;
-}
-
 /** Nodes that have no vote, but may still run Ganeti's master daemons. */
 interface NodesWithoutVote {
   /**

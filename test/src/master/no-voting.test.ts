@@ -215,7 +215,7 @@ describe('the vote of luxid and wconfd', () => {
 const ME = 'h1';
 const SMALL = snapshotOf();
 
-/** h1 is the master. h2, h3 and so on have these states. A node that has `left` is in standby. */
+/** h1 is the master. h2, h3 and so on have these states. */
 function clusterOf(others: readonly NodeStateName[], hasQuorum = true): ClusterSnapshot {
   const states = ['member' as const, ...others].map((state, index) => ({
     node: `h${index + 1}`,
@@ -225,7 +225,7 @@ function clusterOf(others: readonly NodeStateName[], hasQuorum = true): ClusterS
   const nodes = states.map(({ node, state }) => ({
     ...goneNode(node),
     id: node,
-    online: state === 'member' || state === 'left',
+    online: state === 'member',
     expectedUp: true,
     attributes: {},
   }));
@@ -262,7 +262,6 @@ describe('no-voting, after a pass on the master', () => {
     ['two of three nodes are up', clusterOf(['member', 'fenced']), false],
     ['two of four nodes are up', clusterOf(['member', 'fenced', 'fenced']), true],
     ['one of three nodes is up', clusterOf(['fenced', 'fenced']), true],
-    ['the other node is in standby, because its noded still votes', clusterOf(['left']), false],
   ] as const) {
     it(`is ${isStarted ? 'started' : 'not started'} if ${title}`, async () => {
       assert.equal(await keep(cluster, ssconfOf(cluster)), isStarted);

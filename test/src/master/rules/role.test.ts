@@ -6,7 +6,6 @@ import fc from 'fast-check';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
 import type { PeerAnswer, PeerPoll, PeerQuestion } from '../../../../src/cluster/rules/votes.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
-import { countReachableVoters } from '../../../../src/master/rules/no-voting.ts';
 import {
   isRoleFactRequest,
   type LocalRoleFacts,
@@ -349,13 +348,6 @@ table('a start beside a member that has missed the last failover', start, OUTDAT
     /^GNH110/,
   ],
 ]);
-
-it('the reachable voters are this node, and the members that are online in Ganeti', () => {
-  const states = [stateOf('a', 'lost online'), stateOf('b', 'member standby'), stateOf('c', 'lost online')];
-  const count = (offlineNodes: string[], pacemaker?: 'silent') =>
-    countReachableVoters(clusterOf(states, pacemaker), { ...snapshotOf().ssconf, offlineNodes }, 'a');
-  assert.deepEqual([count([]), count(['a']), count(['b']), count([], 'silent')], [2, 2, 1, 1]);
-});
 
 it('a node that does not know its cluster says why', () => {
   const roles = [
