@@ -1,6 +1,7 @@
 // Helpers for tests that call one function with the `Env` of a simulated host.
 
 import assert from 'node:assert/strict';
+import { isIP } from 'node:net';
 import type { Env } from '../../../src/env/env.ts';
 import { readSsconf, type Ssconf } from '../../../src/ganeti/ssconf.ts';
 import { readCall } from '../../../src/ocf/call.ts';
@@ -50,4 +51,10 @@ export async function pause(env: Env, minutes = 60): Promise<number> {
   const untilMs = sinceMs + minutes * 60_000;
   await writePause(env, { id: `for-${minutes}`, sinceMs, untilMs, who: 'root', why: '' });
   return untilMs;
+}
+
+/** Returns an `Env` in which noded can be reached only by its IP address. */
+export function withoutDns(env: Env): Env {
+  const { net } = withNetError(env, 'httpsPost', 'ENOTFOUND');
+  return { ...env, net: { ...net, httpsPost: (post) => (isIP(post.host) ? env.net : net).httpsPost(post) } };
 }

@@ -193,10 +193,10 @@ describe('a node that is asked over the network', () => {
   }
 
   it("is up if its noded has the cluster's certificate, but rejects ours", async () => {
-    assert.deepEqual(await ask(await clusterAfter('stop-daemon h3 confd', 'miss-new-certificates h3')), [
-      true,
-      true,
-    ]);
+    const httpsPost = async () =>
+      ({ kind: 'failed', code: 'EPROTO', message: '', isAuthentic: true }) as const;
+    const cluster = await clusterAfter('stop-daemon h3 confd');
+    assert.deepEqual(await ask(cluster, (env) => ({ ...env, net: { ...env.net, httpsPost } })), [true, true]);
   });
 
   it('is silent without power', async () => {

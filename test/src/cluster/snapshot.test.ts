@@ -25,7 +25,7 @@ import { readSimulations } from '../../../src/ocf/simulation.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { type DeviceFault, formatDistrustConstraintId } from '../../../src/pacemaker/distrust.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
-import { ssconfOf, withOutput, withoutProgram } from './envs.ts';
+import { ssconfOf, withLog, withOutput, withoutProgram } from './envs.ts';
 
 const H3 = 'h3.lab.test';
 
@@ -61,6 +61,27 @@ describe('an observation', () => {
     assert.deepEqual(cluster.effects('write'), []);
     await cluster.on('h1', asAgent);
     assert.deepEqual(cluster.effects('write'), [CLOCK_OFFSET_FILE, OBSERVATIONS_FILE]);
+  });
+
+  it('is stored under a lock', async () => {
+    const cluster = await idleCluster();
+    const locks: string[] = [];
+    cluster.world.onEffect = ({ host, text }) => {
+      if (text === OBSERVATIONS_FILE) locks.push(host.disk.stat(OBSERVATIONS_LOCK_FILE).kind);
+    };
+    await cluster.on('h1', asAgent);
+    assert.deepEqual(locks, ['file']);
+  });
+
+  it('causes warnings if it cannot be stored', async () => {
+    const cluster = await idleCluster();
+    const log: string[] = [];
+    cluster.command('run-full h1');
+    await cluster.on('h1', async (env) => {
+      const { states } = await asAgent(withLog(env, log));
+      recordHealthySince(withLog(env, log), states);
+    });
+    assert.match(log.join(), /observations could not be saved.*healthy could not be saved/);
   });
 
   it('is stored even if the lock does not become free', async () => {

@@ -15,7 +15,7 @@ import { setNodeAttribute } from '../../../src/permissions/records.ts';
 import { Reason } from '../../../src/problems/codes.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
 import { isVotingDisabled, markConfigOutdated } from '../../../src/state/run-state.ts';
-import { contextOf, ssconfOf, withLog, withNetError } from '../cluster/envs.ts';
+import { contextOf, ssconfOf, withLog, withNetError, withoutDns } from '../cluster/envs.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 import { printed } from '../pacemaker/fixtures.ts';
 import { situationWith } from '../permissions/situations.ts';
@@ -48,7 +48,7 @@ describe('a claim of votes', () => {
     const request = { do: 'claim-votes', nodes: ['h3', 'h1'], me: 'h2', ssconf, situation } as const;
     assert.ok(cluster.host('h1').addresses.has(ssconf.masterIp));
     const result = await cluster.on('h2', (env) =>
-      claimVotesOfOutdatedNodes(withoutProcedure(withLog(env, log), failingProcedure), request),
+      claimVotesOfOutdatedNodes(withoutProcedure(withoutDns(withLog(env, log)), failingProcedure), request),
     );
 
     await cluster.pass(1);

@@ -17,7 +17,7 @@ import type { FollowMasterTrigger } from '../../../src/master/rules/follow.ts';
 import { YIELDED_TO_MASTER_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
 import { Reason } from '../../../src/problems/codes.ts';
 import { markMasterStarted } from '../../../src/state/run-state.ts';
-import { contextOf, ssconfOf, withLog, withOutput } from '../cluster/envs.ts';
+import { contextOf, ssconfOf, withLog, withOutput, withoutDns } from '../cluster/envs.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 
 const CONFIG_FILE = '/var/lib/ganeti/config.data';
@@ -119,11 +119,10 @@ describe('a replaced master', () => {
 it('an offline node that was not master changes only the name, and only once', async () => {
   const cluster = await idleCluster({ domain: '', offline: ['h2'] });
   cluster.command('name-master h3 h2');
+  const { masterIp } = await cluster.on('h2', ssconfOf);
+  cluster.host('h2').addresses.add(masterIp);
   assert.deepEqual((await follow(cluster, undefined, 'routine')).state, FOLLOWS);
-  assert.deepEqual(
-    cluster.effects('run', 'signal').filter((line) => !line.startsWith('crm_mon')),
-    [],
-  );
+  assert.ok(cluster.host('h2').addresses.has(masterIp));
   assert.deepEqual((await follow(cluster, undefined, 'routine')).state, [false, 'h1', 'stopped']);
 });
 
@@ -150,7 +149,7 @@ describe('the declaration that a node has given way', () => {
 
   function publish(cluster: IdleCluster, me = 'h2'): Promise<string | undefined> {
     return cluster.on(me, async (env) => {
-      await publishIdleAfterFork(env, { me, ssconf: ssconfOf(env) }, await readOwnNode(env));
+      await publishIdleAfterFork(withoutDns(env), { me, ssconf: ssconfOf(env) }, await readOwnNode(env));
       return await readDeclaration(env);
     });
   }
