@@ -7,7 +7,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import { describeFailedMasterStarts, type RecoverContext } from '../maintenance/recover.ts';
 import { formatProblemForTerminal } from '../problems/problem.ts';
-import { advise, formatWithRemedy } from '../problems/remedy.ts';
+import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { AffectedInstance, FailureRecord } from '../report/records.ts';
 import { findClusterObstacle } from './why-facts.ts';
@@ -159,9 +159,14 @@ function describeInstanceProgress(
   // A closed record still lists an instance that an administrator has failed over since.
   const notStarted = affected
     .filter(({ instance, to }) => to === null && lost.primaries?.includes(instance) !== false)
-    .map(({ instance }) => `${instance} was NOT started. For the reason, run: gnt-ha why ${instance}`);
-  const next = lost.nodes.map(
-    (node) => `When ${node} works again, run on ${master}: gnt-ha readmit --bring-back ${node}`,
+    .map(({ instance }) =>
+      formatWithRemedy(
+        `${instance} was NOT started`,
+        advise('For the reason, run', `gnt-ha why ${instance}`),
+      ),
+    );
+  const next = lost.nodes.map((node) =>
+    formatAdvice(advise(`When ${node} works again, run`, `gnt-ha readmit --bring-back ${node}`, master)),
   );
   return { done: [...started, ...notStarted, ...next], code: notStarted.length === 0 ? 0 : 1 };
 }

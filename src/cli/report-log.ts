@@ -3,7 +3,7 @@
 import { formatTime, formatTruncatedList } from '../env/format.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { LogEntry } from '../state/event-log.ts';
-import { describeLogEntry } from '../state/event-texts.ts';
+import { describeInstanceEvent, describeLogEntry } from '../state/event-texts.ts';
 
 /** The fields of an entry that name its nodes and instances. */
 const SUBJECT_FIELDS = ['node', 'nodes', 'instance', 'instances', 'blocked', 'from', 'to', 'about'];
@@ -29,9 +29,7 @@ export function formatLogLine(entry: LogEntry, text = describeLogEntry(entry)): 
 function findCause(entry: LogEntry): string | undefined {
   if (!('instance' in entry)) return undefined;
   if (entry.event === 'repair-ended' && entry.outcome === 'success') return 'repaired';
-  return /^\S+: (?:job \d+: )?(.*)/s
-    .exec(describeLogEntry(entry))?.[1]
-    ?.replaceAll(` ${entry.instance}`, ' INSTANCE');
+  return describeInstanceEvent(entry).replaceAll(` ${entry.instance}`, ' INSTANCE');
 }
 
 /** The time within which entries with the same cause share a line. */

@@ -11,7 +11,7 @@ import {
 } from '../maintenance/cleanup.ts';
 import { describePauses, listActivePauses, type Pause } from '../permissions/rules/overrides.ts';
 import { endPause, readOverrides } from '../permissions/stored-overrides.ts';
-import { advise, formatWithRemedy } from '../problems/remedy.ts';
+import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
 import { acceptOldConfiguration } from '../state/run-state.ts';
 import { readMasterTime } from './pause.ts';
 import { type ChangeFlags, NOT_CONFIRMED, type Subcommand } from './shared.ts';
@@ -96,7 +96,9 @@ function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
   return pauses.map((pause) => ({
     kind: pauses.length === 1 && pause.who === formatOperatorName(env) ? 'own-pause' : 'pause',
     text: `pause ${describePauses([pause])}`,
-    advice: `To end it, so that failed nodes are fenced again, run: gnt-ha resume ${pause.id}`,
+    advice: formatAdvice(
+      advise('To end it, so that failed nodes are fenced again, run', `gnt-ha resume ${pause.id}`),
+    ),
     end: () => endPause(env, pause.id),
   }));
 }

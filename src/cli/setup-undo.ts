@@ -4,6 +4,7 @@ import { filterTagsOfSetting } from '../cluster/rules/setting-tags.ts';
 import { type Attempt, DONE } from '../env/attempt.ts';
 import { SETTINGS_DIR } from '../env/paths.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
+import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
 import { planClusterTeardown, planResourceRemoval } from '../setup/apply.ts';
 import { queryCibConfiguration } from '../setup/observe.ts';
 import { planDisableHandler } from '../setup/rules/drbd.ts';
@@ -53,7 +54,8 @@ function printWhatIsRemoved({ facts, io: { print } }: SetupContext): void {
     print('Pacemaker Remote is stopped, too. Nodes that were master capable before become so again.\n');
   }
   if (isOwn && facts.offline.length > 0) {
-    print('On each offline node, run later: systemctl disable --now pacemaker corosync\n');
+    const remedy = advise('On each offline node, run later', 'systemctl disable --now pacemaker corosync');
+    print(`${formatAdvice(remedy)}\n`);
   }
 
   if (planHostsUndo(facts).length > 0) print('The lines that setup has added to /etc/hosts are removed.\n');
@@ -63,14 +65,17 @@ function printWhatStays({ facts, io: { print } }: SetupContext): void {
   print("Ganeti's daemons and instances keep running.\n");
 
   for (const tag of filterTagsOfSetting(facts.tags, 'repairs.policy')) {
-    print(`The repair policy stays, because harep uses it. To remove it: gnt-cluster remove-tags ${tag}\n`);
+    const remedy = advise('To remove it', `gnt-cluster remove-tags ${tag}`);
+    print(`${formatWithRemedy('The repair policy stays, because harep uses it', remedy)}\n`);
   }
   print(`The settings and passwords in ${SETTINGS_DIR} stay. A purge of the package removes them.\n`);
   if (facts.tags.some((tag) => tag.startsWith('ocf:') && !isObserveOnly([tag]))) {
-    print('The settings in cluster tags that begin with ocf: stay. See: gnt-cluster list-tags\n');
+    const remedy = advise('See', 'gnt-cluster list-tags');
+    print(`${formatWithRemedy('The settings in cluster tags that begin with ocf: stay', remedy)}\n`);
   }
 
   for (const { name } of facts.nodes.filter((node) => node.isInMaintenance)) {
-    print(`${name} is in maintenance, and would stay drained. First run: gnt-ha readmit ${name}\n`);
+    const remedy = advise('First run', `gnt-ha readmit ${name}`);
+    print(`${formatWithRemedy(`${name} is in maintenance, and would stay drained`, remedy)}\n`);
   }
 }

@@ -10,7 +10,7 @@ import { formatStoppedTag } from '../maintenance/rules/tags.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { fillPlaceholders } from '../problems/problem.ts';
-import { advise, formatRemedyLines } from '../problems/remedy.ts';
+import { advise, formatAdvice, formatRemedyLines } from '../problems/remedy.ts';
 import type { InstancePlan, RepairInstance } from '../repair/facts.ts';
 import { planTagsAndSteps } from '../repair/rules/plan.ts';
 import { describeCause, findHoldup, listInstanceProblems } from '../repair/rules/problems.ts';
@@ -163,7 +163,12 @@ function describeNextFailure(name: string, primary: string, health: WhyFacts['he
   const protection = health.instances?.find(({ instance }) => instance === name)?.protection ?? 'not-checked';
   const forecast =
     protection === 'not-checked'
-      ? `To see whether it would survive a failure of its node, run: gnt-ha check --fail ${primary}`
+      ? formatAdvice(
+          advise(
+            'To see whether it would survive a failure of its node, run',
+            `gnt-ha check --fail ${primary}`,
+          ),
+        )
       : `If its node fails: ${describeProtection(protection)}`;
   const lines = protection === 'not-needed' ? [] : [forecast];
   if (!isAtRisk(protection)) return lines;
@@ -192,8 +197,8 @@ function explainWithoutMaster(name: string, { primaries, plan, health, snapshot 
 
   const place = primary && `Its node is ${primary}, which ${NODE_STATE_TEXTS[findNode(plan, primary).state]}`;
   const next = snapshot.onMaster
-    ? 'Run: gnt-cluster master-ping'
-    : `Run on ${masterNode}: gnt-ha why ${name}`;
+    ? formatAdvice(advise('Run', 'gnt-cluster master-ping'))
+    : formatAdvice(advise('Run', `gnt-ha why ${name}`, masterNode));
 
   return {
     name,

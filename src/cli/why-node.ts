@@ -13,6 +13,7 @@ import type { StartAction } from '../master/rules/start.ts';
 import type { NodeDecision, NodePassPlan } from '../nodes/rules/plan.ts';
 import { findLastFencing, findRequesterOf } from '../pacemaker/fencing.ts';
 import { Reason } from '../problems/codes.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import type { Evidence } from '../state/event-log.ts';
 import { formatSection } from './shared.ts';
 import { type Explanation, findClusterObstacle, type WhyFacts } from './why-facts.ts';
@@ -65,7 +66,10 @@ function describeIncidentsAndInstances(node: string, { incidents, health }: WhyF
     .map(({ instance }) => instance);
   if (notRunning.length > 0) {
     notes.push(
-      `Not seen running there: ${formatTruncatedList(notRunning)}. See: gnt-ha why ${notRunning[0]}`,
+      formatWithRemedy(
+        `Not seen running there: ${formatTruncatedList(notRunning)}`,
+        advise('See', `gnt-ha why ${notRunning[0]}`),
+      ),
     );
   }
   return notes;

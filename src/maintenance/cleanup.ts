@@ -11,6 +11,7 @@ import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
 import { assessSituationFromTags } from '../permissions/guard.ts';
 import { clearFailCounts, clearResources, configurePacemaker } from '../permissions/pacemaker.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { queryCibConfiguration } from '../setup/observe.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { type BlockingSetting, listBlockingSettings } from './rules/cleanup.ts';
@@ -31,7 +32,9 @@ export async function queryBlockingSettings(env: Env): Promise<Search> {
   const cluster = await observeForCommand(env, ssconf.nodeList);
   const configuration = await queryCibConfiguration(env);
   if (cluster.answer.kind !== 'ok' || configuration === undefined) {
-    return failure('Pacemaker does not answer here. See: systemctl status pacemaker');
+    return failure(
+      formatWithRemedy('Pacemaker does not answer here', advise('See', 'systemctl status pacemaker')),
+    );
   }
 
   const inService = [...readNodeOccupancy(env)]
@@ -71,7 +74,7 @@ export async function removeBlockingSetting(env: Env, { change }: BlockingSettin
  */
 export async function clearPacemakerFailures(env: Env, io: CommandIo): Promise<Attempt> {
   const fail = (why: string): Failure =>
-    failure(`No failure was cleared: Pacemaker ${why}. See: gnt-ha status`);
+    failure(formatWithRemedy(`No failure was cleared: Pacemaker ${why}`, advise('See', 'gnt-ha status')));
 
   const placement = await queryPlacement(env, TIMEOUT_MS);
   const answer = await queryClusterState(env, TIMEOUT_MS);
@@ -92,7 +95,8 @@ export async function clearPacemakerFailures(env: Env, io: CommandIo): Promise<A
   const isCleared = await clearResources(env, ids);
   if (!isCleared) return fail('refused, or is busy again');
 
-  io.print('Pacemaker has cleared its failures and tries again. See: gnt-ha status\n');
+  const remedy = advise('See', 'gnt-ha status');
+  io.print(`${formatWithRemedy('Pacemaker has cleared its failures and tries again', remedy)}\n`);
   return DONE;
 }
 

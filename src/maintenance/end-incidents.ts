@@ -6,6 +6,7 @@ import type { GanetiNode } from '../ganeti/queries.ts';
 import { askFaults } from '../incidents/ask-nodes.ts';
 import { planIncidentClosure, planIncidentRetry } from '../incidents/rules/ending.ts';
 import { buildUndrainOpcodes } from '../nodes/members.ts';
+import { advise, formatAdvice } from '../problems/remedy.ts';
 import { logEvents } from '../repair/log.ts';
 import { checkNodeCanBeReadmitted } from './online.ts';
 import { type NodeSession, runJobOnMaster } from './session.ts';
@@ -49,7 +50,8 @@ export async function endIncidents(session: NodeSession, entry: GanetiNode): Pro
   if (options.retry) {
     io.print('A fault that it still reports is handled again.\n');
   } else if (ending.wasEvacuated && !options.bringBack) {
-    io.print(`To return its instances: gnt-ha readmit --bring-back ${node}\n`);
+    const remedy = advise('To return its instances', `gnt-ha readmit --bring-back ${node}`);
+    io.print(`${formatAdvice(remedy)}\n`);
   }
   return DONE;
 }

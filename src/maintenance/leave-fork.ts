@@ -9,6 +9,7 @@ import { readSsconf } from '../ganeti/ssconf.ts';
 import { followWorkingMaster } from '../master/follow.ts';
 import { assessSituationFromTags } from '../permissions/guard.ts';
 import { giveUpConfiguration } from '../permissions/master.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import type { NodeSession } from './session.ts';
 
 /**
@@ -63,6 +64,7 @@ export async function discardForkedConfiguration({
   if (givenUp.value !== undefined) {
     io.print(`The configuration of ${node} is saved as ${givenUp.value}.\n`);
   }
-  io.print(`${node} now accepts the master. To finish, run on ${master}: gnt-ha readmit ${node}\n`);
+  const remedy = advise('To finish, run', `gnt-ha readmit ${node}`, master);
+  io.print(`${formatWithRemedy(`${node} now accepts the master`, remedy)}\n`);
   return DONE;
 }

@@ -4,6 +4,7 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { askHail } from '../placement/observe.ts';
 import { formatProblem } from '../problems/problem.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { logEvents } from '../repair/log.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { isUnsyncedMirrorFailure, moveInstances } from './moves.ts';
@@ -170,7 +171,10 @@ function describeLeft({ node, wanted, isShutdown }: MaintenanceRequest, names: s
 
   return isShutdown
     ? `${node} is not empty. These instances stop with it: ${names}.`
-    : `${node} is not empty. These instances stop if you switch it off: ${names}. To retry a failed migration, run the same command. To move or stop them with downtime: gnt-ha maintenance --failover ${node}`;
+    : formatWithRemedy(
+        `${node} is not empty. These instances stop if you switch it off: ${names}. To retry a failed migration, run the same command`,
+        advise('To move or stop them with downtime', `gnt-ha maintenance --failover ${node}`),
+      );
 }
 
 function describeSuccess(
@@ -181,7 +185,10 @@ function describeSuccess(
   if (wanted === 'on') {
     const continuesByItself = isRehearsal || isShutdown || run !== undefined;
     if (continuesByItself) return `${name} is empty.`;
-    return `${name} is empty. You may switch it off: run "poweroff" or "reboot" there. Afterwards: gnt-ha readmit ${name}`;
+    return formatWithRemedy(
+      `${name} is empty. You may switch it off: run "poweroff" or "reboot" there`,
+      advise('Afterwards', `gnt-ha readmit ${name}`),
+    );
   }
 
   const restrictions: string[] = [];
@@ -189,7 +196,10 @@ function describeSuccess(
   if (standby) restrictions.push('in standby');
   if (restrictions.length === 0) return `${name} is in service again.`;
 
-  return `The maintenance of ${name} has ended. It stays ${restrictions.join(' and ')} for another reason. See: gnt-ha why ${name}`;
+  return formatWithRemedy(
+    `The maintenance of ${name} has ended. It stays ${restrictions.join(' and ')} for another reason`,
+    advise('See', `gnt-ha why ${name}`),
+  );
 }
 
 /** Prints all steps, as if each of them succeeded. */

@@ -19,7 +19,7 @@ import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
 import { MASTER_MOVE_REFUSAL } from '../permissions/rules/observe-only.ts';
 import { adviseOnRefusal } from '../permissions/rules/situation.ts';
 import { findRefusal } from '../permissions/rules/table.ts';
-import { formatWithRemedy } from '../problems/remedy.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { decidePlannedSwitchover, type PlannedSwitchoverFacts } from './rules/switchover-obstacles.ts';
 import { type MaintenanceProgress, type MaintenanceSession, repeatUntilDone, waitingFor } from './session.ts';
 
@@ -61,7 +61,10 @@ async function tryMove(
   const { successors } = status;
   if (switchover === undefined || successors === null) {
     return refuse(
-      'Pacemaker does not manage it, or does not answer. Without Pacemaker, run on the next master: gnt-cluster master-failover',
+      formatWithRemedy(
+        'Pacemaker does not manage it, or does not answer',
+        advise('Without Pacemaker, run', 'gnt-cluster master-failover', 'the next master'),
+      ),
     );
   }
 
@@ -153,13 +156,20 @@ async function awaitMove(
 
     const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
     const ban = placement?.bans.find(({ node, resource }) => node === target && resource === role?.id);
-    if (ban !== undefined) return failure(`The role has not moved to ${to} (${ban.why}). See: gnt-ha status`);
+    if (ban !== undefined) {
+      return failure(
+        formatWithRemedy(`The role has not moved to ${to} (${ban.why})`, advise('See', 'gnt-ha status')),
+      );
+    }
 
     const timeoutMs = holders === source ? LEAVE_TIMEOUT_MS : SWITCHOVER_TIMEOUT_MS;
     if (env.clock.monotonic() - beganMs >= timeoutMs) {
       await withdrawOverduePreference(env);
       return failure(
-        `The role has not moved to ${to} in time. A constraint may tie it to its node. See: gnt-ha resume --dry-run`,
+        formatWithRemedy(
+          `The role has not moved to ${to} in time. A constraint may tie it to its node`,
+          advise('See', 'gnt-ha resume --dry-run'),
+        ),
       );
     }
   }

@@ -14,7 +14,7 @@ import { inspectCluster } from '../health/inspect.ts';
 import { submitReadmit } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
-import { advise, formatWithRemedy } from '../problems/remedy.ts';
+import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
 import { openEventLog } from '../state/event-log.ts';
 import { withPassLock } from '../state/lock.ts';
 import { attemptWithLuxid, awaitEndedJobs, type NodeSession, withLocalLuxid } from './session.ts';
@@ -46,7 +46,9 @@ export async function checkNodeCanBeReadmitted(
   const { ssconf, ganeti } = snapshot;
   const entry = ganeti?.nodes.find(({ name }) => name === node);
   if (ganeti === undefined || entry === undefined) {
-    return refuse(gaps[0] ?? 'luxid does not know it. Run: gnt-cluster redist-conf');
+    return refuse(
+      gaps[0] ?? formatWithRemedy('luxid does not know it', advise('Run', 'gnt-cluster redist-conf')),
+    );
   }
 
   const check = await withLocalLuxid(session, (call) => checkRejoinedNode(call, env, ssconf, node));
@@ -93,7 +95,7 @@ function reportStayedInstances({ io, ssconf, node }: NodeSession, { primaries }:
   if (stayed.length === 0) return;
 
   const next = isObserveOnly(ssconf.clusterTags)
-    ? 'In observe mode, start each one afterwards with: gnt-ha repair INSTANCE'
+    ? formatAdvice(advise('In observe mode, start each one afterwards with', 'gnt-ha repair INSTANCE'))
     : 'Once it is online, those that should run can start.';
   io.print(`Instances that stayed on it: ${formatTruncatedList(stayed)}. ${next}\n`);
 }
@@ -160,7 +162,12 @@ async function submitAndWait(call: LuxiCall, session: NodeSession, entry: Ganeti
 
   const named = (await askNodeWhoIsMaster(env, ssconf, { node })) ?? 'no node';
   if (named !== ssconf.masterNode) {
-    return failure(`${node} is online, but still names ${named} as master. Run: gnt-cluster redist-conf`);
+    return failure(
+      formatWithRemedy(
+        `${node} is online, but still names ${named} as master`,
+        advise('Run', 'gnt-cluster redist-conf'),
+      ),
+    );
   }
 
   io.print(`${node} is online again.\n`);

@@ -3,6 +3,7 @@
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
+import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { readIncidentTags } from '../state/incident-tags.ts';
 import { isInMaintenance, REHEARSAL_TAG } from '../state/maintenance-tags.ts';
 import { waitForBootingNode } from './booting.ts';
@@ -64,10 +65,12 @@ function listSteps(session: NodeSession, entry: GanetiNode): readonly ReadmitSte
   const steps: ReadmitStep[] = [];
   if (hasIncidents) steps.push(() => endIncidents(session, entry));
   if (offline) steps.push(() => setOnline(session));
-  if (isMaintained && !staysOffline)
+  if (isMaintained && !staysOffline) {
     steps.push(() => withMaintenanceLock(session, () => runMaintenance(session, 'off')));
-  if (wantsInstanceChanges && !staysEmpty)
+  }
+  if (wantsInstanceChanges && !staysEmpty) {
     steps.push(() => withMaintenanceLock(session, () => bringBack(session)));
+  }
   return steps;
 }
 
@@ -94,11 +97,20 @@ async function confirmInService(call: LuxiCall, session: NodeSession): Promise<A
   const { name, problem, drained, standby } = (await collectMaintenanceFacts(call, session)).node;
   const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}`);
 
-  if (problem !== undefined) return refuse(`${problem}. See: gnt-ha why ${name}`);
+  if (problem !== undefined) return refuse(formatWithRemedy(problem, advise('See', `gnt-ha why ${name}`)));
   if (drained) {
-    return refuse(`${name} was drained by hand. To undo that: gnt-node modify --drained=no ${name}`);
+    return refuse(
+      formatWithRemedy(
+        `${name} was drained by hand`,
+        advise('To undo that', `gnt-node modify --drained=no ${name}`),
+      ),
+    );
   }
-  if (standby) return refuse(`${name} is in Pacemaker's standby. To end it: gnt-ha resume`);
+  if (standby) {
+    return refuse(
+      formatWithRemedy(`${name} is in Pacemaker's standby`, advise('To end it', 'gnt-ha resume')),
+    );
+  }
 
   session.io.print(`${name} is already in service.\n`);
   return DONE;

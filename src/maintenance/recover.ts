@@ -41,6 +41,7 @@ import { confirmOff, continueAlone } from '../permissions/power.ts';
 import { setProperty } from '../permissions/records.ts';
 import { LIFTED_LIMIT_MS } from '../permissions/rules/overrides.ts';
 import { WRITE_TIMEOUT_MS, writeLiftedLimit } from '../permissions/stored-overrides.ts';
+import { advise, formatAdvice, formatWithRemedy, THE_MASTER } from '../problems/remedy.ts';
 import {
   areAgentsWaitingForFencing,
   countRunningAgents,
@@ -143,7 +144,10 @@ function adviseOnBadCopy(badCopy: BadCopy, instance: string, deadNode: string): 
   const risk = mayHaveWrittenAlone
     ? `Boot ${deadNode} if you can: a start without it loses whatever it wrote alone`
     : `If ${deadNode} has been off since then, nothing is missing`;
-  return `${risk}. To start it afterwards, run on the master: gnt-ha repair --accept-old-copy ${instance}`;
+  return formatWithRemedy(
+    risk,
+    advise('To start it afterwards, run', `gnt-ha repair --accept-old-copy ${instance}`, THE_MASTER),
+  );
 }
 
 /** How long to wait for mirrors to disconnect. DRBD needs up to 21 s to notice that its peer is dead. */
@@ -229,8 +233,9 @@ export async function liftOfflineLimit(
   isDryRun: boolean,
 ): Promise<Attempt> {
   const states = excludeNodes(nodes, ...snapshot.ssconf.offlineNodes).map((node) => findNode(plan, node));
-  if (states.length === 0)
+  if (states.length === 0) {
     return failure(`Already offline in Ganeti: ${nodes.join(', ')}. ${NOTHING_CHANGED_MESSAGE}`);
+  }
 
   // Only members are refused. The limit also blocks the confirmation that a node is off, so it must be
   // possible to lift it for every node that could be confirmed.
@@ -242,19 +247,25 @@ export async function liftOfflineLimit(
   }
 
   if (plan.situation.conditions.some(({ kind }) => kind === 'pause')) {
-    io.warn('No node is marked offline during a pause. To end it: gnt-ha resume\n');
+    const remedy = advise('To end it', 'gnt-ha resume');
+    io.warn(`${formatWithRemedy('No node is marked offline during a pause', remedy)}\n`);
   }
 
   for (const { node, state } of states) {
     const written = isDryRun ? DONE : await writeLiftedLimit(env, node, formatOperatorName(env));
     if (written.kind === 'failed') {
       return failure(
-        `The limit still applies to ${node}: ${written.message}. See: systemctl status pacemaker`,
+        formatWithRemedy(
+          `The limit still applies to ${node}: ${written.message}`,
+          advise('See', 'systemctl status pacemaker'),
+        ),
       );
     }
 
     const next =
-      state === 'fenced' ? 'See: gnt-ha status' : `It is not fenced. If it is off: gnt-ha recover ${node}`;
+      state === 'fenced'
+        ? formatAdvice(advise('See', 'gnt-ha status'))
+        : formatWithRemedy('It is not fenced', advise('If it is off', `gnt-ha recover ${node}`));
     const exempt = `${isDryRun ? 'would be' : 'is'} exempt from the offline limit`;
     io.print(`${node} ${exempt} for ${LIFTED_LIMIT_MS / 60_000} minutes. ${next}\n`);
   }
@@ -295,7 +306,11 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<
       if (running === 'all' || (isLate && isEnough)) return { kind: 'ok', value: status };
     }
 
-    if (isLate) return failure('Pacemaker has not started ganeti-node. See: gnt-ha status');
+    if (isLate) {
+      return failure(
+        formatWithRemedy('Pacemaker has not started ganeti-node', advise('See', 'gnt-ha status')),
+      );
+    }
   }
 }
 
@@ -388,7 +403,7 @@ function listFailedStarts(placement: ResourcePlacement | undefined): ResourcePla
  * Scenario: `recover-says-why-no-new-master-starts`.
  */
 export function describeFailedMasterStarts({ placement }: ClusterStatus): readonly string[] {
-  return listFailedStarts(placement).map(
-    ({ node, why }) => `${node} has not become the master (${why}). See: gnt-ha status`,
+  return listFailedStarts(placement).map(({ node, why }) =>
+    formatWithRemedy(`${node} has not become the master (${why})`, advise('See', 'gnt-ha status')),
   );
 }

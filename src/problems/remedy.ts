@@ -71,5 +71,10 @@ export function formatRemedyLines(remedy: Remedy): readonly string[] {
 
 /** Formats a message for the terminal: a sentence on what is wrong, followed by the lines of the remedy. */
 export function formatWithRemedy(text: string, remedy: Remedy): string {
-  return `${toSentence(text)} ${formatRemedyLines(remedy).join('\n')}`.trimEnd();
+  return `${toSentence(text)} ${formatAdvice(remedy)}`.trimEnd();
+}
+
+/** Formats a remedy alone as a message for the terminal, with each command on a line of its own. */
+export function formatAdvice(remedy: Remedy): string {
+  return formatRemedyLines(remedy).join('\n');
 }

@@ -52,15 +52,11 @@ const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[
   'queue-undrained': ({ text }) => `Ganeti's job queue takes jobs again: ${text}`,
   'repair-started': ({ type, text }) => `to be repaired (${type}): ${text}`,
   'repair-blocked': ({ text }) => `not repaired: ${text}`,
-  'repair-submitted': ({ job, step, broken }) => {
-    const warning = broken === undefined ? '' : `; GNH460 nothing fits better, although ${broken}`;
-    return `job ${job}: ${describeStep(step)}${warning}`;
-  },
+  'repair-submitted': (fields) => `job ${fields.job}: ${describeSubmittedStep(fields)}`,
   'repair-ended': ({ outcome, text }) => `${REPAIR_OUTCOME_TEXTS[outcome]}: ${text}`,
   'repair-cancelled': ({ job, done, text }) => `job ${job} ${done ? '' : 'could not be '}cancelled: ${text}`,
   instance: ({ job, text }) => (job === undefined ? text : `job ${job}: ${text}`),
-  balanced: ({ job, from, to = 'other nodes', step, hasFailed }) =>
-    `job ${job}${hasFailed ? ' failed' : ''}: ${describeStep(step)} from ${from} to ${to}, for balancing`,
+  balanced: (fields) => `job ${fields.job}${fields.hasFailed ? ' failed' : ''}: ${describeBalancing(fields)}`,
   crashed: ({ text }) => text,
   request: ({ did, by }) => `"${did}" by ${by}`,
   incident: ({ outcome, job, text }) => `incident ${outcome}, job ${job}: ${text}`,
@@ -70,6 +66,25 @@ const EVENT_TEXTS: { readonly [Kind in keyof EventFields]: (fields: EventFields[
 export function describeLogEntry(entry: LogEvent): string {
   if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return JSON.stringify(entry);
   return addSubject(entry, describeFields(entry.event, entry));
+}
+
+/** Describes what an event did to its instance, without the instance's name and without a leading job ID. */
+export function describeInstanceEvent(entry: LogEvent): string {
+  if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return JSON.stringify(entry);
+
+  if (entry.event === 'instance') return entry.text;
+  if (entry.event === 'repair-submitted') return describeSubmittedStep(entry);
+  if (entry.event === 'balanced' && !entry.hasFailed) return describeBalancing(entry);
+  return describeFields(entry.event, entry);
+}
+
+function describeSubmittedStep({ step, broken }: EventFields['repair-submitted']): string {
+  const warning = broken === undefined ? '' : `; GNH460 nothing fits better, although ${broken}`;
+  return `${describeStep(step)}${warning}`;
+}
+
+function describeBalancing({ from, to = 'other nodes', step }: EventFields['balanced']): string {
+  return `${describeStep(step)} from ${from} to ${to}, for balancing`;
 }
 
 function describeFields<Kind extends keyof EventFields>(kind: Kind, fields: EventFields[Kind]): string {

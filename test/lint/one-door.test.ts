@@ -57,10 +57,10 @@ describe('outside src/permissions and the changes folders', () => {
       // They only ask questions.
       `agents/ganeti-shutdown check/node-hook check/programs check/read-cib daemon/options drbd/devices drbd/metadata
       drbd/migration fencing/trial fencing/watchdog pacemaker/attributes pacemaker/cib pacemaker/crm-mon
-      pacemaker/detection pacemaker/fencing pacemaker/lost-monitors pacemaker/membership pacemaker/quorum
+      pacemaker/failure-detection pacemaker/fencing pacemaker/lost-monitors pacemaker/membership pacemaker/quorum
       pacemaker/scheduler placement/observe setup/observe shunning/program`,
       // They pass on what their callers give them, or have a `run` of their own.
-      'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/tools',
+      'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/xml',
       // They start our own programs, reload our unit files, or deliver our messages.
       'master/maintd master/no-voting notify/deliver ocf/log setup/hook',
       // They act for Pacemaker's fencer, or for the master, which has asked the table.
@@ -89,10 +89,10 @@ describe('outside src/permissions and the changes folders', () => {
       // They are the clients.
       'ganeti/guests-hook ganeti/hooks ganeti/luxi ganeti/noded ganeti/qmp ocf/deadline',
       // They only ask questions.
-      `check/ask-nodes cluster/hold-fencing cluster/peers ganeti/needs ganeti/probes health/ask-nodes
+      `check/ask-nodes cluster/hold-fencing cluster/peers ganeti/requirements ganeti/probes health/ask-nodes
       incidents/ask-nodes instances/ask-nodes repair/hung-nodes report/fencing-reason`,
       // They exchange our own records.
-      'incidents/kept-reports report/logbook shunning/lists',
+      'incidents/report-store report/logbook shunning/lists',
     );
   });
 
@@ -109,7 +109,7 @@ it('only these files test the mode themselves, to describe it or to choose what 
     maintenance/online nodes/rules/problems setup/rules/mode`.split(/\s+/);
   assert.deepEqual(
     found.filter((file) => !file.startsWith('src/permissions/')).toSorted(),
-    allowed.map((name) => `src/${name}.ts`),
+    allowed.map((name) => `src/${name}.ts`).toSorted(),
   );
 });
 

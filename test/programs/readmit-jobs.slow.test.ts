@@ -79,7 +79,7 @@ describe('a rejoined node that is offline in Ganeti', { concurrency: 3 }, () => 
     assertExit(run, 190);
     assert.match(
       run.reason,
-      /^GNH330 h3\.lab\.test .* When it is healthy, run on the master: gnt-ha readmit --bring-back h3\.lab\.test$/,
+      /^GNH330 h3\.lab\.test .* When it is healthy, run on the master:\s+gnt-ha readmit --bring-back h3\.lab\.test$/,
     );
     const calls = luxid.methods.length;
     await monitor(world);

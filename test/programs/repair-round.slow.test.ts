@@ -70,7 +70,7 @@ describe('gnt-ha repair --watch', { concurrency: 2 }, () => {
     assert.equal(await ended, 1);
     assert.match(
       output.stderr,
-      new RegExp(`^Ganeti continues jobs? .*\\b${job?.id}\\b.*See: gnt-ha status --all`),
+      new RegExp(`^Ganeti continues jobs? .*\\b${job?.id}\\b.*See:\\s+gnt-ha status --all`),
     );
     assert.equal(job?.status, 'running');
   });

@@ -30,13 +30,18 @@ type Node = Pick<GanetiNode, 'name' | 'tags' | 'offline' | 'drained'>;
  */
 export function planIncidentRetry({ name, tags, offline }: Node): IncidentClosurePlan | Failure {
   const incidents = readIncidentTags(tags);
-  if (incidents.length === 0) return failure(`${name} has no incident to end. See: gnt-ha incidents`);
+  if (incidents.length === 0) {
+    return failure(formatWithRemedy(`${name} has no incident to end`, advise('See', 'gnt-ha incidents')));
+  }
 
   // An offline node is not polled, so a repair command that died with it would be pending forever.
   const open = offline ? undefined : incidents.find(({ status }) => status === 'pending');
   if (open !== undefined) {
     return failure(
-      `The reaction to the fault of ${name} still runs. To stop it: gnt-ha incidents cancel ${open.uuid.slice(0, 8)}`,
+      formatWithRemedy(
+        `The reaction to the fault of ${name} still runs`,
+        advise('To stop it', `gnt-ha incidents cancel ${open.uuid.slice(0, 8)}`),
+      ),
     );
   }
 

@@ -13,6 +13,7 @@ import {
   parseScore,
 } from '../../pacemaker/cib.ts';
 import { buildCibDeleteCommand, childOf, childrenOf, type XmlElement } from '../../pacemaker/xml.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 
 /** The input of `listBlockingSettings`. */
 export interface CleanupFacts {
@@ -110,7 +111,10 @@ function findUnwatchedMaster({ cluster, master }: CleanupFacts): string | undefi
   const isPacemakerStopped = state === 'left' || pacemaker?.pending === true;
   if (!isPacemakerStopped) return undefined;
 
-  return `Pacemaker is stopped on the master ${master}, so a second master could start. First run there: systemctl start pacemaker`;
+  return formatWithRemedy(
+    `Pacemaker is stopped on the master ${master}, so a second master could start`,
+    advise('First run there', 'systemctl start pacemaker'),
+  );
 }
 
 function listNodeSettings(facts: CleanupFacts): readonly BlockingSetting[] {

@@ -18,6 +18,7 @@ import { assessSituation } from '../../permissions/rules/situation.ts';
 import { isAllowed, type Situation } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import { formatProblemForTerminal } from '../../problems/problem.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 
 /** The input of `listRecoveryObstacles`. */
 export interface RecoveryFacts {
@@ -38,8 +39,9 @@ export interface RecoveryFacts {
 export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
   const { snapshot, isQueueDrained } = facts;
   const { answer } = snapshot.cluster;
-  if (answer.kind === 'unavailable')
+  if (answer.kind === 'unavailable') {
     return [formatProblemForTerminal(describeSilentPacemaker(answer.message))];
+  }
 
   const situation = assessSituation('person', {
     ...snapshot,
@@ -49,7 +51,10 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   });
   if (!isAllowed(situation, 'confirm-off')) {
     return [
-      'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back. If they stay down, see: gnt-ha why GNH102',
+      formatWithRemedy(
+        'This node has no quorum, so it may be the one that is cut off. Run this on another node, or bring nodes back',
+        advise('If they stay down, see', 'gnt-ha why GNH102'),
+      ),
     ];
   }
 
@@ -72,7 +77,14 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
 /** Returns one obstacle during a pause, because the author of the pause may be about to boot the node. */
 export function listPauseObstacles({ conditions }: Situation<'pause'>): readonly string[] {
   const pause = conditions.find(({ kind }) => kind === 'pause');
-  return pause ? [`No recovery can start now (${pause.text}). To end the pause: gnt-ha resume`] : [];
+  return pause
+    ? [
+        formatWithRemedy(
+          `No recovery can start now (${pause.text})`,
+          advise('To end the pause', 'gnt-ha resume'),
+        ),
+      ]
+    : [];
 }
 
 type AgentFacts = Pick<RecoveryFacts, 'snapshot' | 'placement'>;
@@ -111,7 +123,7 @@ function findNodeObstacle(node: string, { cluster }: NodesSnapshot): string | un
   }
 
   const isUnmanaged = hasReason(observed, 'maintenance') || observed.pacemaker === undefined;
-  return isUnmanaged ? `${why}. See: gnt-ha check` : undefined;
+  return isUnmanaged ? formatWithRemedy(why, advise('See', 'gnt-ha check')) : undefined;
 }
 
 /** Predicts what would block the master role or the offline jobs once the nodes count as fenced. */
@@ -155,7 +167,10 @@ function findNextMaster(
     default: {
       const allNodes = [master, ...nodes].join(' ');
       return failure(
-        `The master ${master} is gone, too. If it is off as well, run: gnt-ha recover ${allNodes}`,
+        formatWithRemedy(
+          `The master ${master} is gone, too`,
+          advise('If it is off as well, run', `gnt-ha recover ${allNodes}`),
+        ),
       );
     }
   }
@@ -170,14 +185,19 @@ function findMasterObstacle({ snapshot, placement, mastersAgree }: RecoveryFacts
   const isLuxidSilent = onMaster && ganeti === undefined;
   if (isLuxidSilent) {
     const willSkipVote = decideNoVoting(cluster, ssconf, ssconf.masterNode).kind === 'needed';
-    return willSkipVote ? undefined : 'luxid does not answer. See: gnt-cluster master-ping';
+    return willSkipVote
+      ? undefined
+      : formatWithRemedy('luxid does not answer', advise('See', 'gnt-cluster master-ping'));
   }
 
   // The role may be starting, after an earlier call has replaced the master.
   const isStarting = placement?.instances.some(({ role }) => role === 'Starting') === true;
   if (mastersAgree === true || isStarting) return undefined;
 
-  return `Pacemaker does not run the master role on ${ssconf.masterNode}. See: gnt-ha status`;
+  return formatWithRemedy(
+    `Pacemaker does not run the master role on ${ssconf.masterNode}`,
+    advise('See', 'gnt-ha status'),
+  );
 }
 
 /** Returns the node that will take over from a fenced master, or why none can. */
@@ -191,7 +211,9 @@ function findSuccessor({ snapshot, placement }: RecoveryFacts, areAgentsHeld: bo
     instances: placement.instances.filter(({ type }) => !areAgentsHeld || type !== 'ganeti-node'),
   };
   const successors = findMasterSuccessors(ssconf, cluster, placementAfter);
-  if (successors === undefined) return failure('Pacemaker reports no master role. See: gnt-ha check');
+  if (successors === undefined) {
+    return failure(formatWithRemedy('Pacemaker reports no master role', advise('See', 'gnt-ha check')));
+  }
 
   const [next] = successors.able;
   if (next === undefined) return failure(formatProblemForTerminal(describeNoSuccessor(successors)));

@@ -1,5 +1,6 @@
 // Decides the order of a rolling maintenance, and when its command has ended.
 
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import { isInMaintenance, ROLLING_DONE_TAG_PREFIX } from '../../state/maintenance-tags.ts';
 import type { MaintainedNode } from './facts.ts';
 import { formatRollingTag } from './tags.ts';
@@ -54,7 +55,10 @@ export function chooseNextNode(nodes: readonly RollingNode[], run: string): Roll
   if (begun !== undefined && second !== undefined) {
     return {
       kind: 'refused',
-      text: `${begun.name} and ${second.name} are both in maintenance. Return one to service: gnt-ha readmit ${second.name}`,
+      text: formatWithRemedy(
+        `${begun.name} and ${second.name} are both in maintenance`,
+        advise('Return one to service', `gnt-ha readmit ${second.name}`),
+      ),
     };
   }
 
@@ -64,7 +68,10 @@ export function chooseNextNode(nodes: readonly RollingNode[], run: string): Roll
 
     return {
       kind: 'refused',
-      text: `${begun.name} is in maintenance. Return it to service first: gnt-ha readmit ${begun.name}`,
+      text: formatWithRemedy(
+        `${begun.name} is in maintenance`,
+        advise('Return it to service first', `gnt-ha readmit ${begun.name}`),
+      ),
     };
   }
 

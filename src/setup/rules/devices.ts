@@ -19,6 +19,7 @@ import {
 } from '../../fencing/rules.ts';
 import { isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
 import type { XmlElement } from '../../pacemaker/xml.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import { readManagedFenceDevices, toFenceDeviceId, usesFenceDevices } from '../cib.ts';
 import { planCorosyncConf } from './corosync.ts';
 import {
@@ -363,7 +364,12 @@ export function planDevicesForNewNodes(
     const differs = wanted !== undefined && compareDevice(wanted, present, []).isChanged;
     const device = isReplaced && differs ? wanted : (kept ?? wanted);
     if (device === undefined) {
-      return failure(`The fence device of ${name} is not known. Run: gnt-ha setup --bmc ${name}=ADDRESS`);
+      return failure(
+        formatWithRemedy(
+          `The fence device of ${name} is not known`,
+          advise('Run', `gnt-ha setup --bmc ${name}=ADDRESS`),
+        ),
+      );
     }
 
     const delay = planHeadStart(facts, name, present);

@@ -7,6 +7,7 @@ import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { listConfiguredResources, listRemoteConnections } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/xml.ts';
 import { isObserveOnly, OBSERVE_ONLY_TAG } from '../../permissions/rules/observe-only.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import { hasFenceDevices, isFencingEnabled, listCustomAgentIds, usesFenceDevices } from '../cib.ts';
 import type { ConfigEntries } from './entries.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
@@ -56,7 +57,13 @@ export function findArmingObstacle(
   const away = offline.filter((node) => !settled.has(node) && findNode(cluster, node).pacemaker);
   return away.length === 0
     ? undefined
-    : `With fencing, Pacemaker may at once cut the power of ${formatTruncatedList(away)}. First bring each node back, or make sure that it is off, and run: gnt-ha recover ${away.join(' ')}`;
+    : formatWithRemedy(
+        `With fencing, Pacemaker may at once cut the power of ${formatTruncatedList(away)}`,
+        advise(
+          'First bring each node back, or make sure that it is off, and run',
+          `gnt-ha recover ${away.join(' ')}`,
+        ),
+      );
 }
 
 /** The step that removes the observe-mode tag from the cluster. */

@@ -4,6 +4,7 @@ import { DOCS_DIR } from '../../env/paths.ts';
 import { redactCibSecrets } from '../../fencing/rules.ts';
 import { isSameNode } from '../../ganeti/names.ts';
 import { COROSYNC_CONF_FILE, isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import {
   findConfObstacle,
   hasChangedLinkAddresses,
@@ -54,8 +55,9 @@ import {
 
 /** Formats a step as the command that an administrator would run by hand, with secrets hidden. */
 export function describeSetupStep(step: SetupStep): string {
-  if ('xml' in step)
+  if ('xml' in step) {
     return `cibadmin --modify --allow-create --xml-pipe <<END\n${redactCibSecrets(step.xml)}END`;
+  }
   if ('until' in step) return `read -p '${step.text}, then press Enter'`;
 
   if ('file' in step) {
@@ -107,9 +109,13 @@ export function planUnattendedMembership(facts: SetupFacts): MembershipPlan {
   if (plan.isRestart === true) doubts.unshift('The cluster would have to be restarted');
   if (changedCount > 1) doubts.push('More than one member would change');
 
-  return doubts.length === 0
+  const [doubt] = doubts;
+  return doubt === undefined
     ? plan
-    : { kind: 'refused', text: `${doubts[0]}. To review the plan, run: gnt-ha setup` };
+    : {
+        kind: 'refused',
+        text: formatWithRemedy(doubt, advise('To review the plan, run', 'gnt-ha setup')),
+      };
 }
 
 /** Returns why the state of a node requires an administrator to review the plan. */
@@ -221,7 +227,10 @@ function findQuorumRisk(
   if (2 * votes > expectedVotes) return undefined;
 
   return hasQuorumDevice(conf) && !isVoting
-    ? 'The quorum device does not vote, so the cluster would lose quorum. See: systemctl status corosync-qdevice'
+    ? formatWithRemedy(
+        'The quorum device does not vote, so the cluster would lose quorum',
+        advise('See', 'systemctl status corosync-qdevice'),
+      )
     : TOO_MANY_NEW;
 }
 
@@ -229,8 +238,10 @@ function isRunningMember({ report }: Pick<SetupNode, 'report'>): boolean {
   return isOwnCluster(report) && report?.isRunning === true;
 }
 
-const TOO_MANY_NEW =
-  'With so many new members at once the cluster would lose quorum. Leave some for the next run: gnt-node modify --offline=yes NODE';
+const TOO_MANY_NEW = formatWithRemedy(
+  'With so many new members at once the cluster would lose quorum',
+  advise('Leave some for the next run', 'gnt-node modify --offline=yes NODE'),
+);
 
 function listFailures({ nodes, offline }: SetupFacts): readonly string[] {
   return nodes
@@ -238,8 +249,10 @@ function listFailures({ nodes, offline }: SetupFacts): readonly string[] {
     .map(({ name, failure }) => failure ?? `${name} did not answer`);
 }
 
-export const JOBS_REFUSED_MESSAGE =
-  'Setup must submit a Ganeti job, but luxid does not answer, or its queue is drained. See: gnt-cluster queue info';
+export const JOBS_REFUSED_MESSAGE = formatWithRemedy(
+  'Setup must submit a Ganeti job, but luxid does not answer, or its queue is drained',
+  advise('See', 'gnt-cluster queue info'),
+);
 
 /**
  * Returns why `gnt-ha setup --undo` could not finish, or undefined if it can.
@@ -251,7 +264,10 @@ export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string |
   const failures = listFailures(facts);
   if (report === undefined) return failures.join('. ');
   if (isOwnCluster(report) && failures.length > 0) {
-    return `${failures.join('. ')}. For a node that is off: gnt-node modify --offline=yes NODE`;
+    return formatWithRemedy(
+      failures.join('. '),
+      advise('For a node that is off', 'gnt-node modify --offline=yes NODE'),
+    );
   }
 
   const submitsJob = needsJob || report.connections.length > 0;
@@ -270,7 +286,10 @@ export function findSetupObstacle(facts: SetupFacts): string | undefined {
 
   const member = online.find(({ report }) => isOwnCluster(report));
   if (member !== undefined && !isOwnCluster(masterReport)) {
-    return `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there. Run on ${member.name}: gnt-cluster master-failover`;
+    return formatWithRemedy(
+      `${member.name} is in a Pacemaker cluster without ${self}. First move the master role there`,
+      advise('Run', 'gnt-cluster master-failover', member.name),
+    );
   }
 
   const foreign = online.find(({ report }) => report !== undefined && !isReplaceable(report));
@@ -422,8 +441,9 @@ function planFiles(
     ...planCommandOnNodes("stop the unused Pacemaker that Debian's package has started", alone, wipe),
   );
   steps.push(...serviceSteps);
-  if (isMasterStale)
+  if (isMasterStale) {
     steps.push({ text: `write ${COROSYNC_CONF_FILE}`, file: COROSYNC_CONF_FILE, content: conf });
+  }
   steps.push(...planCopyToNodes(others, COROSYNC_KEY_FILE), ...planCopyToNodes(others, COROSYNC_CONF_FILE));
 
   return steps;

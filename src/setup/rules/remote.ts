@@ -1,6 +1,7 @@
 // Decides which nodes become Pacemaker Remote nodes, and plans the steps that add and remove them.
 
 import { isSameNode, resolveName } from '../../ganeti/names.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 
 /** The default limit on full members. Each additional member makes Corosync slower to detect a failure. */
@@ -70,11 +71,17 @@ export function findRemoteObstacle(
 ): string | undefined {
   const names = (nodes: readonly SetupNode[]): string => nodes.map(({ name }) => name).join(', ');
   const install = (nodes: readonly SetupNode[], name: string): string =>
-    `The package ${name} is missing on ${names(nodes)}. Run: gnt-cluster command ${onNodes(nodes).join(' ')} 'apt-get install -y ${name}'`;
+    formatWithRemedy(
+      `The package ${name} is missing on ${names(nodes)}`,
+      advise('Run', `gnt-cluster command ${onNodes(nodes).join(' ')} 'apt-get install -y ${name}'`),
+    );
 
   const candidates = remote.filter(({ isCandidate }) => isCandidate);
   if (candidates.length > 0) {
-    return `A master candidate cannot be a remote node: ${names(candidates)}. Raise corosync.members. Or lower Ganeti's --candidate-pool-size, and run: gnt-node modify -C no NODE`;
+    return formatWithRemedy(
+      `A master candidate cannot be a remote node: ${names(candidates)}. Raise corosync.members`,
+      advise("Or lower Ganeti's --candidate-pool-size, and run", 'gnt-node modify -C no NODE'),
+    );
   }
 
   const noMembers = members.filter(({ report }) => report?.canBeMember !== true);

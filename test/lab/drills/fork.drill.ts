@@ -87,7 +87,7 @@ step('the working master keeps its role when the other side of a fork returns', 
 
   await bootAndWait(lab, 'h2');
   await runWatcher(lab, 'h2');
-  await waitForLocalStatus(lab, 'h1', /CRITICAL +GNH109 .*has forked.*run on h2\S*: gnt-ha readmit h2/);
+  await waitForLocalStatus(lab, 'h1', /CRITICAL +GNH109 .*has forked.*run on h2\S*:\s+gnt-ha readmit h2/);
 
   assert.deepEqual(await answeringMasters(lab), ['h1']);
   assert.equal(

@@ -312,7 +312,7 @@ describe('lifting the offline limit', () => {
     await cluster.on('h1', pause);
     const { lifted, output } = await lift(cluster, {}, true);
     assert.deepEqual(lifted, []);
-    assert.match(output, /during a pause.*\n.*would be exempt.*See: gnt-ha status/);
+    assert.match(output, /during a pause.*\n.*would be exempt.*See:\s+gnt-ha status/);
   });
 
   it('fails for a member, for an offline node, and if Pacemaker refuses the write', async () => {

@@ -107,7 +107,7 @@ const CASES: readonly (readonly [string, Given, RegExp])[] = [
   [
     'refuses a node that Pacemaker does not know',
     { recovered: ['d'] },
-    /^Pacemaker reports nothing about it\. See: gnt-ha check$/,
+    /^Pacemaker reports nothing about it\. See:\s+gnt-ha check$/,
   ],
   [
     'is refused during a pause',
