@@ -1,4 +1,5 @@
-// Notices whether anything has changed since the last full pass, so that `monitor` can skip the next one.
+// Caches the result of the node pass (the full check of the cluster by `ganeti-node`), so that `monitor` can
+// skip that check while the membership and the CIB are unchanged.
 
 import type { Env } from '../env/env.ts';
 import { LAST_IDLE_PASS_FILE } from '../env/paths.ts';
@@ -10,14 +11,15 @@ import { areKnownProblems } from '../state/problems.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
 /**
- * How long the result of a full pass is valid if nothing changes. Not every event can be noticed: for
- * example, an administrator may fence a node that had already left corosync.
+ * How long the cached result of a node pass is reused while the membership and the CIB are unchanged. The
+ * cache must expire because some events go unnoticed, such as the manual fencing of a node that had already
+ * left Corosync.
  */
 const UNCHANGED_MS = 60_000;
 
-/** The stored result of a full pass that found nothing to do. */
+/** The cached result of a node pass (the full check of the cluster) that found nothing to do. */
 interface IdlePassRecord extends ChangeMarks {
-  /** When the record expires, in milliseconds since the epoch. */
+  /** When the cached result expires, in milliseconds since the epoch. */
   readonly until: number;
   readonly problems: readonly Problem[];
 }
@@ -29,8 +31,8 @@ interface ChangeMarks {
 }
 
 /**
- * Returns the problems that the last full pass found, if it had nothing to do and nothing has changed since.
- * `monitor` then starts no process at all.
+ * Returns the cached problems of the last node pass (the full check of the cluster), if that pass had nothing
+ * to do and the membership and the CIB are unchanged. `monitor` can then answer without starting a process.
  *
  * @returns Undefined if a full pass is needed.
  */
@@ -54,8 +56,8 @@ export function readProblemsOfIdlePass(env: Env): readonly Problem[] | undefined
 }
 
 /**
- * Returns a value that changes with the CIB and with the mode of ganeti-ha. The mode is included because it
- * decides which nodes Pacemaker may give the master role.
+ * Returns a fingerprint of the CIB and of ganeti-ha's mode (observe or armed). The mode is included because
+ * it determines which nodes are eligible for the master role.
  */
 function readConfigurationMark(env: Env): string | undefined {
   const cib = readCibFingerprint(env);
@@ -69,10 +71,11 @@ function readConfigurationMark(env: Env): string | undefined {
 const CATCH_UP_MS = 10_000;
 
 /**
- * Returns fingerprints of the current membership and configuration. Call it before a pass, or a change during
- * the pass would be missed.
+ * Returns fingerprints of the current Corosync membership and CIB, with which the result of a node pass is
+ * cached. Take them before the pass, so that a change during the pass invalidates the cache.
  *
- * @param trigger The OCF action. Only a monitor can run before Pacemaker knows of a new membership.
+ * @param trigger The OCF action. A monitor just after a membership change gets no fingerprints, because
+ *   Pacemaker may still show the old membership.
  * @returns Undefined if the result of this pass must not be reused.
  */
 export function readClusterFingerprints(env: Env, trigger?: string): ChangeMarks | undefined {
@@ -83,7 +86,7 @@ export function readClusterFingerprints(env: Env, trigger?: string): ChangeMarks
   return ring === undefined || cib === undefined ? undefined : { ring, cib };
 }
 
-/** Records that a pass found nothing to do, and which problems remain. */
+/** Caches the remaining problems of a node pass that found nothing to do, for later monitors to reuse. */
 export function recordIdlePass(
   env: Env,
   changeMarks: ChangeMarks | undefined,
@@ -99,7 +102,7 @@ export function recordIdlePass(
   env.files.write(LAST_IDLE_PASS_FILE, JSON.stringify(record));
 }
 
-/** Discards the result of the last pass, so that the next `monitor` runs a full one. */
+/** Discards the cached result of the node pass, so that the next `monitor` checks the cluster in full. */
 export function requireFullPass(env: Env): void {
   env.files.remove(LAST_IDLE_PASS_FILE);
 }

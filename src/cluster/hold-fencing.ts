@@ -1,4 +1,5 @@
-// Holds back one attempt of Pacemaker to fence a node: during a pause, and while the node may still return.
+// Delays Pacemaker's fencing of a node while an administrator has paused ganeti-ha, or while the node may
+// still rejoin the cluster.
 
 import type { Env } from '../env/env.ts';
 import { mapGanetiToPacemakerNames, pacemakerNameOf } from '../ganeti/names.ts';
@@ -36,26 +37,28 @@ const TIMEOUT_MS = 4_000;
 const POLL_MS = 1_000;
 
 /**
- * The timeouts for asking whether a lost node still answers. They are short, because they delay the recovery
- * of every silent node. A node that has answered before gets more time.
+ * The timeouts for asking whether noded on a lost node still answers. They are short, because the fencing of
+ * a dead node has to wait until they expire. The longer `again` applies to a node that answered the previous
+ * check.
  */
 const ANSWER_MS = { connect: 200, first: 700, again: 2_000 } as const;
 
 /** The outcome of one attempt: go on to the real fence device, or fail the attempt without cutting power. */
 type HoldOutcome = 'fence' | 'refuse';
 
-/** The result of checking a pending fencing once. */
+/** The result of one check of whether a pending fencing should be delayed. */
 interface HoldAssessment {
   readonly decision: HoldDecision;
-  /** The stored hold record, if it belongs to the node's current absence. */
+  /** The fencing delay stored in the CIB, unless it is left over from an earlier outage of the node. */
   readonly previous: FencingHold | undefined;
-  /** The hold record to store next, without its state. */
+  /** The fencing delay to store in the CIB next. The caller adds the field `state`. */
   readonly next: Omit<FencingHold, 'state'>;
 }
 
 /**
- * Delays one fencing attempt for as long as there is a reason to wait, up to `HOLD_PER_ATTEMPT_MS`. If the state of
- * the cluster cannot be read at the start of the attempt, the node is fenced.
+ * Delays one fencing attempt by up to `HOLD_PER_ATTEMPT_MS`, while ganeti-ha is paused or the node may still
+ * rejoin. If the state of the cluster cannot be read at the start of the attempt, the fencing proceeds at
+ * once.
  *
  * @param node The node's name in Pacemaker.
  */
@@ -74,7 +77,8 @@ export async function holdFencing(env: Env, node: string): Promise<HoldOutcome> 
     if (!isRecordCurrent) {
       const isRecorded = await recordHold(env, node, assessment, 'held');
 
-      // The record adds up the time of all attempts, so without it only the wait for a pause would ever end.
+      // The total delay over all fencing attempts is kept in the CIB. If it cannot be stored, its limit would
+      // never be reached, so fence now. A delay for a pause needs no total, because it ends with the pause.
       const wouldWaitForever = !isRecorded && next.reason !== 'pause';
       if (wouldWaitForever) return 'fence';
     }
@@ -83,11 +87,14 @@ export async function holdFencing(env: Env, node: string): Promise<HoldOutcome> 
     await env.clock.sleep(POLL_MS);
   } while (env.clock.monotonic() < endMs);
 
-  // Pacemaker retries the fencing, and the next attempt continues the wait.
+  // This attempt is out of time, so fail it. Pacemaker retries the fencing, and the delay continues then.
   return 'refuse';
 }
 
-/** Carries out a decision not to wait, and closes the hold record unless Pacemaker may ask again. */
+/**
+ * Lets the fencing proceed or cancels it, as decided, and marks the fencing delay in the CIB as ended. After
+ * an `outdated` request the stored delay is left open, because Pacemaker may request the fencing again.
+ */
 async function endHold(env: Env, node: string, assessment: HoldAssessment): Promise<HoldOutcome> {
   const { decision, previous } = assessment;
 
@@ -100,7 +107,10 @@ async function endHold(env: Env, node: string, assessment: HoldAssessment): Prom
   return 'refuse';
 }
 
-/** Stores the hold record in the CIB, and logs a new state or reason. Returns whether it was stored. */
+/**
+ * Stores a node's fencing delay in the CIB, and logs a change of its state or reason. Returns whether the
+ * write succeeded.
+ */
 async function recordHold(
   env: Env,
   node: string,
@@ -141,7 +151,7 @@ async function assessHold(env: Env, node: string): Promise<HoldAssessment | unde
   const ssconf = readSsconf(env.files).value;
   const clusterTags = ssconf?.clusterTags ?? [];
 
-  // A record from an earlier absence of the node must not shorten this wait.
+  // Ignore a fencing delay from an earlier outage of the node, whose elapsed time would shorten this delay.
   const stored = parseHold(properties.value[formatHoldPropertyName(node)]);
   const waitedMs = findWaitedMs(stored, ring, nowMs);
   const previous = waitedMs === undefined ? undefined : stored;
@@ -186,7 +196,7 @@ interface FencingPrediction {
 }
 
 /**
- * Predicts what `holdFencing` would do with a lost node if the cluster were armed.
+ * Predicts when a lost node would be fenced if the cluster were in armed mode instead of observe mode.
  *
  * @param noticedMs When the node left, or null if it has been missing since the agents started.
  */
@@ -217,7 +227,8 @@ export async function predictFencingTime(
 /**
  * Returns whether noded at this address answers with the cluster's certificate.
  *
- * @param previous The hold record of an earlier check.
+ * @param previous The stored fencing delay. If it shows that the node has answered before, the timeout is
+ *   longer.
  */
 async function askIfAnswering(
   env: Env,

@@ -1,4 +1,5 @@
-// Observes the cluster through Pacemaker and Corosync, and stores what later observations are compared with.
+// Reads the state of the cluster from Pacemaker and Corosync. Stores the membership and the fencing events
+// that were seen, so that later calls can tell a new fencing from an old one.
 
 import type { Env } from '../env/env.ts';
 import {
@@ -35,16 +36,20 @@ const CRM_MON_TIMEOUT_MS = 5_000;
 
 interface ClusterRequest
   extends Pick<NodeStateInput, 'ganetiNodes' | 'notifiedFenced' | 'simulatedUnproven'> {
-  /** Whether to store the observations. Commands pass false, so that they cannot influence the agents. */
+  /**
+   * Whether to store the fencing observations. `gnt-ha` commands pass false, because the resource agents base
+   * their decisions on the stored ones.
+   */
   readonly remember: boolean;
 }
 
 /**
- * Observes the cluster and remembers the result. All nodes do this, not only the master. The next master
- * needs its own records to distinguish a new fencing event from an old one.
+ * Takes a snapshot of the cluster and, if requested, stores the fencing events seen. Every node stores them,
+ * because any future master needs its own history to tell a new fencing from an old one.
  */
 export async function observeCluster(env: Env, request: ClusterRequest): Promise<ClusterSnapshot> {
-  // Read the ring first, so that a membership change during the query does not count as observed.
+  // Read Corosync's ring number before crm_mon runs. If the membership changes during the query, the next
+  // call then sees a different number and notices the change.
   const ring = readRingSequence(env);
   const observedMs = env.clock.monotonic();
   const answer = await queryClusterState(env, CRM_MON_TIMEOUT_MS);
@@ -72,7 +77,10 @@ const NOTHING_RECORDED: RecordedInput = {
   notifiedFenced: [],
 };
 
-/** Adds Pacemaker's answer to this host's observations, and Corosync's too if any node is not online. */
+/**
+ * Updates this host's fencing observations from the output of crm_mon. If any node is not online, Corosync's
+ * member list is queried and used too.
+ */
 async function recordAnswer(
   env: Env,
   state: ClusterState,
@@ -161,7 +169,10 @@ function readObservations(env: Env): FencingObservations | undefined {
   return parseObservations(readText(env, OBSERVATIONS_FILE));
 }
 
-/** How far the wall clock was ahead of the uptime, and the last uptime at which this was so. */
+/**
+ * The wall-clock time minus the uptime, and the last uptime at which that difference was measured. A change
+ * of the difference reveals that the clock was set.
+ */
 interface ClockOffset {
   readonly offsetMs: number;
   readonly lastUpMs: number;
@@ -170,13 +181,16 @@ interface ClockOffset {
 /** The smallest change that counts as a step of the clock. Gradual adjustments by NTP stay below it. */
 const MIN_CLOCK_STEP_MS = 1_000;
 
-/** The interval at which an unchanged clock offset is stored again, to avoid a write in every pass. */
+/** The interval at which an unchanged clock offset is stored again, to avoid a write at each measurement. */
 const REWRITE_AFTER_MS = 60_000;
 
 /**
- * Returns by how many milliseconds this host's clock was set forward within the window of the offline limit.
- * Older entries in the event log and in Ganeti look too old by this amount. 0 if unknown. A clock that was
- * set back is harmless: entries look newer, so slots become free later.
+ * Returns by how many milliseconds this host's clock was set forward within `OFFLINE_LIMIT_WINDOW_MS`, or 0
+ * if unknown.
+ *
+ * Only a limited number of nodes may be marked offline within that window. A forward jump makes earlier
+ * entries in the event log and in Ganeti look older, which would lift the limit too early. A backward jump
+ * only prolongs the limit, and is ignored.
  * Scenario: `a-master-clock-set-forward-does-not-lift-the-offline-limit`.
  */
 export function measureForwardClockStep(env: Env): { readonly ms: number; remember(): void } {
@@ -216,8 +230,8 @@ function readClockOffsets(env: Env): readonly ClockOffset[] {
 }
 
 /**
- * Observes the cluster for an agent, and stores the observations. `start`, `monitor` and every pass use this
- * function, so they share the same records.
+ * Takes a snapshot of the cluster for a resource agent, and updates the fencing observations that all agent
+ * actions on this host share.
  *
  * @param notifiedFenced Pacemaker's names of the nodes that the current notification reports as fenced.
  */
@@ -252,7 +266,8 @@ export function isSnapshotCurrent(
   { observedMs, ring, answer }: ClusterSnapshot,
   maxAgeMs: number,
 ): boolean {
-  // Remote nodes join and leave without changing Corosync's ring.
+  // With Pacemaker Remote nodes, an unchanged membership cannot be verified: they join and leave without
+  // changing Corosync's ring.
   if (hasRemoteNodes(answer)) return false;
 
   const isRecent = env.clock.monotonic() - observedMs < maxAgeMs;

@@ -1,4 +1,4 @@
-// Fences a running node, after a new observation of the cluster.
+// Fences a running node, after checking against the current state of the cluster that this is allowed.
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -30,7 +30,7 @@ export async function observeAndFence(
     readOverrides(env),
   ]);
 
-  // A rehearsal may have begun hours ago, so the tags are read again.
+  // Read the cluster tags again, because the caller's ssconf may be hours old in a long `gnt-ha rehearse`.
   const clusterTags = readClusterTags(env.files);
   const situation = assessSituation(purpose, {
     clusterTags,

@@ -1,4 +1,5 @@
-// Examines the conditions of the permissions table, for callers that have no recent snapshot of the cluster.
+// Builds the permission context (quorum, pauses and the other facts that determine which actions are allowed)
+// for callers that have no recent snapshot of the cluster.
 
 import type { Env } from '../env/env.ts';
 import { DRAIN_FLAG_FILE } from '../ganeti/jobs.ts';
@@ -20,8 +21,8 @@ import { examineMaster } from './rules/newer-master.ts';
 const TIMEOUT_MS = 10_000;
 
 /**
- * Examines all conditions of the cluster. It starts two processes, and waits a second if a candidate is
- * silent.
+ * Queries Pacemaker and the master candidates for all facts that determine which actions are allowed now. The
+ * call starts two processes, and takes a second if a candidate does not answer.
  */
 export async function observeSituation(env: Env, purpose: Purpose): Promise<Situation> {
   const observedMs = env.clock.monotonic();

@@ -1,12 +1,14 @@
-// The one rule that says whether the guests of a node are certainly gone. Pacemaker's `fenced`, `lost` and
-// `left` are evidence. `dead` is the verdict of this rule, and the answers of nodes and the repair table use
-// that same word.
+// Decides whether a node is "dead", which throughout ganeti-ha means that its guests have certainly stopped.
+// The node states `fenced`, `lost` and `left` are only inputs to that decision.
 
 import type { BootAnswer } from '../../ganeti/noded.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { hasReason, type ObservedNodeState } from './node-state.ts';
 
-/** The time after a fencing within which the offline job and its follow-up jobs change the node in Ganeti. */
+/**
+ * The time allowed after a fencing for the Ganeti jobs that mark the node offline, and their follow-up jobs.
+ * A later modification of the node is not attributed to that fencing.
+ */
 export const MAX_FENCING_TO_OFFLINE_MS = 120_000;
 
 /** A node that does not answer. */
@@ -16,11 +18,13 @@ export interface SilentNode {
   /** Whether the node is marked offline in Ganeti. */
   readonly isOffline: boolean;
   /**
-   * Whether the node is unchanged since an agent marked it offline after fencing, and so has no new guest.
+   * Whether the node's entry in Ganeti is unchanged since an agent marked it offline after a fencing. If so,
+   * Ganeti cannot have started a guest there since.
    */
   readonly isOfflineSinceProof?: boolean | undefined;
   /**
-   * Whether only fencing proves a death. It is false without Pacemaker or fencing, and with `evidence:lost`.
+   * Whether the node must have been fenced to be regarded as dead. False if the cluster has no Pacemaker or
+   * no fencing, or has the tag `ocf:node-offline:evidence:lost`.
    */
   readonly needsFencingProof: boolean;
 }
@@ -42,8 +46,8 @@ export function isDead({ state, isOffline, isOfflineSinceProof, needsFencingProo
 }
 
 /**
- * Whether the node is fenced by other means than a power cycle through noded. After a power cycle the node is
- * on, so Ganeti may start a guest there, and each repair needs the node's own answer that it runs none.
+ * Whether the node is fenced, other than by a power cycle through noded. A power-cycled node boots again and
+ * could be given guests by Ganeti, so before each repair it must itself confirm that it runs none.
  * Scenario: `a-node-that-falls-silent-after-its-power-cycle-is-not-dead`.
  */
 export function isPoweredOffByFencing(state: ObservedNodeState | undefined): boolean {

@@ -12,8 +12,9 @@ import {
 } from './node-state.ts';
 
 /**
- * How long a fencing stays in the evidence after the node has rejoined. Equal to the offline limit's window,
- * because nodes that the previous master marked offline still use a slot.
+ * How long a fencing is still listed for a node that has rejoined. The value equals
+ * `OFFLINE_LIMIT_WINDOW_MS`, so that a new master can count the nodes that its predecessor marked offline
+ * against `nodes.max-offline`.
  */
 const REJOIN_EVIDENCE_MS = 600_000;
 
@@ -22,7 +23,7 @@ interface EvidenceInput extends NodeStateInput {
   readonly nowMs: number;
 }
 
-/** Returns the facts about each Ganeti node, oldest first. */
+/** Returns what Pacemaker, Corosync and the fencing history report about each Ganeti node, oldest first. */
 export function collectEvidence(input: EvidenceInput): ReadonlyMap<string, readonly Evidence[]> {
   return new Map(input.ganetiNodes.map((node) => [node, collectNodeEvidence(node, input)]));
 }

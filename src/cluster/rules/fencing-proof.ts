@@ -14,8 +14,8 @@ import {
 
 /**
  * The fencing events that this host has observed. They show whether a node was fenced after it last joined,
- * without comparing the clocks of different hosts. Plain JSON, kept by each host. A new master relies on its
- * own.
+ * without comparing the clocks of different hosts. Each host stores its own observations as JSON, so a new
+ * master needs nothing from the old one.
  */
 export interface FencingObservations {
   readonly version: 1;
@@ -32,9 +32,9 @@ export interface FencingObservations {
 interface NodeObservations {
   /** Whether the node was a member at `atMs`. */
   readonly member: boolean;
-  /** Ids of events that are older than the current or last membership of the node, oldest first. */
+  /** The IDs of the fencing events from before the node last joined the cluster, oldest first. */
   readonly olderEvents: readonly string[];
-  /** Successful off and reboot events that are not among the older events. */
+  /** The successful fencings (off or reboot) of the node that are not listed in `olderEvents`. */
   readonly events: readonly RememberedFencing[];
   /** When this host first saw the last fencing after which the node rejoined. */
   readonly rejoinedAfterFencingMs?: number;
@@ -42,7 +42,10 @@ interface NodeObservations {
   readonly watchdog?: WatchdogMemory;
 }
 
-/** The action of an event that confirms a power cycle through noded. Pacemaker's history calls it `off`. */
+/**
+ * The action name under which a power cycle through noded is stored. It sets such an event apart from a real
+ * power-off, since Pacemaker's fencing history shows both as `off`.
+ */
 export const POWER_CYCLE_ACTION = 'power cycle';
 
 /** A successful fencing, as this host remembers it. */
@@ -52,7 +55,7 @@ export interface RememberedFencing extends Pick<FenceEvent, 'id' | 'action'> {
   readonly completedMs?: number;
   /** Whether this host can rule out that the node has rejoined unnoticed since the fencing. */
   readonly wasObserved: boolean;
-  /** Why `wasObserved` is false. */
+  /** Why this fencing does not prove that the node is off. Set only if `wasObserved` is false. */
   readonly doubt?: string;
   /** Whether the node has been seen outside the membership since the event was first seen. */
   readonly goneSince: boolean;
@@ -68,7 +71,7 @@ export function findNodeObservations(
   observations: FencingObservations | undefined,
   name: string,
 ): NodeObservations | undefined {
-  // A node may be called `constructor`, which every object inherits.
+  // Use `Object.hasOwn`, so that a node named `constructor` does not match the inherited property.
   if (observations === undefined || !Object.hasOwn(observations.nodes, name)) return undefined;
   return observations.nodes[name];
 }
@@ -99,7 +102,7 @@ export interface FencingSnapshot {
 type SeenNode = Pick<PacemakerNode, 'name' | 'online' | 'pending'> &
   Partial<Pick<PacemakerNode, 'type' | 'expectedUp' | 'shutdown'>>;
 
-/** The fields of an entry in Pacemaker's fencing history that the proof depends on. */
+/** The fields of an entry in Pacemaker's fencing history that are needed to prove that a node is off. */
 export interface FenceEventSummary
   extends Pick<FenceEvent, 'id' | 'target' | 'action' | 'completedMs' | 'delegate'> {
   readonly status: string;
@@ -115,8 +118,8 @@ export type FencingEvidence =
   | { readonly kind: 'not-observed'; readonly events: readonly RememberedFencing[]; readonly text: string };
 
 /**
- * Returns what this host's observations prove about the fencing of a node. The node may be a member again:
- * `determineNodeState` checks the membership first.
+ * Returns what this host's observations prove about the fencing of a node. The result does not say whether
+ * the node is a member again, so callers must check the membership first, as `determineNodeState` does.
  */
 export function findFencingEvidence(
   observations: FencingObservations | undefined,
@@ -156,23 +159,30 @@ function describeEvent({ action, firstSeenMs, completedMs }: RememberedFencing):
 const SEQUENCE_STEP = 4;
 
 /**
- * The longest gap between observations in which a node cannot be fenced, boot, join and leave again. The
- * fastest boot takes 6 s. For longer gaps the membership changes are counted. If more than two nodes fail at
- * once, the notifications name the fenced ones.
+ * The longest gap between two observations of the cluster in which a fenced node cannot have rejoined and
+ * left again unnoticed, given that the fastest boot takes 6 s.
+ *
+ * After a longer gap, a fencing is trusted only if there were too few membership changes for a rejoin, or if
+ * a Pacemaker notification names the node. The notification covers the failure of more than two nodes at
+ * once.
  */
 const HARMLESS_UNOBSERVED_MS = 5_000;
 
 /**
- * The age beyond which a fencing event is not accepted as new. It is twice the clock skew that Ganeti allows
- * (constants.NODE_MAX_CLOCK_SKEW, 150 s). The check can only reject a proof, never create one.
+ * The age beyond which a newly seen fencing event is not accepted as proof that the node is off. The age is
+ * computed from another host's clock, so the limit is twice the skew that Ganeti allows
+ * (constants.NODE_MAX_CLOCK_SKEW, 150 s). A younger event must still pass all other checks.
  */
 const OLD_EVENT_MS = 300_000;
 
 /**
- * Returns why the node may have rejoined and left again unnoticed, or undefined if it cannot have. Membership
- * changes are counted, because monitors do not observe the cluster while nothing changes. Being fenced,
- * rejoining and leaving takes a member three changes, another node two. A reboot within Corosync's timeout
- * (6.6 s by default) takes one less and is missed, but fencing stopped its instances.
+ * Returns why a fenced node may have rejoined and left again since the last observation, or undefined if it
+ * cannot have.
+ *
+ * Long gaps between observations are normal in a quiet cluster, so Corosync's membership changes are counted.
+ * Leaving, rejoining and leaving again takes three changes, or two if the node was already absent. A reboot
+ * within Corosync's timeout (6.6 s by default) takes one change less and goes undetected, but the fencing has
+ * still stopped the node's instances.
  */
 function findUnobservedInterval(
   previous: FencingObservations | undefined,
@@ -210,9 +220,9 @@ function findPossibleRejoin(
 }
 
 /**
- * Returns why an event that is new to this host may still be old; undefined if nothing suggests that. A
- * fencer that has just started gets the history up to 30 s later (controld_fencing.c,
- * te_trigger_stonith_history_sync).
+ * Returns why a fencing event that this host sees for the first time may be an old one, or undefined if
+ * nothing suggests that. Old events can appear late, because a fencer that has just started receives the
+ * history only after up to 30 s (controld_fencing.c, te_trigger_stonith_history_sync).
  */
 function findAgeDoubt(
   event: FenceEventSummary,
@@ -222,7 +232,7 @@ function findAgeDoubt(
   if (event.completedMs === undefined) return 'its time is not known';
 
   const ageMs = nowMs - event.completedMs;
-  // crm_mon may print the time in whole seconds.
+  // Allow one extra second, because crm_mon may print the time of the event in whole seconds.
   const observedMs = Math.abs(nowMs - (previous?.startedMs ?? 0)) + 1_000;
   if (ageMs <= Math.min(OLD_EVENT_MS, observedMs)) return undefined;
 
@@ -230,10 +240,11 @@ function findAgeDoubt(
 }
 
 function countRingChanges(before: number | undefined, after: number | undefined): number | undefined {
-  // A smaller number means that Corosync lost its state. The numbers cannot be compared then.
+  // A ring sequence number that has decreased means that Corosync lost its state, so the count is unknown.
   if (before === undefined || after === undefined || after < before) return undefined;
 
-  // Round down, because a starting Corosync also counts its own empty rings, each by less than a whole step.
+  // Round down, because a starting Corosync also raises the sequence number for its own empty rings, by less
+  // than `SEQUENCE_STEP` each. Those are not membership changes.
   return Math.floor((after - before) / SEQUENCE_STEP);
 }
 
@@ -244,12 +255,16 @@ function countRingChanges(before: number | undefined, after: number | undefined)
  */
 const REJOINED_AFTER_MS = 60_000;
 
-/** How many old event ids are kept per node. A fencer keeps 500 (fenced_history.c, MAX_STONITH_HISTORY). */
+/**
+ * How many IDs of old fencing events are kept per node. The number exceeds the 500 events that the fencer
+ * keeps (fenced_history.c, MAX_STONITH_HISTORY), so that no old event is taken for a new one.
+ */
 const MAX_OLDER_EVENTS = 600;
 
 /**
- * Returns the observations after one more snapshot. Call this for every snapshot, even if nothing seems
- * wrong: a gap can make a proof invalid.
+ * Returns the fencing observations, updated with a new snapshot. Call it for every snapshot, even in a
+ * healthy cluster: after a gap in the observations, a fencing may not be accepted as proof that a node is
+ * off.
  */
 export function addObservation(
   previous: FencingObservations | undefined,
@@ -280,9 +295,9 @@ function determinePresence(name: string, snapshot: FencingSnapshot): Presence {
 }
 
 /**
- * Updates the observations from a snapshot that lacks the fencing history. `atMs`, `ring` and `member` do not
- * change, so events that arrive later are checked over the whole interval. Known events of a node that has
- * rejoined still become older events. New nodes are not added.
+ * Updates the observations when the fencer did not supply its history. `atMs`, `ring` and `member` keep their
+ * values, so that a fencing that shows up later is checked against all membership changes since the history
+ * was last read. The events of a rejoined node still move to `olderEvents`. New nodes are not added.
  */
 function updateWithoutHistory(
   previous: FencingObservations | undefined,
@@ -309,8 +324,8 @@ function updateNode(
   const presence = determinePresence(name, snapshot);
   const isRemote = snapshot.nodes.some((node) => node.name === name && node.type === 'remote');
 
-  // A fencing proves nothing if the node may have rejoined since. Remote nodes do not change the ring, so
-  // `limitRemoteEvidence` checks them instead.
+  // A fencing does not prove that the node is off if it may have rejoined since. Rejoins are detected by
+  // Corosync's ring number, which Pacemaker Remote nodes do not affect; `limitRemoteEvidence` checks those.
   const unobserved = findUnobservedInterval(previous, memory, snapshot.ring, nowMs);
   const possibleRejoin = presence === 'member' ? findPossibleRejoin(previous, snapshot.ring) : undefined;
   const rejoinDoubt = isRemote && memory !== undefined ? undefined : (unobserved ?? possibleRejoin);
@@ -332,8 +347,9 @@ function updateNode(
       return toKnownEvent(event, doubt, nowMs);
     });
 
-  // A notification proves that the fencing is new. The doubt about a watchdog remains, because Pacemaker also
-  // notifies after merely waiting for one.
+  // Pacemaker's notification shows that the fencing has just happened, which clears any doubt about its age.
+  // It does not show that a watchdog has reset the node, because Pacemaker also notifies when the watchdog
+  // timeout has merely expired.
   const isNotified = presence !== 'member' && snapshot.notifiedFenced?.includes(name) === true;
   const events = [...keptEvents, ...newEvents].map((event) =>
     isNotified && event.doubt !== WATCHDOG_DOUBT ? withoutDoubt(event) : event,
@@ -350,7 +366,10 @@ function updateNode(
   return updateEvents(next, presence, nowMs);
 }
 
-/** Retires the fencing events of a node that has rejoined, or sets `goneSince` on those of an absent node. */
+/**
+ * Moves the fencing events of a rejoined node to `olderEvents`, or sets `goneSince` on those of an absent
+ * node.
+ */
 function updateEvents(memory: NodeObservations, presence: Presence, nowMs: number): NodeObservations {
   switch (presence) {
     case 'unclear':
@@ -390,7 +409,10 @@ function toKnownEvent(event: FenceEventSummary, doubt: string | undefined, nowMs
   };
 }
 
-/** Attaches a doubt to an event, so that it no longer proves the node down. An earlier doubt is kept. */
+/**
+ * Marks a fencing event as no proof that the node is off, with `doubt` as the reason. An event that is
+ * already marked keeps its first reason.
+ */
 function withDoubt(event: RememberedFencing, doubt: string | undefined): RememberedFencing {
   return doubt === undefined || !event.wasObserved ? event : { ...event, wasObserved: false, doubt };
 }
@@ -408,8 +430,9 @@ function isSuccessfulFencing(event: FenceEventSummary, name: string): boolean {
 }
 
 /**
- * Records that fenced nodes answered over the network at `askedMs`. Events known at that time no longer prove
- * anything, even if the node falls silent later, or a broken cable would start its instances a second time.
+ * Records that fenced nodes answered over the network at `askedMs`. Their fencings up to then never again
+ * prove that they are off, even if the nodes stop answering. The later silence could be a broken cable, and a
+ * failover would then run their instances twice.
  * Scenario: `a-node-that-answered-after-two-fencings-stays-blocked`.
  *
  * @param names The nodes' names in Pacemaker.

@@ -1,4 +1,4 @@
-// Describes a node whose power is to be cut, for the permissions table.
+// Collects the facts about a node that are needed to decide whether it may be fenced.
 
 import type { VotesAnswer } from '../../pacemaker/quorum.ts';
 import type { FencingTarget } from '../../permissions/rules/situation.ts';
@@ -10,7 +10,10 @@ import type { ClusterSnapshot } from './snapshot.ts';
 /** The facts about the cluster that decide whether one of its nodes may be fenced. */
 export interface FencingTargetFacts {
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'states'>;
-  /** Ganeti's nodes that are in maintenance. They may be switched off at any time. */
+  /**
+   * The Ganeti nodes in maintenance. Their quorum votes are not counted, as they may be switched off at any
+   * time.
+   */
   readonly resting: readonly string[];
   /** Corosync's votes. If they are missing, fencing any member is assumed to cost the quorum. */
   readonly votes?: VotesAnswer;

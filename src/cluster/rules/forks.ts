@@ -1,5 +1,5 @@
-// Recognizes a fork: two nodes have been master in turn, and the later one lacked the changes of the earlier
-// one.
+// Detects a fork of Ganeti's configuration: two nodes have been master in turn, and the later one lacked the
+// changes of the earlier one, so their copies have diverged.
 
 import type { RoleAnswer } from '../../ganeti/confd.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
@@ -14,25 +14,29 @@ import type { NodesSnapshot } from './snapshot.ts';
 import type { RivalConfiguration } from './votes.ts';
 
 /**
- * Whether noded here rejects the master that ssconf names. Ganeti always lists the master as a candidate, so
- * this state arises only when a node follows a master that its own configuration has demoted.
+ * Whether the master in the local ssconf is missing from the candidate list, so that the local noded rejects
+ * its requests. Ganeti itself never writes such an ssconf. It arises when ganeti-ha points this node at a
+ * master that is not a candidate in this node's forked configuration.
  */
 export function rejectsOwnMaster({ masterNode, masterCandidates }: Ssconf): boolean {
   return masterCandidates.length > 0 && !masterCandidates.includes(masterNode);
 }
 
-/** Whether the node says that it follows one of these masters, and that it runs no guest. */
+/**
+ * Whether the node declares, in a node attribute, that it accepts one of `masters` as master and runs no
+ * guest.
+ */
 export function hasGivenWayToMaster({ pacemaker }: ClusterNode, ...masters: readonly string[]): boolean {
   return masters.some((master) => pacemaker?.attributes[YIELDED_TO_MASTER_ATTRIBUTE] === master);
 }
 
 /**
- * Whether a node that rejects this master may run guests that another master has started. A node that has
- * been fenced has lost its guests, and its gate refuses new ones.
+ * Whether a node that rejects this master's certificate might be running guests that another master started.
+ * A fenced node is not: the fencing stopped its guests, and ganeti-ha's gate on that node refuses new starts.
  * Scenario: `no-guest-starts-while-the-other-side-of-a-fork-may-run-it`.
  * Scenario: `a-fenced-node-that-missed-new-certificates-blocks-no-failover`.
  *
- * @param role The role of this master in the node's configuration. Only master candidates have one.
+ * @param role The role of this master in the node's configuration, which only master candidates can report.
  * @param changedMs When the node was last changed in this master's configuration, if that is known.
  */
 export function mayServeOtherMaster(
@@ -53,14 +57,15 @@ export function mayServeOtherMaster(
     return role.value.role === 'offline';
   }
 
-  // Nothing shows a fork. The node may only have missed `gnt-cluster renew-crypto`, and then it never gives
-  // way.
+  // The node reports no configuration, so there is no evidence of a fork: it may only have missed
+  // `gnt-cluster renew-crypto`. Such a node would stay suspect forever, so suspect only an unfenced member
+  // that is offline in Ganeti.
   return isMember && isOffline && !wasFenced;
 }
 
 /**
- * Whether Ganeti has not changed the node since it was fenced and marked offline. The fencing of an earlier
- * outage proves nothing, because the node has been readmitted since.
+ * Whether the node's entry in Ganeti is unchanged since the node was fenced and marked offline. A later
+ * change suggests that the node was readmitted, so that the fencing belongs to an earlier outage.
  * Scenario: `the-fencing-of-an-earlier-outage-does-not-clear-a-node-that-rejects-the-master`.
  */
 function isUnchangedSinceFencing({ fencings }: ClusterNode, changedMs = Infinity): boolean {
@@ -72,7 +77,7 @@ function isUnchangedSinceFencing({ fencings }: ClusterNode, changedMs = Infinity
 type ForkFacts = Pick<NodesSnapshot, 'cluster' | 'ssconf' | 'ganeti' | 'rivals'>;
 
 /**
- * Returns one critical problem for each member whose configuration the master cannot simply replace.
+ * Returns one critical problem for each member whose Ganeti configuration has diverged from the master's.
  * Scenario: `the-working-master-of-two-nodes-keeps-its-role-in-a-fork`.
  *
  * @param me This node.
@@ -96,7 +101,8 @@ export function listForks(facts: ForkFacts, me: string, holders: readonly string
 
   const forked = rivals.filter(isFork);
 
-  // If Pacemaker runs the role elsewhere, this node is the returning master and has yet to give way.
+  // If Pacemaker runs the master role elsewhere, this node is a former master, so report its own
+  // configuration as the diverged one.
   const [holder] = holders;
   if (forked.length > 0 && holder !== undefined && !hasRole) {
     return [describeFork(me, holder)];
@@ -109,7 +115,10 @@ export function listForks(facts: ForkFacts, me: string, holders: readonly string
   });
 }
 
-/** The problems that a fork causes on a node as side effects. Their usual remedies fail during a fork. */
+/**
+ * The problems that are mere side effects on a node whose Ganeti configuration has forked. Their usual
+ * remedies do not work until the fork is resolved.
+ */
 const SYMPTOMS: readonly Problem['code'][] = [
   Reason.nodedSilent,
   Reason.nodeBackWithOldConfiguration,
@@ -117,12 +126,16 @@ const SYMPTOMS: readonly Problem['code'][] = [
   Reason.diagnosisFailed,
 ];
 
-/** Whether the problem is only a symptom of one of these forks. */
+/**
+ * Whether the problem is only a side effect of a forked configuration that `forks` reports for the same node.
+ */
 export function isSymptomOfFork({ code, node }: Problem, forks: readonly Problem[]): boolean {
   return SYMPTOMS.includes(code) && forks.some((fork) => fork.node === node);
 }
 
-/** Describes a fork in which `node` has given way to `master`. */
+/**
+ * Returns the problem that the Ganeti configuration on `node` has diverged from that of the working `master`.
+ */
 export function describeFork(node: string, master: string): Problem {
   return {
     code: Reason.masterDisputed,
@@ -137,7 +150,10 @@ export function describeFork(node: string, master: string): Problem {
   };
 }
 
-/** Describes a fork without a working master. Both sides advise keeping the copy with more changes. */
+/**
+ * Returns the problem of two diverged configurations when neither node works as master. The advice is the
+ * same on both nodes: keep the configuration with the higher serial.
+ */
 function describeUndecidedFork({ node, lead }: RivalConfiguration, ssconf: Ssconf): Problem {
   const me = ssconf.masterNode;
   const isRivalKept = lead > 0 || (lead === 0 && node < me);

@@ -1,11 +1,12 @@
-// Decides whether a fencing that Pacemaker has begun goes on, waits, or ends. No answer here proves a death.
+// Decides whether a fencing that Pacemaker has requested proceeds, is delayed, or is canceled. These
+// decisions never serve as proof that a node is off.
 
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { findRequesterOf } from '../../pacemaker/fencing.ts';
 import { type FencingHold, HOLD_PER_ATTEMPT_MS, type HoldReason, isHeldNow } from '../../pacemaker/holds.ts';
 
-/** The input of `decideHold`. */
+/** The facts that determine whether the fencing of a node is delayed. */
 export interface HoldFacts {
   /** Pacemaker's name of the node that is to be fenced. */
   readonly node: string;
@@ -15,7 +16,7 @@ export interface HoldFacts {
   readonly isAnswering: boolean;
   /** Whether the node has been missing since the cluster started or regained quorum. */
   readonly isAfterRestart: boolean;
-  /** Whether this fencing attempt, or the one just before it, has been held back. */
+  /** Whether this fencing attempt, or the one just before it, has already been delayed. */
   readonly isHeld: boolean;
   /** Whether the fencing has waited for less than `nodes.return-wait`. */
   readonly hasTimeLeft: boolean;
@@ -40,7 +41,7 @@ export function decideHold(facts: HoldFacts): HoldDecision {
   const isCleanAgain = canReturn && !target.unclean;
   if (isCleanAgain && (target.online || target.pending)) return { kind: 'returned' };
 
-  // While a DC is being elected, the quorum is not known.
+  // Trust "no quorum" only if there is a DC, because the quorum is not known during a DC election.
   const isMinority = !state.quorum && state.dc !== undefined;
   const isCalledOff = isCleanAgain || state.maintenanceMode || !state.stonithEnabled;
   if (facts.isHeld && (isMinority || isCalledOff)) return { kind: 'outdated' };
@@ -69,8 +70,9 @@ export function findHoldReason(
 }
 
 /**
- * Whether all pending requests to fence the node are Pacemaker's own. A deliberate request by an
- * administrator or by ganeti-ha must not wait, and Pacemaker merges such a request with its own.
+ * Whether all pending requests to fence the node are Pacemaker's own. Only then may the fencing be delayed:
+ * the fencer merges requests for the same node, so a delay would also hold up a deliberate request by an
+ * administrator or by ganeti-ha.
  */
 function isOnlyPacemakerAsking({ node, state }: HoldFacts): boolean {
   const asking = state.fenceEvents.filter(
@@ -80,9 +82,11 @@ function isOnlyPacemakerAsking({ node, state }: HoldFacts): boolean {
 }
 
 /**
- * Whether the node has been missing since the cluster started, or since quorum came back. Pacemaker stops
- * ganeti-node without quorum, and starts nothing before the fencing. The rule therefore needs no clock, and a
- * node that dies in a cluster that has just become whole does not wait.
+ * Whether the node has been missing ever since the cluster started or regained quorum.
+ *
+ * Regained quorum is recognized by `ganeti-node` running on no member: Pacemaker stops it when quorum is
+ * lost, and starts it again only after the pending fencing. Unlike a time window, this test does not match a
+ * node that rejoined and then died.
  */
 export function isMissingSinceRestart(
   node: string,
@@ -97,7 +101,7 @@ export function isMissingSinceRestart(
   const agents =
     placement?.instances.filter(({ type, disabled }) => type === 'ganeti-node' && !disabled) ?? [];
 
-  // Nodes in maintenance mode are left out, because their agent never stops.
+  // Leave out nodes in maintenance mode, where Pacemaker does not stop `ganeti-node` when quorum is lost.
   // Scenario: `a-node-in-maintenance-mode-does-not-end-the-wait-for-a-late-one`.
   const members = nodes.filter(
     ({ type, online, standby, maintenance }) => type === 'member' && online && !standby && !maintenance,
@@ -107,9 +111,9 @@ export function isMissingSinceRestart(
 }
 
 /**
- * Returns how long earlier attempts have waited during this absence of the node, or undefined for a new
- * absence. A record from the same Corosync ring always counts, so that a wrong clock cannot make the wait
- * endless.
+ * Returns how long the fencing has already been delayed in the node's current outage, or undefined if no
+ * delay is stored for this outage. A delay stored in the current Corosync ring is attributed to this outage
+ * whatever its timestamp, so that a wrong clock cannot restart the delay forever.
  */
 export function findWaitedMs(hold: FencingHold | undefined, ring: number, nowMs: number): number | undefined {
   if (hold === undefined || hold.state === 'returned') return undefined;

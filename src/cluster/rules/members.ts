@@ -34,13 +34,16 @@ export interface HealthySinceRecord {
   readonly nodes: Readonly<Record<string, number>>;
 }
 
-/** The gap between observations after which changes may have been missed: nine monitor intervals of 20 s. */
+/**
+ * The longest gap between two observations of the cluster across which a node is assumed to have stayed
+ * healthy: nine monitor intervals of 20 s.
+ */
 const MAX_UNOBSERVED_MS = 180_000;
 
 /**
- * Returns the new record of since when each node has been healthy. All times restart if any node has joined
- * or left, because the ring number is the only sign that a node was away in between. They also restart if the
- * clock was set back.
+ * Returns the updated times since which the nodes have been healthy. A change of Corosync's ring number
+ * resets the times of all nodes, because it does not show which node was away. A clock that was set back
+ * resets them too.
  */
 export function updateHealthySince(
   previous: HealthySinceRecord | undefined,
@@ -59,6 +62,6 @@ export function updateHealthySince(
 
 /** Returns since when a node has been healthy, or undefined if it is not healthy. */
 export function findHealthySinceMs(record: HealthySinceRecord | undefined, node: string): number | undefined {
-  // A node may be called `constructor`, which every object inherits.
+  // Use `Object.hasOwn`, so that a node named `constructor` does not match the inherited property.
   return record !== undefined && Object.hasOwn(record.nodes, node) ? record.nodes[node] : undefined;
 }

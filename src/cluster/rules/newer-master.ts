@@ -1,14 +1,15 @@
-// Derives the condition `newer-master` of the permissions table from the answers of the master candidates.
+// Decides from the answers of the master candidates whether another node has become master. The permissions
+// table calls this condition `newer-master`.
 
 import type { ConditionFindings } from '../../permissions/rules/situation.ts';
 import { type ConfigSerialPoll, checkPeerAgreement } from './votes.ts';
 
 /**
- * Examines whether another node has replaced `master`. `peers` is undefined if the candidates were not asked.
+ * Checks whether another node has replaced `master`. `peers` is undefined if the candidates were not asked.
  *
- * A candidate that only names itself may be in the middle of a failover, and instances that move now would
- * not be where its configuration has them. Any claim therefore counts, except in the pass over the nodes,
- * which must still be able to stop such a candidate.
+ * With `any-claim`, one candidate that names another master in a newer configuration is enough: it may be in
+ * the middle of a master failover, and its configuration would miss any instance moved now. The node pass
+ * asks for `proof` instead, because it must remain able to stop a candidate that has merely appointed itself.
  */
 export function examineMaster(
   master: string,

@@ -60,7 +60,7 @@ export interface ObservedNodeState {
   readonly reasons: readonly StateReason[];
 }
 
-/** The parts of crm_mon's entry that the state depends on. */
+/** The fields of a node's entry in crm_mon's output from which the node's state is determined. */
 export type CrmMonNode = Omit<PacemakerNode, 'id' | 'attributes'> &
   Partial<Pick<PacemakerNode, 'attributes'>>;
 
@@ -92,7 +92,7 @@ export interface NodeFacts {
   /** Whether the current notification reports that the node was fenced (key_operation `stonith`). */
   readonly notifiedFenced: boolean;
   readonly hasBrokenWatchdog?: boolean | undefined;
-  /** Whether the simulation `fencing-unproven` is active. It can only remove a proof, never create one. */
+  /** Whether the fault simulation `fencing-unproven` is active, which treats a fenced node as not fenced. */
   readonly simulatedUnproven: boolean;
 }
 
@@ -149,8 +149,8 @@ function determineFenced(
 ): ObservedNodeState {
   const { node } = facts;
 
-  // After a fencing, the controller sets expected=down. Either Pacemaker has not done so yet, or the node
-  // rejoined and was lost again without a new fencing.
+  // A fenced node should be neither unclean nor expected up, because the controller sets expected=down. If it
+  // is, the state is unknown: Pacemaker may be lagging, or the node rejoined and was lost again.
   if (seen.unclean || seen.expectedUp) {
     const flag = seen.unclean ? 'unclean' : 'expected to be running';
     const text = `${proof.text}, but Pacemaker still reports ${seen.name} as ${flag}`;
@@ -181,7 +181,8 @@ function determineUnfenced(
 ): ObservedNodeState {
   const { node } = facts;
 
-  // A successful fencing would have cleared both flags, so all fencings in the history are older.
+  // A successful fencing clears `unclean` and `expectedUp`. If either is set, the node has not been fenced
+  // since it vanished, whatever the fencing history contains.
   if (seen.unclean || seen.expectedUp) return determineLost(facts, seen, cluster);
 
   if (fencing.kind === 'contradicted') return unknownState(node, 'gone-but-answers', fencing.text);
@@ -193,7 +194,8 @@ function determineUnfenced(
     return { node, state: 'unknown', reasons };
   }
 
-  // A fenced node has the same flags as one that stopped cleanly, so the history must rule out a fencing.
+  // crm_mon shows a fenced node like one that stopped cleanly. Assume a clean stop only if no notification
+  // reports a fencing and the fencing history could be read.
   if (facts.notifiedFenced) {
     const open = facts.openFencing === undefined ? '' : `; ${facts.openFencing.text}`;
     return unknownState(
@@ -215,8 +217,8 @@ function determineUnfenced(
 
 /** Determines the state of a node that appears to have shut down cleanly. */
 function determineLeft(node: string, seen: CrmMonNode, cluster: ClusterOptions): ObservedNodeState {
-  // Pacemaker never expects a remote node to be up. Unless it would fence the node, a lost connection
-  // therefore looks like a clean shutdown.
+  // Pacemaker never sets `expected_up` for a remote node, and marks it unclean only if it can fence it. While
+  // fencing is impossible, a lost connection therefore looks like a clean shutdown.
   const wouldFence =
     cluster.stonithEnabled && cluster.quorum && !cluster.maintenanceMode && !seen.maintenance;
   if (seen.type === 'remote' && !wouldFence) {
@@ -238,7 +240,8 @@ function determineLost(facts: NodeFacts, seen: CrmMonNode, cluster: ClusterOptio
   // Pacemaker truncates long exit reasons, so the problem with the fencing must come early in the text.
   const text = `${seen.name} is gone without a clean shutdown; ${explainMissingFencing(facts, seen, cluster)}`;
 
-  // An administrator may switch a node off during maintenance, so it is left alone even with `evidence:lost`.
+  // An administrator may switch a node off during maintenance. Report `unknown` instead of `lost`, so that
+  // the node is not marked offline even in a cluster that does so without fencing.
   if (cluster.maintenanceMode || seen.maintenance) return unknownState(node, 'maintenance', text);
 
   if (!cluster.quorum) {
@@ -249,7 +252,8 @@ function determineLost(facts: NodeFacts, seen: CrmMonNode, cluster: ClusterOptio
     );
   }
 
-  // After a node is lost, it takes about a second until a fencing event exists.
+  // Treat an unclean node without a fencing event as being fenced, because the event appears only about a
+  // second after the node is lost.
   const isFirstAttempt = openFencing === undefined ? seen.unclean : openFencing.kind === 'first-try';
   const rule = cluster.stonithEnabled && isFirstAttempt ? 'fencing-under-way' : 'gone-unfenced';
   return { node, state: 'lost', reasons: [{ rule, text }] };
@@ -280,7 +284,8 @@ function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
   const { name } = seen;
   const reasons: StateReason[] = [];
 
-  // Pacemaker itself shows a joining node as standby (unpack.c, "not ready to run resources").
+  // Do not report standby for a joining node, which Pacemaker always shows that way (unpack.c, "not ready to
+  // run resources").
   if (seen.standby && !seen.pending) reasons.push({ rule: 'standby', text: `${name} is in standby` });
   if (seen.maintenance) reasons.push({ rule: 'maintenance', text: `${name} is in maintenance mode` });
   if (seen.shutdown) reasons.push({ rule: 'shutting-down', text: `${name} is shutting down` });
@@ -299,10 +304,13 @@ export function hasVanished(state: NodeStateName | undefined): boolean {
   return state === 'fenced' || state === 'lost';
 }
 
-/** The reasons that only repeat Pacemaker's flags for display. Code reads the flags from `ClusterNode`. */
+/**
+ * The reasons for a node's state that only repeat a Pacemaker flag for display. `hasReason` excludes them,
+ * because code should read the flags from `ClusterNode`.
+ */
 type FlagRule = 'online' | 'pending' | 'standby' | 'shutting-down' | 'going-down' | 'unclean-online';
 
-/** Whether one of these rules has led to the state. */
+/** Whether any of the given reasons is among the reasons for the node's state. */
 export function hasReason(
   { reasons }: ObservedNodeState,
   ...rules: readonly Exclude<NodeStateReasonName, FlagRule>[]
@@ -351,7 +359,7 @@ export interface NodeStateInput {
   readonly cluster: Result<PacemakerSnapshot, { readonly kind: 'unavailable'; readonly message: string }>;
   /** Pacemaker's names of the members in Corosync; undefined if Corosync was not asked or did not answer. */
   readonly corosyncMembers: readonly string[] | undefined;
-  /** The observations of this host, already updated with the snapshot in `cluster`. */
+  /** This host's fencing observations, already updated with the snapshot in `cluster`. */
   readonly observations: FencingObservations | undefined;
   /** Pacemaker names of the nodes that were fenced according to the notification of this call. */
   readonly notifiedFenced: readonly string[];
@@ -433,7 +441,7 @@ function findUnfinishedFencing(
   return { kind: 'failing', text: `its fencing ${outcome}${why}` };
 }
 
-/** The answer of a node that was asked over the network. */
+/** The result of checking whether a node is up, by contacting its ConfD and noded. */
 export interface NetworkAnswer {
   readonly node: string;
   /**
@@ -450,12 +458,12 @@ export interface NetworkAnswer {
 }
 
 /**
- * Changes the state of a fenced or lost node to `unknown` if its answer over the network contradicts it.
+ * Changes the state of a fenced or lost node to `unknown` if the node shows signs of life on the network.
  *
- * A node that answers with the cluster's key may still run instances: its fencing did not work, or it has
- * booted since. An answer without the key contradicts `lost`, because the node itself may be hanging, but not
- * `fenced`, because another host may use the address now. The answers `shunned` and `rebooted` also
- * contradict only `lost`.
+ * An answer with the cluster's key overrides both states: the fencing did not work or the node has booted, so
+ * it may run instances. An answer without the key overrides only `lost`: it may come from the hanging node,
+ * whereas a fenced node's address may have passed to another host. The answers `shunned` and `rebooted` also
+ * override only `lost`.
  */
 export function applyNetworkAnswers<Node extends ObservedNodeState>(
   states: readonly Node[],

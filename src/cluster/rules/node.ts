@@ -1,5 +1,5 @@
-// The record of one node. It joins the node's two names, so other code never searches Pacemaker's answer for
-// a node.
+// Defines `ClusterNode`, which links a Ganeti node to its entry in Pacemaker, so that other code need not
+// match Ganeti's node names to Pacemaker's.
 
 import {
   mapGanetiToPacemakerNames,
@@ -27,7 +27,7 @@ interface Nodes {
   readonly states: readonly ClusterNode[];
 }
 
-/** Adds to each state what Pacemaker's answer says about its node. */
+/** Combines the state of each Ganeti node with its entry and its fencing events from crm_mon. */
 export function toClusterNodes(
   states: readonly ObservedNodeState[],
   answer: ClusterStateAnswer,
@@ -62,7 +62,7 @@ export function ganetiNameOf({ states }: Nodes, name: string | undefined): strin
   return states.find(({ pacemaker }) => pacemaker !== undefined && pacemaker.name === name)?.node;
 }
 
-/** Returns a node's record as it would be after a failure, for use in predictions. */
+/** Returns a copy of the node with a hypothetical state, for predicting what its failure would cause. */
 export function withAssumedState(node: ClusterNode, state: NodeStateName, text: string): ClusterNode {
   return {
     ...node,

@@ -5,8 +5,8 @@ import type { FencingObservations } from './fencing-proof.ts';
 import { isWatchdogMemory } from './watchdog-proof.ts';
 
 /**
- * Reads the JSON of `FencingObservations`. Returns undefined for invalid text or another version. It is safe to
- * start without observations: this can only remove proofs.
+ * Parses the JSON of `FencingObservations`. Returns undefined for invalid text or another version. Discarding
+ * the observations is safe: at worst, a fenced node is not recognized as fenced.
  */
 export function parseObservations(text: string): FencingObservations | undefined {
   const value = parseJson(text);

@@ -1,12 +1,13 @@
-// The settings as the agents apply them: in milliseconds, and restricted to what the current mode allows.
+// Reads the agents' settings from the cluster tags. Converts seconds to milliseconds, and switches off the
+// features that observe mode forbids.
 
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { isForbiddenByMode } from '../../permissions/rules/table.ts';
 import { filterTagsOfSetting, listIgnoredTags, readSetting } from './setting-tags.ts';
 
 /**
- * The length of the sliding window to which the offline limit applies. Failures further apart are separate
- * events, because an administrator had time to look at the first one.
+ * The sliding window within which at most `nodes.max-offline` nodes are marked offline. Failures further
+ * apart are not added up, because an administrator had time to look at the first one.
  */
 export const OFFLINE_LIMIT_WINDOW_MS = 600_000;
 
@@ -24,13 +25,13 @@ function parseLimit(text: string | undefined): OfflineLimit | undefined {
   return denominator ? { kind: 'fraction', numerator: count, denominator } : { kind: 'count', count };
 }
 
-/** The settings that govern a pass over all nodes. */
+/** The settings for the node pass, in which the master marks failed nodes offline and readmits them. */
 export interface NodePassSettings {
   /** The state that a node must have reached before it is marked offline. */
   readonly evidence: 'fenced' | 'lost';
-  /** The configured offline limit, or undefined for the default. */
+  /** How many nodes may be marked offline within ten minutes, or undefined for the default. */
   readonly limit: OfflineLimit | undefined;
-  /** How long after a mass failure no more nodes are marked offline. */
+  /** How long to stop marking nodes offline after too many nodes have failed at once. */
   readonly cooldownMs: number;
   /** Whether a node that is marked offline is also powered off by Ganeti's out-of-band program. */
   readonly usePoweroff: boolean;
@@ -40,7 +41,7 @@ export interface NodePassSettings {
   readonly readmitAfterMs: number;
 }
 
-/** Returns the settings of a pass over all nodes, from the cluster tags. */
+/** Reads the settings for marking nodes offline and readmitting them from the cluster tags. */
 export function resolveSettings(tags: readonly string[], nodeCount: number): NodePassSettings {
   return {
     evidence: readRequiredEvidence(tags),
@@ -52,7 +53,7 @@ export function resolveSettings(tags: readonly string[], nodeCount: number): Nod
   };
 }
 
-/** Returns what must be known before a node is marked offline. */
+/** Returns the state that a failed node must have before it is marked offline: `fenced`, or merely `lost`. */
 export function readRequiredEvidence(tags: readonly string[]): 'fenced' | 'lost' {
   return isObserveOnly(tags) ? 'fenced' : readSetting(tags, 'evidence');
 }
@@ -62,7 +63,7 @@ export function isFullMode(tags: readonly string[], role: 'master' | 'node'): bo
   return !isForbiddenByMode(tags, 'restart-daemon') && readSetting(tags, `agents.${role}-mode`) === 'full';
 }
 
-/** How long the fencing of a node that may return is held back. */
+/** Returns how long the fencing of a lost node may be delayed to give it time to rejoin. */
 export function readReturnWaitMs(tags: readonly string[]): number {
   return 1000 * readSetting(tags, 'nodes.return-wait');
 }

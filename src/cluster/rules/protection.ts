@@ -1,4 +1,5 @@
-// The states that an administrator has chosen, and that lower the protection until somebody ends them.
+// Reports choices of an administrator that reduce high availability until they are undone, such as a node in
+// maintenance, or disabled repairs or fencing.
 
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly, OBSERVE_ONLY_TAG } from '../../permissions/rules/observe-only.ts';
@@ -16,8 +17,9 @@ const REPAIRS_OFF: Problem = {
 };
 
 /**
- * Returns a problem for each choice of an administrator that lowers the protection: a rehearsal, a node in
- * maintenance, or repairs switched off. Only the master knows about the first two.
+ * Returns a problem for each choice of an administrator that reduces high availability: an unfinished
+ * `gnt-ha rehearse`, a node in maintenance, or disabled repairs. The first two are read from node tags, which
+ * are available only on the master.
  */
 export function listLoweredProtection({
   ganeti,
@@ -64,8 +66,8 @@ const FENCING_ON: Problem = {
 };
 
 /**
- * Returns a problem if Pacemaker's fencing does not match the mode. Fencing must be off in observe mode, and
- * on otherwise, unless the administrator has waived the proof of a death.
+ * Returns a problem if `stonith-enabled` does not match ganeti-ha's mode. Fencing must be off in observe
+ * mode. In armed mode it must be on, unless the administrator allows marking nodes offline without fencing.
  */
 export function findFencingModeMismatch(
   answer: ClusterStateAnswer | undefined,

@@ -1,4 +1,5 @@
-// Whether quorum survives the loss of nodes. A node that may be switched off counts as off.
+// Calculates whether quorum survives the loss of nodes. Nodes in maintenance are assumed to be off already,
+// because an administrator may switch them off at any time.
 
 import type { QuorumVotes, VotesAnswer } from '../../pacemaker/quorum.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
@@ -53,7 +54,8 @@ export function countTolerableFailures(
   if (answer.kind === 'unknown' || cluster.answer.kind === 'unavailable') return null;
   const votes = answer.value;
 
-  // The nodes with the most votes fail first. One node must remain: a quorum device alone is no cluster.
+  // Assume the worst case, in which the nodes with the most votes fail first. The last node is left out,
+  // because a quorum device alone is not a cluster.
   const { total, perNode } = leaveOut(votes, cluster, off);
   const losses = perNode.toSorted((left, right) => right - left).slice(0, -1);
 

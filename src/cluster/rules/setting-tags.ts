@@ -47,7 +47,7 @@ export function readSetting(tags: readonly string[], key: RowKey, nodeCount = 1)
   return row.type === 'number' ? Number(values[0]) : values[0];
 }
 
-/** Returns the tags that store a valid value. The default needs none. */
+/** Returns the cluster tags that store a setting's value, or no tags if the value is the default. */
 export function encodeSettingAsTags(key: SettingKey, value: SettingValue): readonly string[] {
   const row: Setting = ROWS[key];
   if (value === undefined || value === row.default) return [];
@@ -60,7 +60,7 @@ export function filterTagsOfSetting(tags: readonly string[], key: RowKey): reado
   const matching = tags.filter((tag) => (row.type === 'flag' ? tag === row.tag : tag.startsWith(row.tag)));
   if (key !== 'repairs.policy') return matching;
 
-  // The tags that suspend repairs have the same prefix as the policy.
+  // Keep only valid policy values, because Ganeti's tags for suspending repairs share the policy's prefix.
   return matching.filter((tag) => isValidValue(row, tag.slice(row.tag.length)));
 }
 
@@ -95,7 +95,8 @@ export function findSettingsDrift(
 }
 
 function formatValues(tags: readonly string[], key: SettingKey): string {
-  // An overridden choice is shown too, because it takes effect as soon as the safer tag is removed.
+  // If tags set conflicting values, show them all. Only the safest applies, but the next one takes effect as
+  // soon as that tag is removed.
   const choices = SETTINGS[key].type === 'choice' ? listValues(tags, key, 1) : [];
   if (choices.length > 0) return choices.join(' and ');
 

@@ -1,13 +1,14 @@
-// The table of all cluster-wide settings that are stored as cluster tags. Monitors read it, so it imports
-// only constants.
+// The table of all cluster-wide settings that are stored as cluster tags. This module imports only constants,
+// because every OCF monitor loads it and must start quickly.
 
 import { REPAIRS_OFF_TAG } from '../../permissions/rules/conditions.ts';
 
 /**
  * The definition of a setting that is stored as a cluster tag.
  *
- * A flag is stored as `tag` itself, any other value as `tag` followed by the value. Ganeti accepts tags that
- * contradict each other. The safest of them counts: the first of `values`, or the number that `safer` names.
+ * A flag is stored as `tag` itself, any other value as `tag` followed by the value. If several tags give one
+ * setting different values, the safest applies: the earliest in `values`, or the smaller or larger number as
+ * `safer` specifies.
  */
 export type Setting = SettingRule & { readonly tag: string };
 
@@ -83,7 +84,8 @@ export const SETTINGS = {
   },
   'nodes.cooldown': {
     tag: 'ocf:node-offline:cooldown:',
-    // A pass reads six hours of the event log, so it would not find an older mass failure.
+    // The maximum is six hours, because the agent reads the event log only that far back to find the mass
+    // failure that began the cooldown.
     ...range(0, 21_600, 'larger'),
     default: 600,
     description: 'Seconds after a mass failure before more nodes are marked offline.',
@@ -104,7 +106,7 @@ export const SETTINGS = {
   'nodes.readmit-after': {
     tag: 'ocf:node-offline:readmit-after:',
     ...range(60, 86_400, 'larger'),
-    // A machine that fails because of its load or temperature will do so again within this time.
+    // Ten minutes give a fault caused by load or temperature time to recur before the node is readmitted.
     default: 600,
     description: 'Seconds that a node must be healthy before it is readmitted automatically.',
   },
@@ -200,14 +202,15 @@ export const SETTINGS = {
     tag: 'ocf:balance:threshold:',
     ...range(0.01, 1_000, 'larger'),
     isDecimal: true,
-    // Ganeti's former maintenance daemon had this default, ten times hbal's. Small gains are not worth a
-    // move.
+    // The default is that of Ganeti's former maintenance daemon. It is ten times hbal's, because a small gain
+    // in balance is not worth moving an instance.
     default: 0.1,
     description: 'A move must lower the score of `hbal` by more than this.',
   },
   'balance.interval': {
     tag: 'ocf:balance:interval:',
-    // MonD averages the load over ten minutes, so an earlier run would not see the effect of the last moves.
+    // The minimum is the ten minutes over which MonD averages the load. If hbal ran more often, it would not
+    // see the effect of its last moves.
     ...range(600, 86_400, 'larger'),
     default: 600,
     description: 'Seconds between two runs of `hbal`.',
@@ -220,7 +223,7 @@ export const SETTINGS = {
   'balance.load': {
     tag: 'ocf:balance:load:',
     type: 'choice',
-    // Without the data of Xen, hbal would see only the load of its management domain.
+    // `mond-xen` adds MonD's Xen collector, without which hbal would see only the load of dom0.
     values: ['mond-xen', 'mond'],
     unset: 'only memory, disks and virtual CPUs count',
     description: 'Also compare the CPU load that `ganeti-mond` measures. Use mond-xen with Xen.',

@@ -1,5 +1,5 @@
-// Reads the node attributes that say which node is sick, and which has taken part in a handover of the master
-// role.
+// Reads the node attributes that report a local fault (an unwritable disk or a crashing maintenance daemon),
+// and those that track the handover of the master role away from a faulty master.
 
 import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
@@ -18,7 +18,7 @@ function readMark<Word>(value: string | undefined, words: readonly Word[]): Node
   return word === undefined ? undefined : { atMs: 1_000 * Number(seconds), word };
 }
 
-/** Returns which part a node has reported as broken and since when, or undefined if it has reported none. */
+/** Returns the directory or daemon that a node's attribute reports as broken, and since when, if any. */
 export function readSickMark(node: PacemakerNode | undefined): NodeMark<HostFaultPart> | undefined {
   return readMark(node?.attributes[SICK_ATTRIBUTE], HOST_FAULT_PARTS);
 }
@@ -26,13 +26,14 @@ export function readSickMark(node: PacemakerNode | undefined): NodeMark<HostFaul
 /** Returns the directory that a node has reported as unwritable, if any. */
 export function findUnwritableDirectory(node: PacemakerNode | undefined): string | undefined {
   const part = readSickMark(node)?.word;
-  // A crashing maintenance daemon matters only while its node is master.
+  // Ignore a crashing maintenance daemon: unlike an unwritable directory, it matters only on the current
+  // master.
   return part === 'ganeti-maintd' ? undefined : part;
 }
 
 /**
- * Returns when a node last gave up the master role or was offered it. The mark is `open` while Pacemaker
- * still has time to move the role to that node.
+ * Returns the node attribute that says when a node last gave up the master role or was offered it. Its value
+ * is `open` while an offer stands and Pacemaker still has time to move the role there, and `over` otherwise.
  */
 export function readHandoverMark(node: PacemakerNode | undefined): NodeMark<'open' | 'over'> | undefined {
   return readMark(node?.attributes[HANDOVER_ATTRIBUTE], ['open', 'over'] as const);

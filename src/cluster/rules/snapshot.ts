@@ -1,4 +1,5 @@
-// The snapshot: everything on which a pass decides, as plain data.
+// Defines the snapshots of Pacemaker's and Ganeti's state, the plain data from which the agents decide what
+// to do about each node.
 
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import type { ConfigValues, GanetiNode } from '../../ganeti/queries.ts';
@@ -57,11 +58,14 @@ export interface RejoinedNodeCheck {
 }
 
 /**
- * Everything on which a pass decides. Plain data, so that it can be saved to a file and decided on again.
- * What is undefined or missing here was not asked yet, or nobody answered.
+ * The input of the node pass, which decides whether to mark nodes offline or readmit them. It is plain data,
+ * so that it can be saved to a file and the decision replayed. An undefined field has not been queried yet,
+ * or its query got no answer.
  */
 export interface NodesSnapshot {
-  /** What started the pass; undefined for a command that only shows what a pass would do. */
+  /**
+   * The agent action that started the node pass, or undefined for a `gnt-ha` command that only previews it.
+   */
   readonly trigger: string | undefined;
   /** The time of the snapshot, in milliseconds since the epoch. */
   readonly nowMs: number;
@@ -73,23 +77,32 @@ export interface NodesSnapshot {
   readonly settings: NodePassSettings;
   readonly cluster: ClusterSnapshot;
   readonly overrides: Overrides;
-  /** The event log of this host, as far back as a pass reads it. */
+  /** The recent entries of this host's event log. */
   readonly entries: readonly LogEntry[];
   /** Since when each node has been healthy. */
   readonly conditions: HealthySinceRecord | undefined;
   readonly ganeti: GanetiSnapshot | undefined;
   /** What ConfD on the other candidates answered. Only the master asks them. */
   readonly peers?: ConfigSerialPoll;
-  /** The configurations that may belong to a fork. Only the health check on the master fetches them. */
+  /**
+   * The configurations on other nodes that name another master, and so may have diverged from the local one.
+   * Only the health check on the master fetches them.
+   */
   readonly rivals?: readonly RivalConfiguration[];
-  /** Whether the master IP is missing here and may be activated. Only a pass checks this. */
+  /**
+   * Whether the master IP is missing here and may be activated. Only the agent's node pass sets this field.
+   */
   readonly isMasterIpMissing?: boolean;
   readonly network: readonly NetworkAnswer[];
-  /** What rejoined nodes answered before they were to be set online. */
+  /**
+   * The results of checking the daemons, clock and guests of rejoined nodes that are due to be set online.
+   */
   readonly checks: readonly RejoinedNodeCheck[];
 }
 
-/** Derives the situation for the permissions table from a snapshot, by default for automatic actions. */
+/**
+ * Builds the permission context, which determines what actions are allowed now, from a snapshot of the nodes.
+ */
 export function situationFromSnapshot(
   { ssconf, cluster, overrides, nowMs }: Pick<NodesSnapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
   purpose: Purpose = 'automatic',

@@ -37,7 +37,10 @@ function isCandidateBan({ constraint }: ResourceBan): boolean {
   return constraint !== undefined && CANDIDATE_RULE_IDS.includes(constraint);
 }
 
-/** The remedy that clears Pacemaker's recorded failures, and any setting that holds a resource back. */
+/**
+ * The advice to run `gnt-ha resume`, which clears Pacemaker's failure counts and the settings that keep a
+ * resource from starting.
+ */
 export const RUN_RESUME_REMEDY = advise('Run', 'gnt-ha resume');
 
 /**
@@ -53,12 +56,13 @@ export function findMasterSuccessors(
   const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
 
-  // In observe mode, ganeti-ha itself bans the role from all other nodes. `gnt-ha recover` lifts that ban.
+  // In observe mode, ganeti-ha itself bans the master role from all other nodes. That ban is no obstacle to a
+  // successor, because `gnt-ha recover` lifts it.
   const isOwnBan = (ban: ResourceBan): boolean =>
     isObserveOnly(ssconf.clusterTags ?? []) && isCandidateBan(ban);
   const allowed = { ...placement, bans: placement.bans.filter((ban) => !isOwnBan(ban)) };
 
-  // A remote node never takes the role, and no remedy changes that.
+  // Leave out Pacemaker Remote nodes: they can never be master, so there is no obstacle worth reporting.
   const others = ssconf.nodeList.filter(
     (node) => node !== ssconf.masterNode && findNode(cluster, node).pacemaker?.type !== 'remote',
   );
@@ -155,22 +159,24 @@ function findPlacementObstacle(
   const ban = bans.find(({ node, resource }) => node === name && [id, ...containers].includes(resource));
   if (ban !== undefined) return { kind: ban.kind, why: ban.why, ban };
 
-  // Our documentation asks for this colocation: the master role runs only on nodes with the node role.
+  // A successor must run `ganeti-node`, because the documented setup colocates the master role with it.
   const roles = instances.filter(({ type }) => type === 'ganeti-node');
   const isStarted = roles.length === 0 || roles.some(({ nodes }) => nodes.includes(name));
   return isStarted ? undefined : { kind: 'not-in-service', why: 'not running ganeti-node' };
 }
 
-/** Returns the remedy for the first obstacle that can be removed at once. */
+/** Returns advice on how to make one of the nodes in `unable` eligible for the master role. */
 function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined): Remedy {
-  // A ban by the candidate rule needs no cleanup, because the node's own agent lifts it.
+  // Ignore bans by the location rule that keeps the role on master candidates. `gnt-ha resume` is not needed
+  // for them, because the node's own agent updates the attribute that the rule tests.
   const isHeldBack = unable.some(({ ban }) => ban !== undefined && !isCandidateBan(ban));
   if (isHeldBack) return RUN_RESUME_REMEDY;
 
   const nonCandidate = unable.find(({ kind }) => kind === 'no-candidate');
   if (nonCandidate === undefined) return advise('See', 'gnt-ha why GNH347');
 
-  // Only master candidates have Ganeti's configuration, and only a running master can add candidates.
+  // Adding a master candidate needs a running master. If the master is dead, it must be brought back, because
+  // non-candidates have no copy of Ganeti's configuration.
   return deadMaster === undefined
     ? advise('Run', `gnt-node modify -C yes ${nonCandidate.node}`)
     : advise(`Only ${deadMaster} has Ganeti's configuration: bring it back`);

@@ -5,18 +5,20 @@ import type { MasterAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 
-/** What another master candidate answered. */
+/** The master and the configuration serial that ConfD on another master candidate reported. */
 export interface PeerAnswer {
   /** Node name of the candidate. */
   readonly peer: string;
   readonly report: CandidateReport;
-  /** Whether the candidate has yet to name this node as master, although Pacemaker runs the role here. */
+  /**
+   * Whether the candidate has never named this node as master since Pacemaker started the master role here.
+   */
   readonly isReturning?: true;
 }
 
 /**
- * A question to several nodes: noded names the master in their ssconf, ConfD the master and the serial in
- * their configuration. Without `timeoutMs`, ConfD has 1 s and noded has 4 s.
+ * A query to several nodes about who is master. noded answers from its ssconf; ConfD answers from its
+ * configuration, and adds the serial. The default timeout is 1 s for ConfD and 4 s for noded.
  */
 export type PeerQuestion = { readonly nodes: readonly string[]; readonly timeoutMs?: number } & (
   | { readonly ask: 'noded' }
@@ -26,20 +28,22 @@ export type PeerQuestion = { readonly nodes: readonly string[]; readonly timeout
   | { readonly ask: 'role'; readonly of: string }
 );
 
-/** The answers of one round of questions. */
+/** What ConfD and noded on other nodes replied to one batch of `PeerQuestion`s. */
 export interface PeerReplies {
   readonly peerAnswers: readonly PeerAnswer[];
   readonly noded: ReadonlyMap<string, MasterAnswer>;
   readonly role: RoleAnswer;
 }
 
-/** The answers of ConfD, and the serial to compare them with. */
+/** The answers of ConfD on other nodes, and this node's configuration serial to compare them with. */
 export type ConfigSerialPoll = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'>;
 
 /** The answers of other nodes, together with this node's configuration serial. */
 export type PeerPoll = ConfigSerialPoll & PeerReplies;
 
-/** A member that has never followed this master, and whose configuration names another master. */
+/**
+ * A cluster member whose Ganeti configuration names another master, and has never been updated by this one.
+ */
 export interface RivalConfiguration {
   readonly node: string;
   /** How far the rival's configuration serial is above the local one; negative if it is below. */
@@ -143,8 +147,8 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   const unresponsive = others.filter(({ report }) => report.kind !== 'answered').map(({ peer }) => peer);
   const votes = { ...countVotes(agreeing, objecting, input), unresponsive };
 
-  // This node counts too, unless it cannot read its configuration. Otherwise an old master that rejoins a
-  // cluster of two candidates would win against the real one.
+  // This node votes for the master in its own ssconf, unless it cannot read its configuration. Without that
+  // vote, an old master that rejoins a cluster of two candidates would outvote the real one.
   const supporting = agreeing.length + (input.mySerial === undefined ? 0 : 1);
   const newestSupporting = Math.max(input.mySerial ?? -1, ...agreeing.map(({ serial }) => serial));
 
@@ -155,7 +159,8 @@ export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
     return { ...votes, kind: 'contradicted', why: 'newer-configuration', by, master: newest.master };
   }
 
-  // If all objectors have older configurations, they may just not know yet about a failover to this node.
+  // Nodes that name another master, but all have older configurations, may just have missed the last
+  // failover.
   const isLagging = newest !== undefined && input.mySerial !== undefined && newest.serial < input.mySerial;
   if (newest !== undefined && objecting.length > supporting && !isLagging) {
     return {
@@ -179,7 +184,8 @@ function countVotes(
   const confirming = listPeerNames(agreeing);
   const newer = objecting.filter(({ serial }) => mySerial === undefined || serial > mySerial);
 
-  // A returning candidate has no configuration after `gnt-ha readmit` has ended a fork there.
+  // Count a rejoining candidate without any configuration as outdated. `gnt-ha readmit` leaves a node in that
+  // state when it discards the node's diverged configuration.
   const unconfigured = peerAnswers
     .filter(({ report, isReturning }) => isReturning && report.kind === 'no-config')
     .map(({ peer }) => ({ peer, master: 'no node', serial: 0 }));
@@ -194,11 +200,12 @@ function countVotes(
   };
 }
 
-// The next three rules decide whether a master was replaced. The more harm a wrong "yes" would do, the more
-// evidence the rule needs.
+// `mayMasterBeReplaced`, `isReplaced` and `isDeposed` all test whether another node has become master. They
+// demand increasing evidence, because their consequences grow: refusing one job, submitting no more jobs, and
+// stopping the master daemons.
 
 /**
- * Whether this master may have been replaced, which is reason enough for the gate to refuse a job.
+ * Whether another node might have replaced this master. The suspicion alone is enough to refuse a Ganeti job.
  *
  * @param rivals The nodes that name another master.
  * @param role The role of this node according to the rivals.
@@ -208,16 +215,19 @@ export function mayMasterBeReplaced(
   role: PeerReplies['role'],
   mySerial = 0,
 ): boolean {
-  // An old master reaches the same serial when it is set online, and any higher one through its own jobs.
+  // A local serial that is equal or higher does not prove that this node is still master. A replaced master
+  // reaches an equal serial when it is set online, and a higher one through its own jobs.
   const isAnyRivalCurrent = rivals.some(({ serial }) => serial >= mySerial);
   const isOfflineThere = role.kind === 'ok' && role.value.role === 'offline';
   return isAnyRivalCurrent || isOfflineThere;
 }
 
 /**
- * Whether this master has been replaced, and must submit no more jobs. One candidate that only names itself
- * does not replace a master that another candidate confirms. It may have been isolated, or its failover may
- * still be running, so it does not count as outdated either.
+ * Whether this master has been replaced, and must submit no more jobs.
+ *
+ * A single candidate that names itself in a newer configuration is not enough if another candidate confirms
+ * this master: it may have appointed itself while isolated. Nor is it listed as outdated, since its failover
+ * may still be running.
  * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 function isReplaced(newer: readonly MasterReport[], isConfirmed: boolean): boolean {
@@ -225,16 +235,18 @@ function isReplaced(newer: readonly MasterReport[], isConfirmed: boolean): boole
 }
 
 /**
- * Whether a newer configuration has this node offline. Its daemons must then stop even if they won the vote.
+ * Whether a newer configuration on another node marks this node offline. The master daemons here must then
+ * stop, even if they won Ganeti's vote.
  */
 export function isDeposed({ role, mySerial = 0 }: Pick<PeerPoll, 'role' | 'mySerial'>): boolean {
   return role.kind === 'ok' && role.value.role === 'offline' && role.value.serial > mySerial;
 }
 
 /**
- * Returns the master and the serial of each configuration that was reported. A returning candidate cannot
- * have succeeded this master, so a higher serial there belongs to another history. Its configuration counts
- * as the oldest.
+ * Returns the master and the configuration serial that each answering node reported.
+ *
+ * A candidate that has never named this node as master (`isReturning`) gets serial 0. Its configuration
+ * cannot descend from this master's, so a higher serial there does not mean that it is newer.
  * Scenario: `the-working-master-keeps-its-role-against-a-returning-master-that-is-still-online`.
  */
 export function listReportedMasters(peerAnswers: readonly PeerAnswer[]): readonly MasterReport[] {
@@ -320,8 +332,8 @@ export function describeVotesForOtherMaster({ by, master }: VotesForOtherMaster)
 }
 
 /**
- * Returns the master candidates other than the master that are online in Ganeti. Lost nodes are included,
- * because they may come back in standby, where no agent runs.
+ * Returns the master candidates, other than the master, that are online in Ganeti. Nodes that Pacemaker has
+ * lost are included: they may come back in standby, where Ganeti's daemons run but none of our agents does.
  */
 export function listOtherOnlineCandidates({
   masterCandidates,

@@ -1,10 +1,10 @@
-// Decides whether a fencing counts in a cluster where Pacemaker may only have waited for a watchdog.
+// Decides whether a successful fencing proves that a node is off in a cluster with sbd watchdog fencing.
 //
-// The wait for a watchdog always succeeds, and the fencing history shows it like the success of a device. But
-// sbd resets a node only while Pacemaker runs there. After `pcs cluster stop`, the node's instances keep
-// running.
+// Pacemaker reports success once the watchdog timeout has passed, and its history shows that like the success
+// of a fence device. But sbd resets a node only while Pacemaker runs there. A node "fenced" after
+// `pcs cluster stop` therefore keeps running its instances.
 
-/** What this host knew about a node before its fencing succeeded. */
+/** What this host last knew about a node's sbd watchdog before the node was fenced. */
 export interface WatchdogMemory {
   /** Whether sbd was watching the node: Pacemaker was running there, or was until the node was lost. */
   readonly isArmed: boolean;
@@ -50,12 +50,13 @@ export function rememberWatchdog(
 const MONITOR_MS = 25_000;
 
 /**
- * Returns the watchdog state of an absent node that this host last saw as a member. The watchdog is
- * distrusted unless the node left recently.
+ * Returns the watchdog state of an absent node that this host last saw as a member. Unless the node left
+ * recently, its watchdog is regarded as unarmed.
  *
- * No monitor runs in maintenance mode, so the node may have stopped cleanly without being seen. Pacemaker
- * then fences it when that mode ends, before any monitor starts again. However, a fencing that ends within
- * the watchdog timeout of the membership change must have been done by a device.
+ * The node may have stopped Pacemaker cleanly, which disarms sbd, without this host noticing: no monitor runs
+ * in maintenance mode, and when that mode ends, Pacemaker fences the node before any monitor runs. A node
+ * that left less than the watchdog timeout ago is exempt, because only a real fence device succeeds that
+ * fast.
  */
 export function distrustWatchdogUnlessJustLeft(
   before: WatchdogMemory | undefined,
@@ -72,14 +73,23 @@ export function distrustWatchdog(before: WatchdogMemory | undefined): WatchdogMe
   return { ...before, isArmed: false };
 }
 
-/** The delegate of `stonith_admin --confirm` (fenced_remote.c, fenced_handle_manual_confirmation). */
+/**
+ * The `delegate` that the fencing history shows for a manual `stonith_admin --confirm` (fenced_remote.c,
+ * fenced_handle_manual_confirmation).
+ */
 const ADMINISTRATOR = 'a human';
 
-/** The reason why a fencing is no proof if it may have been a mere wait for an inactive watchdog. */
+/**
+ * The explanation shown for a fencing that is not trusted, because Pacemaker may only have waited out the
+ * timeout of an unarmed watchdog.
+ */
 export const WATCHDOG_DOUBT =
   'Pacemaker may only have waited for a watchdog, and sbd did not watch that node';
 
-/** How late the timestamp of an observation can be. It is taken after two queries of up to 5 s each. */
+/**
+ * How far the timestamp of a fencing observation can lag behind the state that it describes. The timestamp is
+ * taken after the queries of Pacemaker and Corosync, which take up to 5 s each.
+ */
 const LATE_MS = 10_000;
 
 /**
