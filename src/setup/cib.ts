@@ -78,8 +78,9 @@ export const AGENT_RESOURCES_XML = `<configuration>
 `;
 
 /**
- * Returns `AGENT_RESOURCES_XML` without the cluster properties that are already set, because other resources
- * may depend on them. `conflicts` has a message for each such property whose value differs from ours.
+ * Returns `AGENT_RESOURCES_XML` without the cluster properties that the CIB already has. Setup does not
+ * overwrite those, because other resources may depend on their values. `conflicts` has a message for each
+ * such property whose value differs from the recommended one.
  */
 export function buildAgentResourcesXml(present: XmlElement | undefined): {
   xml: string;
@@ -122,8 +123,8 @@ export const MASTER_ON_MEMBERS_ONLY_XML = `<configuration>
  *
  * If a dead member held the connection to a remote node, Pacemaker still routes that node's notification
  * through the member (`pcmk__connection_host_for_action`, 2.1.5 and 3.0.0). No master then starts until the
- * `notify` timeout and `cluster-delay` have passed, which takes two minutes. Waiting for the next monitor is
- * faster.
+ * `notify` timeout and `cluster-delay` have passed, which takes two minutes. Without notifications, the node
+ * agent learns of the failure at its next monitor operation, which is sooner.
  */
 export const DISABLE_CLONE_NOTIFY_XML = formatResourcesXml(
   `    <clone id="ganeti-node-clone">\n${formatAttributesXml('ganeti-node-clone', { notify: 'false' }, 'meta')}    </clone>\n`,
@@ -132,8 +133,9 @@ export const DISABLE_CLONE_NOTIFY_XML = formatResourcesXml(
 /**
  * Returns the XML of the connection resources for the remote nodes.
  *
- * The master role cannot start while Pacemaker tries to connect to a dead node. Attempts are therefore short
- * and rare, and `on-fail=stop` keeps the other members from repeating them.
+ * The master role cannot start while Pacemaker tries to connect to a dead node. The XML therefore sets a
+ * short start timeout and a long `reconnect_interval`, and `on-fail=stop` keeps the other members from
+ * repeating a failed connection attempt.
  */
 export function buildRemoteNodesXml(
   nodes: readonly { readonly name: string; readonly address: string }[],
@@ -177,7 +179,8 @@ export function usesFenceDevices(configuration: XmlElement | undefined): boolean
 }
 
 /**
- * Lists the fence devices outside groups and clones. Setup never nests a device, so nested ones are foreign.
+ * Lists the fence devices outside groups and clones. Setup never puts a device into a group or clone, so the
+ * omitted devices are all an administrator's own.
  */
 function listTopDevices(configuration: XmlElement | undefined): readonly XmlElement[] {
   return childrenOf(childOf(configuration, 'resources'), 'primitive').filter(
@@ -272,8 +275,9 @@ ${parameters}${formatRetryXml(id)}      <operations>
 }
 
 /**
- * Returns the meta attributes that make Pacemaker retry a device that failed to start. Without the
- * stickiness, the device would return every ten minutes to a node that cannot reach the BMC.
+ * Returns the meta attributes that make Pacemaker retry a fence device ten minutes after a failed start. They
+ * include `resource-stickiness`, or Pacemaker would move a device that works elsewhere back to the node that
+ * cannot reach the BMC whenever the failure expires.
  */
 function formatRetryXml(id: string): string {
   return formatAttributesXml(id, { 'failure-timeout': '10min', 'resource-stickiness': '1' }, 'meta');
@@ -299,8 +303,9 @@ export function toFencingLevelId({ node, index }: Pick<PlannedFencingLevel, 'nod
 }
 
 /**
- * Returns the XML of the wait device for a level. The device has no monitor, and its start cannot fail.
- * Retries are disabled, because the fencer would repeat each refused request.
+ * Returns the XML of a level's fencing-delay device, the pseudo fence device that postpones a fencing by
+ * failing the request. Retries are disabled, because the fencer would repeat each such deliberate failure.
+ * The device has no monitor, and its start cannot fail.
  */
 function formatWaitDeviceXml(index: number): string {
   const id = formatWaitDeviceId(index);
@@ -320,7 +325,10 @@ function formatLevelXml(level: PlannedFencingLevel): string {
   return `    <fencing-level id="${toFencingLevelId(level)}" target="${node}" index="${index}" devices="${devices.join()}"/>\n`;
 }
 
-/** Returns the XML for the fencing levels, with the wait devices, options and properties that they need. */
+/**
+ * Returns the XML for the fencing levels, together with what they need: the pseudo devices that delay
+ * fencing, extra device options and cluster properties.
+ */
 export function buildFencingLevelsXml(
   levels: readonly PlannedFencingLevel[],
   added: readonly ExtraDeviceOptions[],

@@ -17,7 +17,10 @@ import {
   splitKey,
 } from './rules/schema.ts';
 
-/** Parser options that keep every value a string, so that the plug `010` and the user `null` survive. */
+/**
+ * The YAML parser options that read every value as a string. Without them, a plug named `010` would become a
+ * number, and a user named `null` would become null.
+ */
 const AS_TEXT = { schema: 'failsafe', prettyErrors: false } as const;
 
 const DUPLICATE = 'this key appears earlier in the file. Merge the two entries';
@@ -52,7 +55,8 @@ class FileReader {
   /** The validation errors. No message quotes a value, because the value might be a secret. */
   readonly mistakes: ConfigMistake[] = [];
   /**
-   * The line number of each full key, from 1. The empty key stands for the whole file or its syntax error.
+   * The line number, from 1, of each dotted key such as `corosync.token`. The key '' has the line of the
+   * syntax error, or line 1 if there is none.
    */
   readonly lines = new Map<string, number>();
   readonly #text: string;
@@ -65,7 +69,7 @@ class FileReader {
     this.lines.set(key, this.#text.slice(0, offset).split('\n').length);
   }
 
-  /** Reads the keys of a group into `entries`, or into `device` if the group describes a fence device. */
+  /** Reads the keys of a nested YAML map into `entries`, or into `device` if the map is a fence device. */
   readGroup(group: string, map: unknown, device?: object): void {
     for (const { name, key, node } of this.#listChildren(group, map, 'KEY: VALUE')) {
       const rule = KEY_RULES.get(key);
@@ -120,7 +124,8 @@ class FileReader {
   }
 
   /**
-   * Lists the children of a list or map, and notes their lines. A key with only comments below it has none.
+   * Lists the children of a YAML list or map, and stores their line numbers. A key with only comments below
+   * it is treated as an empty list or map.
    *
    * @param form The expected form of each line, for the error message. A leading dash means a list.
    */
@@ -147,9 +152,7 @@ class FileReader {
   }
 }
 
-/**
- * Converts the booleans of Ansible's templates (True, False) and of its users (yes, no) to true and false.
- */
+/** Converts True, False, yes and no, which are common in files from Ansible, to true and false. */
 function normalizeBoolean(text: string): string {
   return text.replace(/^(?:true|yes)$/i, 'true').replace(/^(?:false|no)$/i, 'false');
 }
@@ -191,12 +194,13 @@ function setKey(document: Document, path: readonly string[], value: ConfigEdits[
     if (isCollection(old) && old.items.length > 0) continue;
 
     const created = document.createNode(group.join('.') === FENCE_DEVICES_KEY ? [{}] : {});
-    // The parser attaches the comments below a group without keys to the group's empty value.
+    // If a section holds only comments, the parser attaches them to its empty value. Move them to the new
+    // collection that replaces this value, so that they are not lost.
     if (isNode(old)) created.commentBefore = joinComments(old.commentBefore, old.comment);
     document.setIn(group, created);
   }
 
-  // The YAML library keeps the comment of a replaced value only if the new value is a plain string.
+  // Pass a string as it is, not as a YAML node: only then does the library keep the old value's comment.
   document.setIn(path, typeof value === 'string' ? value : document.createNode(value));
 }
 

@@ -1,5 +1,5 @@
-// Loads the configuration file, applies the edits of one run, and reads the secrets that it names. Writes
-// nothing.
+// Loads the configuration file, applies the command-line options of `gnt-ha setup` to it in memory, and reads
+// the secret files that it refers to. This module writes no file.
 
 import { type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -37,21 +37,23 @@ export interface SetupSettings {
   /** The files to distribute to the nodes: the configuration file and the secrets. */
   readonly copies: SharedFiles;
   /**
-   * The setup record of this run. Is undefined only when a hook runs in a cluster without a configuration
-   * file.
+   * The record of what this setup run applies, to be stored on each node. Undefined only if a Ganeti hook has
+   * started setup in a cluster without a configuration file.
    */
   readonly record: SetupRecord | undefined;
   /** The paths of the distributed files whose content changes in this run. */
   readonly changed: readonly string[];
-  /** The record of the last setup. */
+  /** The stored record of what the previous `gnt-ha setup` applied, or undefined in the first run. */
   readonly previous: SetupRecord | undefined;
-  /** The keys that a first setup has taken from cluster tags. */
+  /** The settings that the first run of setup has imported from cluster tags into the configuration file. */
   readonly adopted: readonly string[];
   /** Formats an error, prefixed with the line and the key that caused it. */
   explain(found: ConfigMistake): string;
 }
 
-/** The files of the last setup, by path, and its record. */
+/**
+ * The contents of the files that the previous setup distributed, by path, and its record of what it applied.
+ */
 interface StoredSetup {
   readonly texts: ReadonlyMap<string, string>;
   readonly record: SetupRecord | undefined;
@@ -153,7 +155,8 @@ interface PreparedEdits {
 }
 
 /**
- * Spells node names as the configuration file does, and replaces each secret webhook URL with a file's path.
+ * Prepares the command-line options for the configuration file. Node names get the spelling that the file
+ * already uses. Each webhook URL, being secret, is replaced with the path of a file that will hold it.
  */
 function prepareEdits(options: ConfigEdits, entries: ConfigEntries, nodes: readonly string[]): PreparedEdits {
   const urls = new Map<string, string>();
@@ -193,7 +196,8 @@ function toCopy(source: string, content: string): SharedFile {
 }
 
 /**
- * Returns the stored files and the record for a run from a hook, which reads no secret again.
+ * Returns the files to distribute, and the record of their hashes, when a Ganeti hook has started setup. Such
+ * a run reuses the stored secrets instead of reading the administrator's source files again.
  *
  * @param edited The new text of the configuration file, if it changes.
  */
@@ -260,7 +264,7 @@ function listSources({ entries, nodes }: SetupInput): readonly SecretSource[] {
   return sources;
 }
 
-/** The secrets that setup has before it reads any source file. */
+/** The secrets that need no source file: copies from the previous setup, and URLs from the command line. */
 type KnownSecrets = StoredSetup & Pick<PreparedEdits, 'urls'>;
 
 /** Reads and validates all secrets. Each run reads the source files again, so a new password takes effect. */
@@ -297,19 +301,21 @@ function readSecret(
   const knownText = urls.get(source) ?? texts.get(source);
   if (knownText !== undefined) return { kind: 'ok', value: knownText };
 
-  // The source may exist only on a former master. Its copy is then used, unless the command line names the
-  // file.
+  // The secret's source file may exist only on a former master. Fall back to the copy that the previous setup
+  // distributed, unless the administrator has just named the source file on the command line.
   const givenValues = Object.values(given).flat();
   const isOnCommandLine = givenValues.includes(source) || givenValues.includes(IN_FILE + source);
   const earlierCopies = isOnCommandLine ? [] : Object.entries(record?.copies ?? {});
   const [copyPath = '', applied] = earlierCopies.find(([, copy]) => copy.source === source) ?? [];
 
-  // A new master may have an outdated source, which must not silently replace a newer secret.
+  // After a master failover, this node's source file may be older than the secret in use, and must not
+  // silently replace it.
   const read = files.read(source);
   const isOlder = read.kind === 'ok' && read.mtimeMs < (record?.timeMs ?? 0);
   const isOutdated = isOlder && applied !== undefined && hashTrimmedText(read.value) !== applied.hash;
 
-  // Disarming may be urgent, so it continues with the secret in use.
+  // An outdated source file is an error, except in a switch to observe mode. Turning automatic failover off
+  // may be urgent, so that run keeps the secret in use and continues.
   if (isOutdated && given.mode !== 'observe') {
     return failure(`${source} ${OUTDATED} To apply it, first run: touch ${source}`);
   }
@@ -319,8 +325,8 @@ function readSecret(
 }
 
 /**
- * Returns the stored passwords that a device may use although no setting names them. Such a password predates
- * the configuration file, or an administrator has put it in place.
+ * Returns the stored password files that a fence device may read although the configuration file does not
+ * mention them. Such a file is older than the configuration file, or was installed by hand.
  */
 function keepUnnamedPasswords({ devices }: ConfigEntries, { texts, record }: StoredSetup): SharedFiles {
   const sharedPaths = DEVICE_SECRET_FILES.map(({ password }) => password);
@@ -344,8 +350,8 @@ function findContentMistake(key: string, text: string): string | undefined {
 }
 
 /**
- * Lists the device options that setup manages, so that an option removed from the file also leaves the
- * devices.
+ * Lists the names of the fence agent options that the configuration file sets, before or after this run.
+ * Setup remembers them, so that it can delete an option from the CIB once the file no longer has it.
  *
  * @param versions The values of the configuration file before and after this run.
  */
@@ -358,8 +364,9 @@ function listOptionNames(copies: SharedFiles, versions: readonly ConfigEntries[]
 }
 
 /**
- * Lists the files whose content changes in this run. The recorded hash takes precedence over the stored text,
- * because an administrator may have written a new password directly into the copy.
+ * Lists the distributed files whose content changes in this run. Each file is compared with the hash that the
+ * previous setup recorded, if there is one. Comparing with the file on disk would miss a new password that an
+ * administrator has written directly into that file.
  */
 function listChanged({ texts, record }: StoredSetup, copies: SharedFiles): readonly string[] {
   const paths = new Set([...copies.keys(), ...Object.keys(record?.copies ?? {})]);

@@ -1,6 +1,7 @@
-// Proposes the BMC addresses that the nodes report about themselves.
-// A node could name any machine, which would then get the password and be powered off in its place. An
-// address is therefore used only after an administrator has confirmed it, or the network that it is in.
+// Proposes BMC addresses for the fence devices, from what each node reports about its own BMC.
+// A compromised node could report another machine's address. That machine would then get the BMC password,
+// and be powered off instead of the node. An address is therefore used only if an administrator has confirmed
+// it, or has configured a BMC network that contains it.
 
 import { talksToBmc } from '../../fencing/rules.ts';
 import { toAgentName } from './devices.ts';
@@ -11,7 +12,9 @@ import type { HostReport } from './facts.ts';
 export interface BmcProposal {
   readonly node: string;
   readonly address: string;
-  /** Whether the address is in the device's `network`, and so needs no confirmation. */
+  /**
+   * Whether the address needs no confirmation, because it is in the BMC `network` of the configuration file.
+   */
   readonly isAccepted: boolean;
 }
 
@@ -25,8 +28,8 @@ interface BmcFacts {
 }
 
 /**
- * Proposes a BMC address for each node that has answered and has no address in the first fence device.
- * Fails if any of these nodes has not reported exactly one usable address.
+ * Proposes a BMC address for each reachable node that has none in the configuration file yet. Fails if any of
+ * these nodes has not reported exactly one usable address.
  */
 export function proposeBmcs(
   device: DeviceEntry | undefined,

@@ -45,8 +45,8 @@ export function planConfiguration(
   const kept = isNodesOnly ? listRemoteConnections(present).map(({ id }) => id) : [];
   const changed = connections.filter(({ name }) => !kept.includes(name));
 
-  // Pacemaker fences a new remote node that it cannot reach. The node's device is therefore added only after
-  // the node has connected, so that a firewall cannot get it powered off.
+  // Pacemaker fences a new remote node that it cannot reach, for example because of a firewall. To keep that
+  // from powering off a healthy node, the node's fence device is added only after the node has connected.
   const late = devices?.filter(({ node }) => remote.includes(node)) ?? [];
   const early = devices?.filter((device) => !late.includes(device));
   const hasWatchdog = membership.waitSeconds !== undefined;

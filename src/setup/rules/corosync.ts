@@ -1,5 +1,5 @@
-// Plans the text of corosync.conf. Setup owns the member list, and keeps all other settings of the
-// administrator.
+// Plans the text of corosync.conf. Setup rewrites the node list, and preserves the other settings that an
+// administrator has made in the file.
 
 import {
   type CorosyncNode,
@@ -31,8 +31,8 @@ import { findMasterReport, isNameOfNode } from './remote.ts';
 const TOKEN_COEFFICIENT_MS = 125;
 
 /**
- * Reads the members from a corosync.conf that setup wrote. Returns none for other files, which may lack
- * names.
+ * Reads the members from a corosync.conf that setup wrote. Returns an empty list for any other corosync.conf,
+ * because its node entries may have no `name`.
  */
 export function readManagedMembers(conf: string): readonly CorosyncNode[] {
   return isWrittenBySetup(conf) ? parseCorosyncNodes(conf) : [];
@@ -61,7 +61,8 @@ export function planCorosyncConf(facts: SetupFacts): string {
     }
   }
 
-  // Running members reject another cluster name, so `gnt-cluster rename` must not change it.
+  // Use Ganeti's cluster name only for a new file. An existing file keeps its `cluster_name` even after
+  // `gnt-cluster rename`, because running Corosync members reject a different name.
   let conf = isWrittenBySetup(before) ? parseConf(before) : createConf(facts.clusterName);
   conf = changeSection(conf, 'totem', (totem) => planTimeouts(totem, facts.tokenMs));
   conf = changeSection(conf, 'nodelist', (list) => [
@@ -154,8 +155,8 @@ function withDevice(quorum: readonly ConfItem[], qdevice: SetupFacts['qdevice'])
 }
 
 /**
- * Sets `two_node` for two members without a quorum device. Corosync does not start if it has both.
- * An administrator's explicit `two_node: 0` is kept.
+ * Sets `two_node` if there are two members and no quorum device, and removes it otherwise. Corosync does not
+ * start with both `two_node` and a quorum device. An administrator's explicit `two_node: 0` is kept.
  */
 function planQuorum(quorum: readonly ConfItem[], members: number): readonly ConfItem[] {
   if (readConfValue(quorum, 'two_node') === '0') return quorum;
@@ -189,7 +190,8 @@ export function findConfObstacle(conf: string, tokenMs: number | undefined): str
 }
 
 /**
- * Whether two corosync.conf files differ in more than their members, so that setup would overwrite a setting.
+ * Whether two corosync.conf files differ in anything but their members. If so, copying one file over the
+ * other would lose a setting.
  */
 export function haveDifferentSettings(first: string, second: string): boolean {
   const listOf = (conf: string): string =>

@@ -1,5 +1,5 @@
-// Decides which fence device each node gets: from the entries of the configuration file, or from the devices
-// that exist.
+// Decides which fence devices each node gets. They are built from the configuration file, or derived from the
+// devices that Pacemaker already has.
 
 import { failure } from '../../env/attempt.ts';
 import {
@@ -49,7 +49,8 @@ interface DeviceInput {
 }
 
 /**
- * The paths of the secrets of the first and the second device on each member. `script` prints the password.
+ * The paths at which each member stores the secrets of the primary fence device (index 0) and of the fallback
+ * device (index 1). `script` is the program that prints the password for the fence agent.
  */
 export const DEVICE_SECRET_FILES = [
   { password: BMC_PASSWORD_FILE, script: BMC_PASSWORD_SCRIPT_PATH, options: FENCE_OPTIONS_FILE },
@@ -98,7 +99,10 @@ export function parseOptionsFile(text = ''): ConfigMap | undefined {
   return pairs.every((pair) => pair !== undefined) ? Object.fromEntries(pairs) : undefined;
 }
 
-/** Returns an error if the fence agent is unsafe, or does not suit the device's level or keys. */
+/**
+ * Returns an error if the fence agent is unsafe, is a BMC agent that is listed as the fallback device, or is
+ * given an address or login that it does not use.
+ */
 function findAgentMistake(entry: DeviceEntry, index: number): ConfigMistake | undefined {
   const agent = toAgentName(entry);
   const unsafe = findUnsafeDevice([{ node: '', agent, options: {} }]);
@@ -152,7 +156,10 @@ function findOptionMistake(
   return message === undefined ? undefined : toConfigMistake(message, toDeviceKey(index, 'options-file'));
 }
 
-/** Lists the nodes that have reported their host name. An offline node keeps the devices that it has. */
+/**
+ * Lists the nodes that have reported their host name. Offline nodes have not, so setup leaves their fence
+ * devices unchanged.
+ */
 function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; readonly hostname: string }[] {
   return nodes
     .map(({ name, report }) => report && { name, hostname: report.hostname })
@@ -165,13 +172,14 @@ function findValue(pairs: ConfigMap | undefined, node: string, { nodes }: SetupF
   return pairs?.[findKeyForNode(pairs, node, names) ?? ''];
 }
 
-/** Returns the command-line option that sets a node's address in the first or the second device. */
+/** Returns the `gnt-ha setup` option that sets a node's address for item `index` of `fencing.devices`. */
 function adviseAddress(index: number, node: string, address = 'ADDRESS'): string {
   return index === 0 ? `--bmc ${node}=${address}` : `--set ${toDeviceKey(index, 'nodes', node)}=ADDRESS/PLUG`;
 }
 
 /**
- * Plans the resources for one item of `fencing.devices`: one per node, or one per plug for the second item.
+ * Plans the Pacemaker resources for one item of the setting `fencing.devices`. The primary device (index 0)
+ * gets one resource per node. The fallback device (index 1), such as a PDU, gets one per power plug.
  *
  * @param present Pacemaker's configuration, or undefined if the cluster does not exist yet.
  */
@@ -242,7 +250,8 @@ function buildOptions(
 }
 
 /**
- * Returns the configuration key that a message about a device, or about one of its options, should point to.
+ * Returns the key in the configuration file that defines a fence device or one of its options, so that an
+ * error message can name the line.
  */
 export function findDeviceConfigKey(
   entries: ConfigEntries,
@@ -272,7 +281,8 @@ export interface DeviceChange {
 }
 
 /**
- * Compares a planned device with Pacemaker's. If the agent changes, only the `pcmk_` options are kept.
+ * Compares a planned fence device with the one in the CIB. Options that an administrator has added in the CIB
+ * are kept, except that a change of the fence agent drops all but the generic `pcmk_*` options.
  *
  * @param optionNames The options that the configuration file has ever set, and that setup therefore manages.
  */
@@ -313,16 +323,17 @@ export function compareDevice(
 }
 
 /**
- * Matches the options that `planFencingLevels` adds. They are never removed, because the next run would restore
- * them.
+ * Matches the timeout and retry options that `planFencingLevels` adds to fence devices. Setup never treats
+ * them as obsolete, because its next run would only add them again.
  */
 const ADDED_BY_LEVELS = /^pcmk_(?:off|reboot)_(?:retries|timeout)$/;
 
 /**
  * Returns the option that delays the fencing of the master in a two-node cluster without a quorum device.
  *
- * Without a delay, two nodes that lose contact would fence each other at the same moment. An existing delay
- * stays with its node, or both nodes would have one after the master role has moved.
+ * Without a delay, two nodes that lose contact would fence each other at the same moment. If either node's
+ * device already has a delay, none is added. Otherwise a setup after a master failover would delay both
+ * nodes.
  */
 function planHeadStart(
   facts: SetupFacts,
@@ -340,8 +351,9 @@ function planHeadStart(
 }
 
 /**
- * Plans only the devices of new nodes, and the fencing delay of a two-node cluster. Setup uses this in a
- * hook, and when the configuration file lists no device.
+ * Plans fence devices for new nodes, and leaves the existing devices alone except for `pcmk_delay_base` in a
+ * two-node cluster. Setup uses this plan when a Ganeti hook has started it, or when the configuration file
+ * lists no fence device.
  *
  * @param described The devices that the configuration file asks for.
  */
@@ -389,7 +401,8 @@ export interface ReportedBmc {
 }
 
 /**
- * Lists the options that `gnt-ha setup` must be run with before a hook can give a node its fence devices.
+ * Lists the `gnt-ha setup` options, such as `--bmc NODE=ADDRESS`, with which an administrator must supply the
+ * missing addresses of a node's fence devices. If the list is empty, a hook can create the devices itself.
  *
  * @param applied The devices in the configuration file that setup has applied.
  * @param node The node's name in Pacemaker, or its Ganeti name if it is new.
@@ -427,8 +440,9 @@ export function isNewMachine(facts: SetupFacts, name: string): boolean {
 }
 
 /**
- * Returns the device of a node. A node without one gets a copy, but only if several devices exist and all are
- * identical: a copied BMC address would power off the wrong machine.
+ * Returns a node's fence device. If the node has none, returns a copy of the other nodes' device, provided
+ * that there are several and all have the same options. That condition rules out node-specific options such
+ * as a BMC address, whose copy would power off the wrong machine.
  */
 export function findOrCopyDevice(devices: readonly FenceDevice[], node: string): FenceDevice | undefined {
   const existing = devices.find((device) => device.node === node);

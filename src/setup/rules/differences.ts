@@ -1,5 +1,5 @@
-// Compares the configuration file with the cluster: which settings hold already, and which have no effect
-// yet.
+// Compares the configuration file with the cluster, to find the settings that are already applied and those
+// that cannot take effect yet.
 
 import { resolveName } from '../../ganeti/names.ts';
 import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
@@ -27,8 +27,8 @@ export function chooseQdevice(
   const report = findMasterReport(facts);
   const host = readConfValue(parseConf(report?.corosyncConf ?? ''), 'quorum.device.net.host');
 
-  // A configured device is not contacted again: if it is down or refuses ssh, it must not block every later
-  // run.
+  // Leave a quorum device that is already set up alone, unless the command line names it. Setting it up needs
+  // ssh to its host, so every run of setup would otherwise fail while that host is unreachable.
   const isSetUp = wanted === host && Boolean(report?.qdevice.authorityHash);
   if (isSetUp && !given['corosync.qdevice']) return undefined;
 
@@ -36,8 +36,9 @@ export function chooseQdevice(
 }
 
 /**
- * Returns whether to enable or disable the watchdog, or undefined to leave it unchanged.
- * `planDisableUnusedSbd` relies on undefined for a watchdog that is already off.
+ * Returns true to enable watchdog fencing, false to disable it, or undefined to leave it unchanged. A
+ * watchdog that is already off yields undefined rather than false, because only then does
+ * `planDisableUnusedSbd` disable the sbd service on new nodes.
  */
 export function chooseWatchdog(
   entries: ConfigEntries,
@@ -63,9 +64,9 @@ function listAbsent(entries: ConfigEntries, { nodes }: SetupFacts): readonly Per
 }
 
 /**
- * Returns the edits that delete the settings of nodes that have left Ganeti but are still in Pacemaker.
- * A new machine with the same name would inherit the old address, and its failure would power off the old
- * machine.
+ * Returns the edits that delete from the configuration file the settings of nodes that have left Ganeti but
+ * are still in Pacemaker. If the settings stayed, a new node with the same name would inherit the old BMC
+ * address, and fencing that node would power off the old machine.
  */
 export function planRemovedNodeEdits(entries: ConfigEntries, facts: SetupFacts): ConfigEdits {
   const { members = [], connections = [] } = findMasterReport(facts) ?? {};

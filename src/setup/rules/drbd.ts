@@ -1,4 +1,4 @@
-// Plans the steps that enable DRBD's fence-peer handler in an armed cluster, and those that disable it.
+// Plans the setup steps that enable or disable the DRBD fence-peer handler of ganeti-ha.
 
 import { FENCING_POLICY } from '../../drbd/rules/device.ts';
 import { HANDLER_PROPERTY } from '../../drbd/rules/records.ts';
@@ -24,7 +24,10 @@ const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha ganeti-drbd';
 
 const PROPERTY_ARGS = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', HANDLER_PROPERTY];
 
-/** Whether the site has chosen a fencing policy for a handler of its own. Setup leaves both alone. */
+/**
+ * Whether an administrator has set DRBD's `--fencing` option for a fence-peer handler other than ours. Setup
+ * then changes neither the option nor the handler.
+ */
 export function hasSiteFencingPolicy({ helper, diskOptions }: DrbdParameters): boolean {
   const isForeign = (options: string): boolean =>
     (helper === DRBD_HELPER_PATH ? removePolicy(options) : options).includes('--fencing');
@@ -39,8 +42,8 @@ export function planEnableHandler(facts: SetupFacts, drbd: DrbdFacts): readonly 
   const text = 'enable the fence-peer handler of DRBD, which prevents failovers to an outdated copy';
   const steps: SetupStep[] = [];
 
-  // The nodes get our helper before any device gets the policy. With another helper, I/O would stay
-  // suspended.
+  // Install our usermode helper on the nodes before any DRBD device gets the fencing policy. With the policy
+  // but without our helper, a device that loses its peer would suspend I/O and never resume it.
   const isInstalled = hasProperty && parameters.helper === DRBD_HELPER_PATH;
   if (!isInstalled) {
     steps.push(
@@ -60,8 +63,9 @@ export function planEnableHandler(facts: SetupFacts, drbd: DrbdFacts): readonly 
 }
 
 /**
- * Plans the steps that disable the fence-peer handler. First new devices stop getting the policy, then the
- * cluster stops relying on the handler, and only then do the nodes remove it.
+ * Plans the steps that disable the fence-peer handler. They remove, in this order: the fencing policy from
+ * Ganeti's disk parameters, the cluster property that declares the handler active, and the handler from the
+ * nodes. The cluster thus never relies on a handler that is gone.
  */
 export function planDisableHandler(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;

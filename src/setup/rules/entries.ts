@@ -23,7 +23,8 @@ export type DeviceEntry = ValuesOf<typeof DEVICE_KEYS>;
 export type ConfigEntries = ValuesOf<typeof CONFIG_KEYS> & { readonly devices: readonly DeviceEntry[] };
 
 /**
- * Edits to the configuration file, by full key. An empty value removes the key, and `KEY+` extends a list.
+ * Edits to the configuration file: the new value for each dotted key, such as `corosync.token`. An empty
+ * value removes the key. A key that ends in `+` appends the value to a list.
  */
 export type ConfigEdits = Readonly<Record<string, string | readonly string[]>>;
 
@@ -55,13 +56,13 @@ export function findKeyForNode(
   return keys.find((key) => toName(key) === toName(node));
 }
 
-/** One entry of a fence device's per-node maps. */
+/** A fence device setting for a single node: its address, user name or password file. */
 export interface PerNodeSetting {
   readonly device: DeviceEntry;
   readonly map: 'nodes' | 'node-users' | 'node-password-files';
   /** The node's name as the configuration file spells it. */
   readonly node: string;
-  /** The full key of the entry. */
+  /** The dotted key of the setting, such as `fencing.devices.0.nodes.node1`. */
   readonly key: string;
 }
 
@@ -79,7 +80,10 @@ export function listPerNodeSettings({ devices }: ConfigEntries): readonly PerNod
   );
 }
 
-/** Returns the key of an edit, with its node name spelled as in the configuration file. */
+/**
+ * Rewrites the node name in a key such as `fencing.devices.0.nodes.node1` to the spelling, short or fully
+ * qualified, that the configuration file already uses for that node.
+ */
 export function normalizeNodeNameInKey(
   key: string,
   entries: ConfigEntries,
@@ -113,7 +117,10 @@ export function findDeviceMistake(
   return entries.devices.map(checkDevice).find((found) => found !== undefined);
 }
 
-/** The form of an address in the first and in the second device. */
+/**
+ * The valid forms of a node's address: ADDRESS for the primary fence device, and one or more ADDRESS/PLUG
+ * joined by `+` for the fallback device.
+ */
 const ADDRESS_FORMS = [/^[^/]+$/, /^[^/+]+\/[^+]+(?:\+[^/+]+\/[^+]+)*$/];
 
 function checkDevice(device: DeviceEntry, index: number): ConfigMistake | undefined {
@@ -147,7 +154,8 @@ function checkOptions(device: DeviceEntry, index: number): ConfigMistake | undef
     const danger = findUnsafeDevice([{ node: '', agent: '', options: { [name]: value } }]);
     if (danger !== undefined) return toConfigMistake(danger, key);
 
-    // Agents have many names for secrets, so the file accepts only options that are known to be harmless.
+    // Secrets must stay out of the configuration file. Fence agents have too many secret options to list, so
+    // reject every option that is not known to be free of secrets.
     if (!isNonSecretOption(name)) {
       return toConfigMistake(`${name} may be a secret. Move it to the device's options-file`, key);
     }

@@ -1,4 +1,4 @@
-// Decides what Ganeti's hooks refuse before a node changes, and what they advise afterwards.
+// Decides which node changes the Ganeti pre-hook rejects, and what the post-hook advises the administrator.
 
 import type { CommandOutcome } from '../../env/env.ts';
 import { FORCE_REASON } from '../../ganeti/conditions.ts';
@@ -11,7 +11,8 @@ import { advise, formatRemedy, type Remedy } from '../../problems/remedy.ts';
 export type NodeChange = 'offline' | 'demote' | 'remove';
 
 /**
- * Reads the change from a hook's variables. Returns undefined if the job takes nothing away from the cluster.
+ * Reads from a hook's environment variables whether the job removes a node, marks it offline or demotes it.
+ * Returns undefined for any other job.
  */
 export function readNodeChange(vars: Readonly<Record<string, string | undefined>>): NodeChange | undefined {
   if (vars.GANETI_HOOKS_PATH === 'node-remove') return 'remove';
@@ -23,7 +24,9 @@ export function readNodeChange(vars: Readonly<Record<string, string | undefined>
 
 const FORCE = advise(`To do it anyway, add: --reason=${FORCE_REASON}`);
 
-/** Formats a refusal as one line, because Ganeti escapes the line breaks in the output of a hook. */
+/**
+ * Formats the message that rejects a job. It is one line, because Ganeti escapes line breaks in hook output.
+ */
 function formatRefusal(because: string, remedy: Remedy): string {
   return `Not done: ${because}. ${formatRemedy([...remedy, ...FORCE])}`;
 }
@@ -31,7 +34,8 @@ function formatRefusal(because: string, remedy: Remedy): string {
 interface HookFacts {
   readonly nodes: readonly Pick<GanetiNode, 'name' | 'role' | 'masterCapable'>[];
   /**
-   * The Ganeti names of the members. If Pacemaker does not answer, the set is empty and nothing is refused.
+   * The Ganeti names of the nodes that are up in Pacemaker. If Pacemaker does not answer, the set is empty,
+   * and the hook then allows every change.
    */
   readonly members: ReadonlySet<string>;
   /** Ganeti's candidate pool size, which includes the master. */
@@ -39,7 +43,8 @@ interface HookFacts {
 }
 
 /**
- * Returns the refusal for a change that removes the master's last successor, or marks a running node offline.
+ * Returns the message that rejects a node change, or undefined if the change is allowed. A change is rejected
+ * if no other node could take over as master afterwards, or if it marks a running node offline.
  */
 export function findChangeRefusal(node: string, change: NodeChange, facts: HookFacts): string | undefined {
   const role = facts.nodes.find(({ name }) => name === node)?.role;
@@ -66,7 +71,8 @@ export function findChangeRefusal(node: string, change: NodeChange, facts: HookF
 function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFacts): boolean {
   const others = nodes.filter(({ name }) => name !== node);
 
-  // Ganeti promotes a regular node if too few candidates remain, and it also counts candidates that are down.
+  // Ganeti promotes a regular node only if fewer candidates than the pool size remain. Candidates that are
+  // down still occupy a place in the pool.
   const isRefilled = others.filter(({ role }) => role === 'candidate' || role === 'master').length < poolSize;
   return others.some(
     ({ name, role, masterCapable }) =>
@@ -76,14 +82,17 @@ function hasSuccessorWithout(node: string, { nodes, members, poolSize }: HookFac
 
 /** The facts that decide whether a removed node can leave Pacemaker unattended. */
 interface RemovalFacts {
-  /** Whether the two remaining members would reset themselves at the next failure. */
+  /**
+   * Whether the removal would leave only two votes in a cluster with watchdog fencing, so that the failure of
+   * one node would reset the other.
+   */
   readonly isNeededForWatchdog: boolean;
   readonly mayLeave: boolean;
 }
 
 /**
- * Returns the refusal for removing a member that could not leave a cluster created by setup on its own.
- * After the removal, the master can no longer reach the node by ssh to stop Pacemaker there.
+ * Returns the message that rejects `gnt-node remove` if the node could not safely stop its own Pacemaker
+ * afterwards. The node has to do that itself, because the master cannot reach a removed node by ssh.
  */
 export function findRemovalRefusal(node: string, facts: RemovalFacts): string | undefined {
   if (facts.isNeededForWatchdog) {
@@ -103,17 +112,21 @@ export function findRemovalRefusal(node: string, facts: RemovalFacts): string | 
 
 /** The facts that decide whether a new node can join Pacemaker unattended. */
 interface AdditionFacts {
-  /** The options that setup needs for the node's fence devices. See `listMissingSetupOptions`. */
+  /**
+   * The `gnt-ha setup` options with which an administrator must still supply the node's fencing addresses.
+   */
   readonly missingOptions: readonly string[];
   /** The version of ganeti-ha on the master, such as `0.2.0`. */
   readonly version: string;
-  /** The outcome of `gnt-ha --version` on the new node. A timeout does not cause a refusal. */
+  /**
+   * The outcome of `gnt-ha --version` on the new node. If the command timed out, the version is not checked.
+   */
   readonly answer: CommandOutcome;
 }
 
 /**
- * Returns the refusal for adding a node that could not join a cluster created by setup.
- * Ganeti would place instances on a node whose failure nothing handles.
+ * Returns the message that rejects `gnt-node add` if the node could not join the Pacemaker cluster. If the
+ * job were allowed, Ganeti would place instances on a node that has no automatic failover.
  */
 export function findAdditionRefusal(node: string, facts: AdditionFacts): string | undefined {
   const { missingOptions, version, answer } = facts;
@@ -138,7 +151,7 @@ export function findAdditionRefusal(node: string, facts: AdditionFacts): string 
 const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherwise run: gnt-ha setup';
 
 /**
- * Returns what is left to do if Pacemaker's nodes differ from Ganeti's after a hook.
+ * Returns advice for the administrator if a node was added to or removed from Ganeti, but not Pacemaker.
  *
  * @param seen The node in Pacemaker, if any. After `--readd` the entry exists, but a new machine has not
  *   joined.

@@ -18,12 +18,16 @@ interface HostsPlan {
   readonly steps: readonly SetupStep[];
   /** The lines that these steps write on any node. */
   readonly lines: readonly string[];
-  /** Instructions for the files that another tool manages, or an empty string if they lack nothing. */
+  /**
+   * The message that asks the administrator to add the missing lines on nodes where a tool generates
+   * /etc/hosts. Empty if no such node lacks a line.
+   */
   readonly advice: string;
 }
 
 /**
- * Whether setup has added lines to /etc/hosts before. An administrator agreed then, so each run updates them.
+ * Whether an earlier setup has added lines to /etc/hosts. If so, the administrator has already agreed to such
+ * changes, and setup updates the lines without asking again.
  */
 export function hasManagedHostsLines({ nodes }: SetupFacts): boolean {
   return nodes.some((node) => listOwn(node).length > 0);
@@ -36,9 +40,9 @@ function listOwn({ report }: SetupNode): readonly HostsEntry[] {
 /**
  * Plans the steps that add missing names to /etc/hosts on each node. Only setup's own lines ever change.
  *
- * Identical files stay identical, because with `modify_etc_hosts` Ganeti copies the master's file to all
- * nodes and `gnt-cluster verify` compares them. BMC names are left out: Ganeti does not know their addresses,
- * and an outdated address could fence another machine.
+ * Nodes with identical files get identical edits. This matters because with `modify_etc_hosts`, Ganeti copies
+ * the master's file to all nodes and `gnt-cluster verify` compares them. BMC names are left out: Ganeti does
+ * not know their addresses, and an outdated address could fence another machine.
  */
 export function planHostsFiles(facts: SetupFacts): HostsPlan {
   const wanted = listWanted(facts);
@@ -61,7 +65,7 @@ export function planHostsFiles(facts: SetupFacts): HostsPlan {
 
 interface HostsChange {
   readonly node: SetupNode;
-  /** The lines that replace all earlier lines of setup. */
+  /** The lines for the node's /etc/hosts, which replace all lines that setup wrote there before. */
   readonly lines: readonly string[];
   readonly isByTool: boolean;
 }
@@ -101,11 +105,11 @@ export function planHostsUndo({ nodes }: SetupFacts): readonly SetupStep[] {
 function listWanted({ nodes, clusterName, masterIp }: SetupFacts): readonly HostsLine[] {
   const before = nodes.flatMap(listOwn);
   const nodeLines = nodes.map(({ name, addresses, report }) => {
-    // An offline node cannot be asked for its `uname -n`.
+    // An offline node cannot report its `uname -n`, so reuse the aliases that setup wrote for it earlier.
     const aliases = report ? [report.hostname] : (before.find(({ names }) => names[0] === name)?.names ?? []);
 
-    // Ganeti's name comes first, because a node takes the first name of its address as its own
-    // (socket.getfqdn).
+    // The Ganeti node name must come first on the line, because Ganeti takes the first name of the host's
+    // address as the host's own name (socket.getfqdn).
     const names = new Set([name, ...aliases].map((alias) => alias.toLowerCase()));
     return { address: addresses[0] ?? '', names: [...names] };
   });
@@ -125,8 +129,8 @@ function joinLines(changes: readonly { readonly lines: readonly string[] }[]): r
 }
 
 /**
- * Returns the shell command that atomically replaces setup's lines in /etc/hosts. The node edits its own
- * file, so changes made since its report are kept.
+ * Returns the shell command that atomically replaces setup's lines in /etc/hosts. The command filters the
+ * node's current file, so it preserves edits that were made after setup read the file.
  */
 function toCommand(lines: readonly string[]): string {
   const quoted = lines.map((line) => `"${line} ${SETUP_LINE_MARKER}"`).join(' ');

@@ -1,4 +1,5 @@
-// Decides the fencing levels: the first device of a node, then its second devices, then its watchdog.
+// Plans each node's fencing levels: first its primary fence device, then its fallback devices (such as PDU
+// plugs), then its watchdog.
 
 import { formatWaitDeviceId, isWaitDevice, readFencingSetup } from '../../fencing/devices.ts';
 import { type FenceDevice, mayDeviceFenceNode } from '../../fencing/rules.ts';
@@ -20,15 +21,18 @@ import { isNameOfNode } from './remote.ts';
 import { planCibDeletion, planPropertyChange } from './services.ts';
 import { WATCHDOG_TIMEOUT_PROPERTY } from './watchdog.ts';
 
-/** The level index of each fencing method. The indexes are fixed, so that a method can be added later. */
+/**
+ * The fencing level index of the primary device, the fallback devices and the watchdog. The indexes are
+ * fixed, so that adding one of these methods later renumbers no existing level.
+ */
 const INDEX = { first: 1, second: 2, watchdog: 3 } as const;
 
 /**
- * The minimum timeout of a node's first device, as a multiple of the wait for the watchdog.
+ * The minimum timeout of a node's primary fence device, as a multiple of `stonith-watchdog-timeout`.
  *
- * Pacemaker 2.1.5 allows a fencing operation 1.2 times the timeouts of its devices, and nothing for the
- * watchdog (fenced_remote.c, get_op_total_timeout). With this factor, the wait still fits in after a device
- * that hangs.
+ * Pacemaker 2.1.5 limits a whole fencing operation to 1.2 times the sum of its devices' timeouts, and adds
+ * nothing for the watchdog (fenced_remote.c, get_op_total_timeout). If the device hangs until its timeout,
+ * the wait for the watchdog must fit into the extra 20 %, which this factor ensures.
  */
 const WAITS_PER_TIMEOUT = 6;
 
@@ -43,18 +47,18 @@ interface LevelFacts {
   readonly present: XmlElement | undefined;
   /** How long Pacemaker waits for a watchdog reset, or undefined without a watchdog. */
   readonly waitSeconds: number | undefined;
-  /** Whether to remove the second devices, because the configuration file lists only one device. */
+  /** Whether to remove the nodes' fallback fence devices, because the configuration file lists none. */
   readonly dropsSecond?: boolean;
 }
 
 export interface FencingLevelPlan {
-  /** The devices of this run, with the options that their levels need. */
+  /** The fence devices that setup adds or changes, with timeout and retry options added for the levels. */
   readonly devices: readonly FenceDevice[];
   /** The XML of the levels, or undefined if no node needs a level and there is no watchdog. */
   readonly xml: string | undefined;
-  /** The steps that delete our levels and second devices that are no longer needed. */
+  /** The steps that delete the fencing levels and fallback devices that setup created and no longer needs. */
   readonly removals: readonly SetupStep[];
-  /** The nodes that need our levels but have an administrator's own, which setup leaves alone. */
+  /** The nodes for which setup creates no fencing levels, because an administrator has configured some. */
   readonly foreign: readonly string[];
 }
 
@@ -66,7 +70,8 @@ export function planFencingLevels({
   waitSeconds,
   dropsSecond,
 }: LevelFacts): FencingLevelPlan {
-  // Read our devices even while fencing is off, or the run that arms the cluster would consider them foreign.
+  // Read the devices that setup created even while fencing is disabled. Otherwise the setup run that enables
+  // fencing would mistake them for an administrator's own devices.
   const old = [
     ...readManagedFenceDevices(present, 'first', true),
     ...readManagedFenceDevices(present, 'second', true),
@@ -141,7 +146,8 @@ function isReplaced({ node, cord }: FenceDevice, devices: readonly FenceDevice[]
 }
 
 /**
- * Whether an administrator's own device may fence the node. Our levels would keep Pacemaker from using it.
+ * Whether a fence device that setup did not create can fence the node. Pacemaker would ignore that device
+ * once setup gave the node fencing levels, because the levels do not list it.
  */
 function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlElement | undefined): boolean {
   const ids = own.map(toFenceDeviceId);
@@ -151,8 +157,8 @@ function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlE
 }
 
 /**
- * Plans the removal of our wait devices. They are taken out of all levels before they are deleted, because
- * Pacemaker skips a level with a device that does not exist.
+ * Plans the removal of the pseudo fence devices that delay fencing (fence_ganeti_wait). They are taken out of
+ * all levels before they are deleted, because Pacemaker skips a level with a device that does not exist.
  *
  * @param rewritten The ids of the levels that this run already rewrites without a wait device.
  */
@@ -206,12 +212,13 @@ function listLevels(
     { node, index: INDEX.watchdog, devices: hasWatchdog ? [WATCHDOG_DEVICE_ID] : [] },
   ].filter(({ devices }) => devices.length > 0);
 
-  // With a watchdog, a node that has lost the cluster resets itself. A delay would only keep its instances
-  // down.
+  // With a watchdog, add no fencing delay. A node that has lost the cluster resets itself anyway, so a delay
+  // could not save its instances, and would only postpone their failover.
   if (hasWatchdog) return levels;
   if (hasOther && own.length === 1) return [];
 
-  // Every level begins with a wait device, because Pacemaker tries the next level after a refusal.
+  // Begin every level with the pseudo device that delays fencing. That device delays by failing its level, so
+  // Pacemaker would fence at once through any later level that lacked it.
   return levels.map((level) => ({ ...level, devices: [formatWaitDeviceId(level.index), ...level.devices] }));
 }
 
@@ -221,7 +228,8 @@ interface TimeoutPlan {
 }
 
 /**
- * Plans the device options and cluster properties that let Pacemaker reach the last level. Lowers no timeout.
+ * Plans the timeouts and retry counts that leave Pacemaker enough time to try all fencing levels of a node.
+ * An existing timeout is never lowered.
  */
 function planTimeouts(
   devices: readonly FenceDevice[],
@@ -241,7 +249,8 @@ function planTimeouts(
     const minSeconds = isFirst ? WAITS_PER_TIMEOUT * (waitSeconds ?? 0) : 0;
     const seconds = Math.max(minSeconds, parseSeconds(given[timeout]) ?? DEFAULT_TIMEOUT_SECONDS);
 
-    // Each attempt on a BMC without power takes 20 s, so the next level serves as the retry.
+    // By default, try the primary device only once before the next fencing level, because each attempt on a
+    // BMC without power wastes 20 s.
     const options: Record<string, string> = {};
     if (isFirst) options[retries] = given[retries] ?? '1';
     if (waitSeconds !== undefined) options[timeout] = `${seconds}s`;
@@ -253,8 +262,8 @@ function planTimeouts(
     return { added, properties: { [MAX_ATTEMPTS_SETTING.property]: String(MAX_ATTEMPTS_SETTING.value) } };
   }
 
-  // Once `stonith-timeout` has passed, Pacemaker no longer starts a watchdog wait (fenced_remote.c,
-  // query_timer).
+  // `stonith-timeout` must cover all devices of a node: once it has passed, Pacemaker no longer falls back to
+  // the watchdog (fenced_remote.c, query_timer).
   const devicesByNode = [...Map.groupBy(added, ({ node }) => node).values()];
   const sums = devicesByNode.map((group) => group.reduce((sum, { seconds }) => sum + seconds, 0));
   const total = Math.max(2 * waitSeconds, ...sums, parseSeconds(properties['stonith-timeout']) ?? 0);

@@ -1,4 +1,5 @@
-// Plans how setup disarms a cluster, so that ganeti-ha only observes, and how it arms it.
+// Plans the switch between armed mode, in which ganeti-ha handles failures automatically, and observe mode,
+// in which it only reports them.
 
 import { findNode } from '../../cluster/rules/node.ts';
 import { type ClusterSnapshot, findNodesWithState } from '../../cluster/rules/snapshot.ts';
@@ -14,7 +15,10 @@ import type { SetupFacts, SetupStep } from './facts.ts';
 import { findMasterReport } from './remote.ts';
 import { planPropertyChange } from './services.ts';
 
-/** Whether the cluster should be armed after setup. A file without `mode` leaves the mode unchanged. */
+/**
+ * Whether the cluster should be armed after setup, that is, handle failures automatically. If the
+ * configuration file does not set `mode`, the current mode stays.
+ */
 export function wantsArmed({ mode }: Pick<ConfigEntries, 'mode'>, { tags }: SetupFacts): boolean {
   return mode === undefined ? !isObserveOnly(tags) : mode === 'armed';
 }
@@ -42,8 +46,9 @@ export function findObserveModeObstacle(present: XmlElement | undefined): string
 /**
  * Returns why fencing must not be enabled now, or undefined if it may be.
  *
- * Pacemaker would immediately power off a lost node, although somebody may be repairing it. If that node has
- * no fence device, every later failover would wait for its fencing.
+ * The obstacle is a node that has left the Pacemaker cluster and has not been fenced. Pacemaker would power
+ * it off immediately, although somebody may be repairing it. If that node has no fence device, every later
+ * failover would wait for its fencing.
  *
  * @param offline The nodes that are offline in Ganeti. All others are members before fencing is enabled.
  */
@@ -84,11 +89,12 @@ interface ModePlan {
 }
 
 /**
- * Plans the switch between armed mode and observe mode.
+ * Plans the switch between armed mode (automatic failover) and observe mode (reports only).
  *
- * The observe-mode tag is added before fencing is disabled, and removed after fencing is enabled. This order
- * makes an interruption safe: with neither the tag nor fencing, the master role would move without proof.
- * Disarming precedes all file copies, so that one node with a read-only disk cannot keep the cluster armed.
+ * The observe-mode tag is added before fencing is disabled, and removed after fencing is enabled. An
+ * interruption thus never leaves the cluster with neither, in which case the master role could move while the
+ * old master still runs. The switch to observe mode comes before setup copies any file, so that a copy that
+ * fails on a read-only disk cannot prevent the switch.
  */
 export function planModeChange(
   facts: SetupFacts,
@@ -104,7 +110,8 @@ export function planModeChange(
     return { outline: isObserving ? [] : [OBSERVE], first: isObserving ? [] : [addTag], disable, last: [] };
   }
 
-  // No other part of the plan enables fencing for devices that an administrator has created.
+  // Set `stonith-enabled` explicitly. Setup otherwise sets it only together with the fence devices that it
+  // creates, so fencing would stay off if all devices are an administrator's own.
   const enable = planPropertyChange('switch fencing on', 'stonith-enabled', '--update', 'true');
   const isDisabled = entries.mode === 'armed' && hasFenceDevices(present) && !isFencingEnabled(present);
   const last: SetupStep[] = [];
@@ -120,8 +127,8 @@ const OBSERVE = 'switch to observe mode: nothing is fenced, moved or started unt
 const ARM = 'ARM the cluster: ganeti-ha then handles failures without asking';
 
 /**
- * Plans the steps that let the candidates become master. Their monitors would do so too late for setup's
- * check.
+ * Plans the steps that set the node attribute with which Pacemaker may start the master role on a candidate.
+ * The next monitor operation on each node would set it too, but too late for the check at the end of setup.
  */
 function admitCandidates({ nodes, self }: SetupFacts): readonly SetupStep[] {
   const steps: SetupStep[] = [];

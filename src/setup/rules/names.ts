@@ -12,8 +12,9 @@ import type { SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import { isNameOfNode } from './remote.ts';
 
 /**
- * Plans the steps that store a node's Ganeti name in a Pacemaker attribute, where the two names do not match.
- * Setup knows both, because it has reached each node by its Ganeti name.
+ * Plans the steps that store a node's Ganeti name in a Pacemaker node attribute, for each node whose host
+ * name does not match its Ganeti name. Setup can pair the two names, because it has connected to each node by
+ * its Ganeti name and asked for the host name.
  *
  * @param nodes The nodes that have joined or are about to.
  * @param present Pacemaker's configuration, or undefined if the cluster does not exist yet.

@@ -83,8 +83,8 @@ function quoteWords(...words: readonly string[]): string {
 }
 
 /**
- * Plans the membership for a hook. Nobody reviews this plan, so it may change only one member of a healthy
- * cluster.
+ * Plans the membership change when a Ganeti hook has started setup. No administrator reviews this plan, so it
+ * is rejected unless the cluster is healthy and at most one member joins or leaves.
  */
 export function planUnattendedMembership(facts: SetupFacts): MembershipPlan {
   if (!isManagedClusterRunning(facts)) {
@@ -94,8 +94,8 @@ export function planUnattendedMembership(facts: SetupFacts): MembershipPlan {
   const masterReport = findMasterReport(facts);
   const before = readMemberNames(masterReport?.corosyncConf ?? '');
 
-  // Unless the file names a number, a cluster with remote nodes has as many members as its administrator
-  // wants.
+  // If the cluster already has remote nodes and `corosync.members` is at its default, assume that the
+  // administrator wants no further full members.
   const isFull = masterReport?.connections.length !== 0 && facts.maxMembers === DEFAULT_MAX_MEMBERS;
   const maxMembers = isFull ? before.length : facts.maxMembers;
   const plan = planMembership({ ...facts, maxMembers });
@@ -170,7 +170,8 @@ export function planMembership(facts: SetupFacts): MembershipPlan {
 
   return {
     kind: 'planned',
-    // A new member needs the key before it starts, because it may get a connection at once.
+    // Distribute the Pacemaker Remote key before new members start, because Pacemaker may at once move the
+    // connection to a remote node onto a new member.
     steps: [...planRemoteNodes(facts, remote), ...steps, ...planRemoteRemovals(facts)],
     remote,
     last,
@@ -180,8 +181,8 @@ export function planMembership(facts: SetupFacts): MembershipPlan {
 }
 
 /**
- * Returns an empty plan for a cluster that setup did not create, or refuses settings that affect Corosync or
- * sbd.
+ * Returns an empty membership plan for a Pacemaker cluster that setup did not create. Fails if the
+ * configuration file has settings for Corosync or sbd, which setup does not manage in such a cluster.
  */
 function planForeignCluster({ tokenMs, watchdog, qdevice, maxMembers }: SetupFacts): MembershipPlan {
   const options = [
@@ -205,13 +206,17 @@ function findRestartObstacle({ offline }: SetupFacts, remote: readonly SetupNode
     return `This needs a restart of the cluster, which setup does not support with remote nodes. If addresses have changed, see ${DOCS_DIR}/how-to/add-remove-nodes.md`;
   }
 
-  // An offline node would come back with other quorum rules, with old links, or without sbd.
+  // All nodes must be online: an offline node would miss the change, and come back with the old quorum rules,
+  // old link addresses, or without sbd.
   return offline.length === 0
     ? undefined
     : `This changes each node, but ${offline.join(', ')} is offline. Bring it back, or remove it`;
 }
 
-/** Returns why adding the new members would cost quorum. Corosync expects their votes before they run. */
+/**
+ * Returns a message if adding the new members would make the cluster lose quorum. That can happen because
+ * Corosync raises the expected votes as soon as the members are listed, before they have started.
+ */
 function findQuorumRisk(
   members: readonly SetupNode[],
   old: readonly string[],
@@ -274,7 +279,7 @@ export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string |
   return facts.refusesJobs === true && submitsJob ? JOBS_REFUSED_MESSAGE : undefined;
 }
 
-/** Returns why no plan can be made, whatever the settings are. */
+/** Returns why setup cannot run with any settings, for example because a node is unreachable. */
 export function findSetupObstacle(facts: SetupFacts): string | undefined {
   const { self } = facts;
   const online = listOnlineNodes(facts);
@@ -309,7 +314,10 @@ export function findSetupObstacle(facts: SetupFacts): string | undefined {
     : `${foreign.name} is in a Pacemaker cluster without ${names}. Add the missing nodes with the tool that made that cluster`;
 }
 
-/** Whether setup may rewrite a node's cluster: setup created it, or it has a single node and no resources. */
+/**
+ * Whether setup may overwrite a node's Corosync and Pacemaker configuration: either setup created it, or it
+ * has a single node and no resources.
+ */
 function isReplaceable(report: HostReport): boolean {
   // Count the nodes in corosync.conf too, because Pacemaker knows no members before its first start.
   const listed = report.corosyncConf.match(/^[^#\n]*\bnode\s*\{/gm) ?? [];
@@ -411,16 +419,18 @@ function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: stri
 const RELOAD = { text: 'reload the Corosync configuration', program: 'corosync-cfgtool', args: ['-R'] };
 
 /**
- * Returns a step that waits for a member to leave. If dropped from the list while it runs, it would be
- * fenced.
+ * Returns a step that waits until a removed member has stopped Pacemaker and Corosync. The member would be
+ * fenced if it were dropped from corosync.conf while it still runs.
  */
 function waitUntilStopped(name: string): SetupStep {
   return { text: `wait until Pacemaker and Corosync are stopped on ${name}`, until: 'left', names: [name] };
 }
 
 /**
- * Plans the distribution of corosync.conf and its key. The file is written only after Debian's single-node
- * cluster has stopped and `serviceSteps` have run, so that a run after an interruption repeats all of them.
+ * Plans the distribution of corosync.conf and Corosync's key.
+ *
+ * corosync.conf is written last, after Debian's default single-node cluster has stopped and `serviceSteps`
+ * have run. If setup is interrupted earlier, the next run still finds the old file and repeats those steps.
  */
 function planFiles(
   { self, hasSystemd }: SetupFacts,
@@ -471,7 +481,8 @@ function compareMembers(
 ): { readonly removed: readonly string[]; readonly isChanged: boolean } {
   if (masterReport === undefined) return { removed: [], isChanged: false };
 
-  // Pacemaker's node list counts too. After an interruption, only that list shows what is left to do.
+  // Compare with Pacemaker's node list as well as with corosync.conf. If setup was interrupted after it wrote
+  // corosync.conf, only Pacemaker's list shows which nodes still have to be added or removed.
   const wanted = readMemberNames(conf);
   const configured = masterReport.isRunning ? masterReport.members : [];
   const removed = [...new Set([...readMemberNames(masterReport.corosyncConf), ...configured])].filter(

@@ -1,4 +1,4 @@
-// Decides the steps that give each member the key for a quorum device, and connect it.
+// Plans the steps that give each member the TLS key for the quorum device, and start corosync-qdevice.
 
 import { listSectionsNamed, parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
 import type { ServicePlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
@@ -14,7 +14,8 @@ export const QNETD_CA_FILE = '/etc/corosync/qnetd/nssdb/qnetd-cacert.crt';
 const NSS_DATABASE_DIR = '/etc/corosync/qdevice/net/nssdb';
 
 /**
- * A member's copy of `QNETD_CA_FILE`. Setup writes it last, so its presence shows that the key is complete.
+ * A member's copy of the quorum device's CA certificate. Setup writes this file after the client's TLS key
+ * files, so its presence shows that those files are complete.
  */
 export const QDEVICE_CA_FILE = `${NSS_DATABASE_DIR}/qnetd-cacert.crt`;
 
@@ -71,8 +72,8 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
     before.push({ text: `let ${qdevice.host} sign a key`, ...MAKE_KEY, args: [qdevice.host, cluster] });
   }
 
-  // Only a key that setup has created is copied. An administrator's device may use no TLS, or one key per
-  // node.
+  // Copy the master's TLS key to the other members only if setup created that key. A quorum device that an
+  // administrator has configured may use no TLS, or a separate key for each node.
   const lacksMasterKey = ({ report }: SetupNode): boolean =>
     Boolean(master?.authorityHash) && report?.qdevice.keyHash !== master?.keyHash;
   const keyless = members.filter((node) => node.name !== self && (needsNewKey || lacksMasterKey(node)));
@@ -87,8 +88,9 @@ export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], co
 /**
  * Plans the step that starts the quorum device client.
  *
- * systemd stops the client with Corosync, and needs `add-wants` to start it again. Without systemd, the
- * client fails if it starts right after Corosync, and nothing creates its runtime directory.
+ * With systemd, the step uses `add-wants`, because the client stops with Corosync and would not start with it
+ * again. Without systemd, the step creates the client's runtime directory, and first sleeps because the
+ * client fails if it starts right after Corosync.
  */
 export function planQdeviceStart(
   { hasSystemd }: SetupFacts,

@@ -21,13 +21,13 @@ export function isNotificationTarget(text: string): boolean {
 
 interface ReceiverTarget {
   readonly target: string;
-  /** The hash of the target, in hexadecimal. */
+  /** The hexadecimal hash of the mail address or webhook URL, from which the script's file name is made. */
   readonly hash: string;
 }
 
 interface ReceiverScript {
   readonly name: string;
-  /** The target as the plan shows it, without the secret parts of a URL. */
+  /** The mail address or the webhook's host, for display. The rest of a URL is left out, as it is secret. */
   readonly label: string;
   readonly content: string;
 }

@@ -14,8 +14,8 @@ export const REMOTE_PORT = 3121;
 export const REMOTE_KEY_FILE = '/etc/pacemaker/authkey';
 
 /**
- * The tag of a node that was master capable before it became a remote node. `--undo` restores the flag from
- * it.
+ * The node tag that records that setup cleared `master_capable` when the node became a remote node.
+ * `gnt-ha setup --undo` sets the flag again on the nodes with this tag.
  */
 export const WAS_MASTER_CAPABLE_TAG = 'ocf:setup:was-master-capable';
 
@@ -38,8 +38,8 @@ export function isConfiguredAsRemote(facts: SetupFacts, node: SetupNode): boolea
 }
 
 /**
- * Chooses the remote nodes among the online nodes. Current members and remote nodes keep their role, because
- * a change would stop Pacemaker there.
+ * Chooses which online nodes are Pacemaker Remote nodes. An existing member never becomes a remote node, nor
+ * the reverse, because that would require stopping Pacemaker on the node.
  */
 export function chooseRemoteNodes(facts: SetupFacts, memberNames: readonly string[]): readonly SetupNode[] {
   const online = listOnlineNodes(facts);
@@ -52,8 +52,8 @@ export function chooseRemoteNodes(facts: SetupFacts, memberNames: readonly strin
 }
 
 /**
- * Ranks a node for full membership, lowest first: by candidacy, then installed package, then master
- * capability.
+ * Ranks a node for full membership, where a lower rank is better. Master candidates come first, then nodes
+ * that have Pacemaker installed. Among otherwise equal nodes, master capable ones come first.
  */
 function rankAsMember({ isCandidate, isMasterCapable, report }: SetupNode): number {
   if (isCandidate) return 0;
@@ -92,8 +92,8 @@ export function findRemoteObstacle(
 }
 
 /**
- * Returns a message if an offline member would miss the key that is created for the first remote nodes.
- * A member without that key cannot connect, and fences a healthy node.
+ * Returns a message if a member is offline while the first remote nodes are added, and so would not get the
+ * Pacemaker Remote key. That member would later fail to connect to a healthy remote node, and get it fenced.
  */
 export function findMemberWithoutKey(
   facts: SetupFacts,
@@ -155,15 +155,17 @@ export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[])
     ...remote.filter(({ isMasterCapable }) => isMasterCapable).flatMap(forbidCandidacy),
     ...shareKey(keyless, facts.self),
     ...planCommandOnNodes('stop Corosync on the remote nodes', fresh, `${stop}; rm -f ${files}`),
-    // Only new nodes get a restart, for the new key. A connected node might be fenced for it.
+    // Restart the daemon on new remote nodes, so that it reads the new key. Connected nodes are not
+    // restarted, because Pacemaker might fence them when the connection drops.
     ...planCommandOnNodes('start Pacemaker Remote', fresh, daemon('restart')),
     ...planCommandOnNodes('start Pacemaker Remote again', down, daemon('start')),
   ];
 }
 
 /**
- * Plans the steps that clear `master_capable` on a remote node. Ganeti replaces a dead candidate with any
- * master capable node, so eventually no full member would be a candidate.
+ * Plans the steps that clear `master_capable` on a remote node, which can never run the master role.
+ * Otherwise Ganeti could promote remote nodes to replace dead candidates, until no candidate is a full
+ * member.
  */
 function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
   const program = 'gnt-node';
@@ -178,7 +180,8 @@ function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
 }
 
 /**
- * Plans the distribution of the remote key. Each node creates the file first, so it has Pacemaker's group.
+ * Plans the distribution of the Pacemaker Remote key. Each node first creates the key file with the group
+ * haclient, because copying the master's key over it preserves that ownership.
  */
 function shareKey(keyless: readonly SetupNode[], self: string): readonly SetupStep[] {
   const others = keyless.filter(({ name }) => name !== self);
@@ -190,8 +193,8 @@ function shareKey(keyless: readonly SetupNode[], self: string): readonly SetupSt
 }
 
 /**
- * Plans a clean disconnect of remote nodes. Pacemaker 2.1.5 fences a connected node even if it stops
- * normally.
+ * Plans the steps that stop the connection resources of remote nodes. These steps must come before Pacemaker
+ * Remote stops, because Pacemaker 2.1.5 fences a connected node even if its daemon stops normally.
  */
 function disconnect(names: readonly string[]): readonly SetupStep[] {
   if (names.length === 0) return [];
@@ -220,8 +223,8 @@ export function planRemoteRemovals(facts: SetupFacts): readonly SetupStep[] {
 }
 
 /**
- * Returns the step that deletes a removed node's fence device, which would fail or power off a reused
- * machine.
+ * Returns the step that deletes the fence device of a removed node. A leftover device would either keep
+ * failing, or could power off a machine that now serves another purpose.
  */
 export function planFenceDeviceRemoval(name: string): SetupStep {
   const args = ['--delete', '--xml-text', `<primitive id="fence-${name}"/>`];
@@ -234,7 +237,8 @@ export function planPacemakerNodeRemoval(name: string): SetupStep {
 }
 
 /**
- * Plans the reverse of `planRemoteNodes`. Skips offline nodes, which Ganeti might promote and so set online.
+ * Plans the steps that disconnect and stop the remote nodes, and make them master capable again. Offline
+ * nodes are skipped, because Ganeti might then promote them to candidates, which clears their offline flag.
  */
 export function planRemoteUndo(facts: SetupFacts): readonly SetupStep[] {
   const online = listOnlineNodes(facts);

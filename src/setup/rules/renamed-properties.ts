@@ -1,19 +1,22 @@
-// Writes the properties that Pacemaker 3.0.2 has renamed under both names. All other code uses the old names.
-// Both must have the same value: the new name takes precedence, but an older Pacemaker reads only the old
-// one.
+// Pacemaker 3.0.2 has renamed some cluster properties. This module makes setup write each of them under both
+// its old and its new name, because the new name takes precedence but an older Pacemaker reads only the old
+// one. All other code uses the old names.
 
 import { NEW_PROPERTY_NAMES } from '../../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../../pacemaker/xml.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
 
 /**
- * Whether any node knows the new names. The tools of an older Pacemaker complain about unknown properties.
+ * Whether to write the new property names too, which is the case if any node's Pacemaker knows them. They are
+ * otherwise left out, because the tools of an older Pacemaker complain about unknown properties.
  */
 function needsNewNames({ nodes }: SetupFacts): boolean {
   return nodes.some(({ report }) => report?.hasNewPropertyNames);
 }
 
-/** Repeats each `crm_attribute` for a renamed property with its new name. */
+/**
+ * Adds, after each step that changes a renamed cluster property, the same step for the property's new name.
+ */
 export function addNewPropertyNamesToSteps(
   facts: SetupFacts,
   steps: readonly SetupStep[],
@@ -29,8 +32,8 @@ export function addNewPropertyNamesToSteps(
 }
 
 /**
- * Duplicates each renamed property in the XML under its new name. A property that is already set keeps its
- * id.
+ * Duplicates each renamed cluster property in the XML under its new name. If the CIB already has an nvpair
+ * with the new name, its id is reused, so that this nvpair is updated.
  */
 export function addNewPropertyNamesToXml(
   facts: SetupFacts,

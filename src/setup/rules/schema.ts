@@ -18,10 +18,13 @@ const ANY_TEXT = text(/^.+$/, 'one line of text');
 
 const PATH = text(/^\/.+$/, 'an absolute path');
 
-/** The rules of all keys except those of the fence devices. A dot separates a group from its key. */
+/**
+ * The validation rules of the configuration file, except for fence devices. Nested keys are joined by dots.
+ */
 export const CONFIG_KEYS = {
   ...SETTINGS,
-  // A configuration tool whose file lacks this key must not arm a cluster that an administrator has disarmed.
+  // A missing `mode` keeps the current mode. Otherwise a file from a tool such as Ansible could re-enable
+  // automatic failover after an administrator has switched it off.
   mode: { ...SETTINGS.mode, unset: 'unchanged; armed in a new cluster' },
   'fencing.watchdog': {
     type: 'choice',
@@ -36,7 +39,7 @@ export const CONFIG_KEYS = {
     description: 'Who is notified of failures.',
   },
   'corosync.qdevice': {
-    // The name becomes a part of corosync.conf.
+    // The pattern is strict, because the host name is written into corosync.conf.
     ...text(/^[A-Za-z0-9:][\w.:-]*$/, 'a host name, an address, or none'),
     unset: 'unchanged; none in a new cluster',
     description: 'A third machine with corosync-qnetd, which gives a cluster of two nodes a third vote.',
@@ -69,7 +72,7 @@ export const FENCE_DEVICES_KEY = 'fencing.devices';
 
 export const MAX_DEVICES = 2;
 
-/** The rules of the keys of one fence device. */
+/** The validation rules for the settings of one fence device in the configuration file. */
 export const DEVICE_KEYS = {
   agent: {
     ...text(/^(?:\w+|ganeti-oob)$/, 'the name of a fence agent, such as ipmilan'),
@@ -77,7 +80,7 @@ export const DEVICE_KEYS = {
     description: "The fence agent. ganeti-oob uses Ganeti's out-of-band program.",
   },
   nodes: {
-    // An address becomes a part of a file name, and of a command.
+    // The pattern is strict, because the address is used in the name of a password file and in a command.
     ...text(/^[\w[][\w.:%[\]-]*(?:\/.+)?$/, 'ADDRESS[:PORT], followed by /PLUG in the second device'),
     mapOf: 'NODE',
     unset: 'setup proposes the BMC addresses that the nodes report',
@@ -102,14 +105,15 @@ export const DEVICE_KEYS = {
 } as const satisfies Record<string, KeyRule>;
 
 /**
- * Returns the full key of a device setting, such as `fencing.devices.0.nodes.node1`. `name` is a map entry.
+ * Returns the dotted key of a fence device setting, such as `fencing.devices.0.nodes.node1`. For a setting
+ * that is a map, `name` is the node or option within that map.
  */
 export function toDeviceKey(index: number, key: keyof typeof DEVICE_KEYS, name?: string): string {
   const fullKey = `${FENCE_DEVICES_KEY}.${index}.${key}`;
   return name === undefined ? fullKey : `${fullKey}.${name}`;
 }
 
-/** The rule of each full key. */
+/** The validation rule of each key of the configuration file, by its dotted path. */
 export const KEY_RULES: ReadonlyMap<string, KeyRule> = new Map<string, KeyRule>([
   ...Object.entries(CONFIG_KEYS),
   ...Array.from({ length: MAX_DEVICES }).flatMap((_, index) =>
@@ -118,7 +122,8 @@ export const KEY_RULES: ReadonlyMap<string, KeyRule> = new Map<string, KeyRule>(
 ]);
 
 /**
- * Splits a full key at its dots. The name of a map entry stays whole, because a node name may contain dots.
+ * Splits a dotted key into its parts. The node or option name at the end of a key such as
+ * `fencing.devices.0.nodes.node1.example.org` stays one part, even if it contains dots.
  */
 export function splitKey(key: string): readonly string[] {
   const [map] = [...KEY_RULES].find(([known, { mapOf }]) => mapOf && key.startsWith(`${known}.`)) ?? [];
@@ -138,7 +143,8 @@ export function explainUnknownKey(key: string): string | undefined {
   const indexed = key.replace(/^fencing\.devices\.(?=\D)/, `${FENCE_DEVICES_KEY}.0.`);
   if (indexed !== key && !explainUnknownKey(indexed)) return `unknown key (did you mean ${indexed}?)`;
 
-  // A correct name in the wrong group counts as one typing mistake.
+  // Also compare only the last parts of the keys, at the cost of one extra edit, so that a setting in the
+  // wrong section still gets a suggestion.
   const distanceTo = (known: string): number =>
     Math.min(countEdits(key, known), 1 + countEdits(key.replace(/.*\./, ''), known.replace(/.*\./, '')));
   const [nearest = ''] = KNOWN.toSorted((left, right) => distanceTo(left) - distanceTo(right));

@@ -22,8 +22,9 @@ export function buildClusterStopCommand(hasSystemd: boolean): string {
 }
 
 /**
- * Plans the step that stops Pacemaker, which must run before Corosync stops on any node. The last nodes lose
- * quorum at that point, and sbd resets a node without quorum while Pacemaker runs there.
+ * Plans the step that stops Pacemaker on the nodes. This step must finish before Corosync stops anywhere:
+ * stopping Corosync node by node costs the remaining nodes their quorum, and sbd resets a node that runs
+ * Pacemaker without quorum.
  */
 export function planPacemakerStop(
   { hasSystemd }: SetupFacts,
@@ -37,7 +38,8 @@ export function planPacemakerStop(
 }
 
 /**
- * The id that setup gives to the `maintenance-mode` property, so that it never ends an administrator's mode.
+ * The nvpair id with which setup sets `maintenance-mode`. Setup deletes only the nvpair with this id, so it
+ * never ends a maintenance mode that an administrator has enabled.
  */
 export const SETUP_MAINTENANCE_MODE_ID = 'gnt-ha-setup-maintenance-mode';
 

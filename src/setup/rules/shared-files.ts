@@ -1,5 +1,5 @@
-// Decides how the configuration file and the secrets that it names get to each node, and whose copies are the
-// newest.
+// Plans how setup copies the configuration file and the secret files to all nodes, and chooses the node that
+// has their newest version.
 
 import { failure, type Result } from '../../env/attempt.ts';
 import { formatTruncatedList } from '../../env/format.ts';
@@ -11,7 +11,8 @@ import { findMasterReport, isConfiguredAsRemote, planCommandOnNodes, planCopyToN
 /** The desired content of a file that setup keeps identical on all nodes. */
 export interface SharedFile {
   /**
-   * The path that the administrator has given, or the path of the copy itself if there is no other source.
+   * The path from which the content was read: the file that the administrator has named, or else the
+   * distributed file itself.
    */
   readonly source: string;
   readonly content: string;
@@ -24,14 +25,14 @@ export type SharedFiles = ReadonlyMap<string, SharedFile>;
 /**
  * Chooses the node that has the newest configuration file and secrets.
  *
- * The master is chosen unless it has no file or has missed a setup, which its old file would undo. Only
- * master candidates qualify: Ganeti trusts no other node to command the cluster, and a node can claim any
- * timestamp.
+ * That is the master, unless it has no configuration file or was absent during the last setup. Its outdated
+ * file would then revert that setup's changes. Only master candidates are considered, because Ganeti trusts
+ * no other node to control the cluster, and such a node could win with a forged timestamp.
  *
  * @returns A failure if the master's old file was edited, because one of the two changes would be lost.
  */
 export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> {
-  // Among equally new nodes, prefer one that has the file, and then the master.
+  // If several nodes have the same setup time, prefer one that has the configuration file, then the master.
   const rank = ({ name, report }: SetupNode): number =>
     (report?.copies[SETUP_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
 
@@ -55,7 +56,10 @@ export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> 
   return { kind: 'ok', value: node };
 }
 
-/** Returns the setup record of this run, which equals `before` if nothing changes. */
+/**
+ * Returns the record of what this setup run applies: file hashes, fence option names, cluster tags and a
+ * timestamp. The result equals `before` if nothing changes.
+ */
 export function planSetupRecord(
   before: SetupRecord | undefined,
   copies: Iterable<readonly [path: string, copy: Omit<SharedFile, 'content'>]>,
@@ -72,12 +76,13 @@ export function planSetupRecord(
   };
   if (JSON.stringify(record) === JSON.stringify(before)) return record;
 
-  // The timestamp must increase even if the clock is wrong.
+  // The timestamp must increase even if the clock is wrong, because it shows which node has the newest files.
   return { ...record, timeMs: Math.max(nowMs, record.timeMs + 1) };
 }
 
 /**
- * Plans the distribution of the configuration file and the secrets, which must precede the fence devices.
+ * Plans the steps that copy the configuration file and the secrets to the nodes. These steps must run before
+ * the fence devices are created, because the devices read their passwords from the copies.
  *
  * @param hasDevices Whether the file describes the first fence devices. If not, their passwords are kept.
  * @param remote The nodes that this run makes remote nodes.
@@ -107,7 +112,8 @@ export function planFileDistribution(
     steps.push(...planCommandOnNodes('remove secrets that are not used', [node], `rm -f ${quotedPaths}`));
   }
 
-  // The record comes last, so that a run after an interruption finds the same differences.
+  // Write the record of what setup has applied last. If setup is interrupted before that, the next run still
+  // sees the files as changed, and applies them again.
   if (record !== undefined) {
     const recordText = JSON.stringify(record);
     const isBehind = ({ report }: SetupNode): boolean => JSON.stringify(report?.record) !== recordText;

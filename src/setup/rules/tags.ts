@@ -10,7 +10,10 @@ import { SETTINGS, type Setting, type SettingKey } from '../../cluster/rules/set
 import type { ConfigEdits, ConfigEntries } from './entries.ts';
 import type { SetupStep } from './facts.ts';
 
-/** All settings except `mode`, whose tag `planModeChange` changes together with fencing. */
+/**
+ * The keys of all settings that are stored as cluster tags, except `mode`. `planModeChange` handles the tag
+ * for `mode`, because that tag must change together with `stonith-enabled`.
+ */
 const WITHOUT_MODE = SETTING_KEYS.filter((key) => key !== 'mode');
 
 /**
@@ -29,7 +32,8 @@ export function listWantedTags(entries: ConfigEntries, present: readonly string[
 }
 
 /**
- * Returns the edits with which the first setup copies settings from cluster tags into a file that lacks them.
+ * Returns the edits that add to the configuration file the settings that so far exist only as cluster tags.
+ * Only the first run of setup applies these edits.
  */
 export function planImportFromTags(entries: ConfigEntries, present: readonly string[]): ConfigEdits {
   const edits: Record<string, ConfigEdits[string]> = {};
@@ -44,7 +48,7 @@ export function planImportFromTags(entries: ConfigEntries, present: readonly str
   return edits;
 }
 
-/** Describes a changed setting for the plan, with a last warning if the new value can destroy data. */
+/** Describes a changed setting for the administrator, with a warning if the new value can destroy data. */
 function describeChange(key: SettingKey, present: readonly string[], wanted: readonly string[]): string {
   const rule: Setting = SETTINGS[key];
   const describeValue = (tags: readonly string[]): string =>
@@ -72,7 +76,8 @@ export function planTags(wanted: readonly string[], present: readonly string[]):
     const added = filterTagsOfSetting(wanted, key).filter((tag) => !present.includes(tag));
     const removed = filterTagsOfSetting(present, key).filter((tag) => !wanted.includes(tag));
 
-    // Add before removing, so that the default never applies in between. Of two tags, the safer one counts.
+    // Add the new tag before removing the old one, so that the setting never falls back to its default. While
+    // both tags exist, ganeti-ha uses the safer of the two values.
     if (added.length > 0) steps.push({ text, program: 'gnt-cluster', args: ['add-tags', ...added] });
     if (removed.length > 0) steps.push({ text, program: 'gnt-cluster', args: ['remove-tags', ...removed] });
   }

@@ -1,5 +1,5 @@
-// Decides whether sbd can be relied on, and how long Pacemaker waits. Plans the steps that switch it on or
-// off.
+// Decides whether watchdog fencing with sbd is safe in this cluster, and how long Pacemaker must wait for a
+// node to reset itself. Also plans the steps that enable or disable sbd.
 
 import { isSoftdog, SBD_SETTINGS_FILE } from '../../fencing/watchdog.ts';
 import { isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
@@ -14,8 +14,9 @@ import { planPropertyChange } from './services.ts';
 export const WATCHDOG_TIMEOUT_PROPERTY = 'stonith-watchdog-timeout';
 
 /**
- * Whether the cluster should use watchdog fencing after setup. The current state is the default.
- * sbd with a shared disk does not count: an administrator has configured it, and setup leaves it alone.
+ * Whether the cluster should use diskless sbd for watchdog fencing after setup. If `fencing.watchdog` is
+ * unset, returns whether the cluster does so now. sbd with a shared disk yields false, because setup does not
+ * manage it.
  */
 export function wantsWatchdog(facts: SetupFacts): boolean {
   const report = findMasterReport(facts);
@@ -23,8 +24,9 @@ export function wantsWatchdog(facts: SetupFacts): boolean {
 }
 
 /**
- * The shortest sbd timeout that setup accepts. With sbd's default of 5 s a busy node resets itself, and
- * Pacemaker's wait must be long enough for a monitor to run.
+ * The shortest sbd watchdog timeout that setup accepts. With sbd's default of 5 s, a node that is merely busy
+ * resets itself. Also, `stonith-watchdog-timeout` is derived from this value, and must be long enough for a
+ * monitor operation to run.
  */
 const MIN_TIMEOUT_SECONDS = 15;
 
@@ -32,8 +34,8 @@ const MIN_TIMEOUT_SECONDS = 15;
 const MARGIN_SECONDS = 5;
 
 /**
- * The default `sync_timeout` of corosync-qdevice(8). sbd distrusts a device if this exceeds sbd's own
- * timeout.
+ * The default `sync_timeout` of corosync-qdevice(8). sbd's watchdog timeout must be longer than
+ * `sync_timeout`, or sbd does not rely on the quorum device.
  */
 const SYNC_TIMEOUT_MS = 30_000;
 
@@ -65,9 +67,10 @@ export function hasQuorumDevice(conf: string): boolean {
 }
 
 /**
- * Returns how long Pacemaker must wait for a node to reset itself: at least twice the longest sbd timeout.
- * The lost node may notice the loss one Corosync membership round later than the others. A longer wait is
- * kept.
+ * Returns how long Pacemaker must wait for a lost node to reset itself (`stonith-watchdog-timeout`).
+ *
+ * The wait is at least twice the longest sbd timeout. It also allows for the lost node noticing its isolation
+ * one Corosync membership round later than the others. If the configured wait is already longer, it is kept.
  */
 export function computeWatchdogWaitSeconds(facts: SetupFacts, conf: string): number {
   const timeouts = facts.nodes.map(({ report }) => report?.sbd.timeoutSeconds ?? 0);
@@ -91,7 +94,8 @@ export function findWatchdogObstacle(
   }
 
   const { watchdogSeconds, isRunning } = findMasterReport(facts) ?? {};
-  // Pacemaker does not start if its wait is shorter than the timeout of sbd.
+  // Pacemaker does not start if `stonith-watchdog-timeout` is shorter than sbd's timeout, and setup can raise
+  // that property only while Pacemaker runs.
   if (watchdogSeconds && !isRunning && watchdogSeconds < computeWatchdogWaitSeconds(facts, conf)) {
     return `${WATCHDOG_TIMEOUT_PROPERTY} must be raised, but Pacemaker is stopped. Start it first`;
   }
@@ -137,8 +141,8 @@ function planSbdOff(facts: SetupFacts, members: readonly SetupNode[]): ServicePl
 }
 
 /**
- * Plans the steps that enable, adjust or disable sbd. sbd starts only with Corosync, so a change needs a
- * restart.
+ * Plans the steps that enable, adjust or disable sbd. Any such change needs a restart of the cluster, because
+ * sbd starts only together with Corosync.
  */
 export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: string): ServicePlan {
   if (facts.watchdog === false) return planSbdOff(facts, members);
