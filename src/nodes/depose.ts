@@ -1,4 +1,5 @@
-// Makes sure that no master runs on a node that gets no updates from Ganeti.
+// Stops the master daemons on another node, such as an offline former master, and verifies that they have
+// ended.
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { GANETI_RUN_DIR } from '../env/paths.ts';
@@ -47,8 +48,9 @@ export async function deposeMaster(
 }
 
 /**
- * Asks the node whether its master daemons run. The hook looks at the processes, because a killed daemon
- * leaves its pid file behind. Without the hook, only a missing pid file proves that they have stopped.
+ * Asks the node whether its master daemons run. Our noded hook looks at the processes, because a killed
+ * daemon leaves its pid file behind. If the hook does not answer, only a missing pid file proves that the
+ * daemons have stopped.
  */
 async function askMasterDaemons(noded: Noded): Promise<'running' | 'only-ip' | 'stopped' | 'unknown'> {
   const reported = await askGuestsHook(noded, { kind: 'report-master' });

@@ -1,4 +1,5 @@
-// Follows and cancels the jobs of earlier node passes, and provides the context in which a pass submits jobs.
+// Submits the Ganeti jobs with which the master handles failed nodes, logs their results, and cancels
+// obsolete ones.
 
 import type { Env } from '../env/env.ts';
 import { formatTimeOfDay } from '../env/format.ts';
@@ -31,8 +32,8 @@ import {
 } from './rules/jobs.ts';
 
 /**
- * Returns the problem that a job filter stops the node's offline job, with the command that deletes the
- * filter.
+ * Builds the problem report for a Ganeti job filter that blocks a node's offline job. The report includes the
+ * command that deletes the filter.
  */
 export function describeBlockingFilter(job: number, node: string, { uuid, action, why }: JobFilter): Problem {
   const reason = why === '' ? '' : ` ("${why}")`;
@@ -46,12 +47,12 @@ export function describeBlockingFilter(job: number, node: string, { uuid, action
   };
 }
 
-/** A pass with its connection to luxid, and the nodes that are members now. */
+/** What is needed to check on submitted jobs: a connection to luxid, and the current cluster members. */
 type JobFollower = NodePassContext & { readonly call: LuxiCall; readonly members: ReadonlySet<string> };
 
 /**
- * Follows the jobs of earlier passes: logs how they ended and reports failures. Cancels jobs against nodes
- * that are members again. Throws LuxiError.
+ * Checks the node jobs that this host has submitted earlier: logs how they ended, and reports failures.
+ * Cancels the offline and power-off jobs of nodes that have rejoined the cluster. Throws LuxiError.
  */
 export async function checkPendingJobs(pass: JobFollower): Promise<void> {
   const { call, eventLog, members } = pass;
@@ -108,8 +109,9 @@ async function findRejectingFilter(
 }
 
 /**
- * Cancels jobs of a previous master against nodes that are members again. The event log of this host does not
- * have these jobs. Throws LuxiError.
+ * Cancels the offline and power-off jobs that ganeti-ha on a previous master has submitted for nodes that
+ * have since rejoined. `checkPendingJobs` misses these jobs, because they are not in this host's event log.
+ * Throws LuxiError.
  */
 export async function cancelJobsOfOldMaster(
   pass: JobFollower,
@@ -176,7 +178,7 @@ async function cancelOutdatedJob(
 }
 
 /**
- * Returns the problem to report for a failed job of the node pass.
+ * Returns the problem to report for a failed node job, such as one that marks a node offline.
  *
  * @param text The error message of the job.
  * @param againMs When an offline job is tried again.
@@ -204,9 +206,10 @@ export function describeFailedJob(
 }
 
 /**
- * Finds jobs that luxid accepted although its answer was lost, and adds them to the event log. Without that
- * entry nobody would follow the job or know who marked the node offline. No power job or ownership tag
- * follows: the node may be starting again, or its entry may have changed. Throws LuxiError.
+ * Finds offline jobs that luxid accepted although its reply was lost, and adds them to the event log. Without
+ * the log entry, nobody would check the job's result or know who marked the node offline. This function
+ * neither powers off the node, which may be booting again, nor tags it as offlined by ganeti-ha, because its
+ * configuration may have changed since. Throws LuxiError.
  * Scenario: `an-offline-job-whose-answer-is-lost-is-found-and-followed`.
  */
 export async function findUnacknowledgedJobs(
@@ -220,7 +223,8 @@ export async function findUnacknowledgedJobs(
     if ('job' in entry) known.add(entry.job);
   }
 
-  // A job that luxid has not accepted yet is missed here. A second offline job for the node does no harm.
+  // This query misses a job that luxid accepts only later. The node may then get a second offline job, which
+  // does no harm.
   const nodes = decisions.map(({ node }) => node);
   const offlineJobs = await queryOfflineJobs(call, nodes);
   const jobs = offlineJobs.filter(({ id, source }) => !known.has(id) && isAgentSource(source));
@@ -233,7 +237,7 @@ export async function findUnacknowledgedJobs(
   }
 }
 
-/** The context in which a node pass submits jobs. */
+/** Everything that is needed to submit a Ganeti job for a node, and to log it. */
 export interface JobSubmitter {
   readonly env: Env;
   readonly call: LuxiCall;
@@ -264,15 +268,21 @@ export async function submitOrReport(
   return undefined;
 }
 
-/** The context that all steps of a node pass share. */
+/**
+ * The context of a node pass: one run in which the master checks all nodes, and handles failed and rejoined
+ * ones.
+ */
 export interface NodePassContext extends Omit<ActionContext, 'call'> {
   /** The agent's name in Ganeti's reason trail. */
   readonly source: string;
   readonly ssconf: Ssconf;
-  /** The connection to luxid for the whole pass. */
+  /** The connection to luxid, which stays open until all nodes have been handled. */
   readonly luxid: LuxiSession;
   readonly eventLog: EventLog;
 }
 
-/** The context of the steps that have to consult the permissions table. */
+/**
+ * A `NodePassContext` plus the cluster state, such as quorum and pauses, that determines which actions are
+ * permitted.
+ */
 export type MasterContext = NodePassContext & { readonly situation: Situation };

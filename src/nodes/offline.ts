@@ -1,4 +1,4 @@
-// Submits the jobs for a dead node: the offline flag, power off, and the ownership tag.
+// Submits the jobs that mark a dead node offline, power it off, and tag it as offlined by ganeti-ha.
 
 import type { NodePassSettings } from '../cluster/rules/pass-settings.ts';
 import type { GanetiSnapshot } from '../cluster/rules/snapshot.ts';
@@ -12,15 +12,18 @@ import { listActionsOfKind, type NodePassPlan } from './rules/plan.ts';
 
 interface OfflineSubmitter extends JobSubmitter {
   readonly plan: NodePassPlan;
-  /** Whether the snapshot has become too old for more jobs. */
+  /**
+   * Whether so much time has passed since the failed nodes were probed that no more jobs may be submitted.
+   */
   isExpired(): boolean;
 }
 
-/** The IDs of the offline jobs that this pass has submitted, by node name. */
+/** The IDs of the offline jobs that have just been submitted, by node name. */
 type OfflineJobs = ReadonlyMap<string, number>;
 
 /**
- * Submits the offline jobs and does not wait for them. If the snapshot expires, the next pass does the rest.
+ * Submits the jobs that mark failed nodes offline, and does not wait for them. If luxid is so slow that the
+ * observed node states become too old, the remaining nodes are left to the agent's next run.
  *
  * @throws LuxiError. The jobs that were submitted before the error are in the event log.
  */
@@ -40,7 +43,8 @@ export async function submitOfflineJobs(
     // The first job is always submitted, or a luxid that is always slow would never get any.
     if (index > 0 && isExpired()) break;
 
-    // Log the decision first. If luxid's answer is lost, the next pass knows that it has to look for the job.
+    // Log the decision before submitting. If luxid's reply is lost, this entry makes the agent's next run
+    // search the queue for the job.
     eventLog.addOnce({ event: 'decided', node, decision: 'offline', text: because, evidence });
 
     const autoPromote = needsAutoPromote(node, pool, poolSize);
@@ -59,7 +63,8 @@ export async function submitOfflineJobs(
 }
 
 /**
- * Submits the power-off jobs that the cluster tag `use-poweroff` asks for. No offline job depends on them.
+ * Submits the power-off jobs that the cluster tag `use-poweroff` asks for. A node is marked offline even if
+ * its power-off job fails.
  *
  * @returns The nodes for which a job was submitted.
  */
@@ -74,7 +79,7 @@ export async function submitPowerJobs(
     const offlineJob = offlineJobs.get(node) ?? earlierJob;
     if (offlineJob === undefined) continue;
 
-    // An expired snapshot must not power off a node, because that node may be starting again.
+    // Do not power off a node on the basis of an old probe, because the node may be booting again by now.
     if (submitter.isExpired()) break;
 
     // Ganeti refuses to power off a node that is not offline yet, so the job waits for the offline job.
@@ -108,8 +113,8 @@ export async function submitOwnershipTags(
     const offlineJob = offlineJobs.get(node);
     if (offlineJob === undefined) continue;
 
-    // A slow luxid may be waiting for a dead node, which Pacemaker may fence only after this agent has
-    // exited.
+    // Stop if luxid is slow. luxid may be waiting for another dead node, and Pacemaker may be unable to fence
+    // that node until this agent action has ended.
     if (submitter.isExpired()) break;
 
     const why = { source, text: `marked offline by job ${offlineJob}`, nowMs };
@@ -123,11 +128,11 @@ export async function submitOwnershipTags(
 }
 
 /**
- * Describes a failed connection to luxid, and what the pass has therefore left undone (GNH302).
+ * Describes a failed connection to luxid, and which nodes were therefore not marked offline (GNH302).
  *
  * @param waiting The nodes without a known offline job.
  * @param tried The nodes for which a job was being submitted. luxid may have accepted such a job, and the
- *   next pass looks for it.
+ *   agent's next run looks for it.
  */
 export function describeLuxidFailure(
   { reason, method, message }: LuxiError,
@@ -162,8 +167,8 @@ interface SubmittedNodes {
 }
 
 /**
- * Describes the jobs that were skipped because luxid was so slow that the snapshot expired (GNH302). Returns
- * undefined if no job was skipped. Refused jobs are reported separately.
+ * Describes the jobs that were skipped because luxid was so slow that the observed node states became too old
+ * to act on (GNH302). Returns undefined if no job was skipped. Refused jobs are reported separately.
  */
 export function describeExpiredSnapshot(
   wanted: readonly string[],

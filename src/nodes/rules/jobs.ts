@@ -47,7 +47,10 @@ export function listEndedJobs(
     .filter((entry) => entry.node === node && entry.what === purpose);
 }
 
-/** Returns when the offline jobs of this host were submitted. The offline limit counts them. */
+/**
+ * Returns when the offline jobs of this host were submitted. These times are needed to limit how many nodes
+ * are marked offline within a time window.
+ */
 export function listSubmittedOfflineJobs(entries: readonly LogEntry[]): readonly OfflineEvent[] {
   return entries
     .filter((entry) => entry.event === 'offline-submitted')
@@ -159,8 +162,9 @@ export function listOverdueJobs(
 }
 
 /**
- * How long to search for a job after the decision to submit it. A decision that still stands is logged again
- * after half of this time (`LOG_DECISION_AGAIN_MS`), so the search goes on.
+ * For how long after the decision to mark a node offline the queue is searched for a job whose submission
+ * luxid never confirmed. While the node still has to be marked, the decision is logged again every
+ * `LOG_DECISION_AGAIN_MS`, which restarts this period.
  */
 const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
@@ -169,8 +173,8 @@ type DecisionWithEvidence = LogEntryOf<'decided'> & { readonly evidence: readonl
 
 /**
  * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed
- * before it logged the job, or luxid did not answer in time. Decisions without evidence are left out: they
- * wait for a job that somebody else submitted.
+ * before it logged the job, or luxid did not answer in time. Log entries without an `evidence` field are left
+ * out, because they only note that another user's job is marking the node offline.
  */
 export function findDecisionsWithoutJob(
   entries: readonly LogEntry[],
@@ -217,7 +221,7 @@ export function findOfflinesWithoutPowerJob(
   return [...open.values()].filter(({ sinceMs }) => Math.abs(nowMs - sinceMs) < POWER_WINDOW_MS);
 }
 
-/** Whether the job acts against a node that is a member again. */
+/** Whether the job would mark offline or power off a node that has since rejoined the cluster. */
 export function isJobAgainstRejoinedNode({ what, node }: PendingJob, members: ReadonlySet<string>): boolean {
   return (what === 'offline' || what === 'poweroff') && members.has(node);
 }

@@ -22,9 +22,9 @@ export function countAllowedOfflineNodes(limit: OfflineLimit | undefined, nodeCo
 }
 
 /**
- * Returns the nodes that use a slot: marked within the window, and still offline or about to be. If an
- * administrator sets a node online again, its slot is free. Entries in the future also count, because a clock
- * that was set back must not lift the limit.
+ * Returns the nodes that count against the offline limit: those that were marked offline within its time
+ * window, and are still offline or about to be. A node that an administrator has set online no longer counts.
+ * Timestamps in the future count, so that setting the clock back does not lift the limit.
  */
 export function listRecentlyOfflinedNodes(
   recent: readonly OfflineEvent[],
@@ -45,7 +45,9 @@ export function listRecentlyOfflinedNodes(
 export type MassFailure =
   | { readonly kind: 'none' }
   | { readonly kind: 'on' }
-  /** The mass failure has ended. `atMs` is when a pass first found enough free slots again. */
+  /**
+   * The mass failure has ended. `atMs` is when the failed nodes first fitted within the offline limit again.
+   */
   | { readonly kind: 'over'; readonly atMs: number };
 
 export const NO_MASS_FAILURE: MassFailure = { kind: 'none' };
@@ -73,10 +75,11 @@ type Decision =
   | { readonly kind: 'offline' | 'nothing' };
 
 /**
- * Returns the state of the mass failure after a pass with these decisions.
+ * Returns the new state of the mass failure, given the latest decisions on which nodes to mark offline.
  *
- * @param isLimitReached Whether all slots were in use before the pass. A mass failure starts only then, so
- *   that the nodes within the limit are still marked offline if a job failed or luxid did not answer.
+ * @param isLimitReached Whether the offline limit was used up before these decisions. A mass failure starts
+ *   only then, so that the nodes within the limit are still marked offline if a job failed or luxid did not
+ *   answer.
  */
 export function advanceMassFailureState(
   before: MassFailure,
@@ -87,7 +90,8 @@ export function advanceMassFailureState(
   const isAnyBlockedBy = (rules: readonly string[]): boolean =>
     decisions.some((decision) => decision.kind === 'blocked' && rules.includes(decision.rule));
 
-  // A pause or a lost quorum hides how many nodes would be marked offline.
+  // Keep the previous state while ganeti-ha is paused or lacks quorum. The offline limit is not evaluated
+  // then, so the decisions do not show whether it is exceeded.
   if (isAnyBlockedBy(['pause', 'pause-unknown', 'no-quorum'])) return before;
 
   if (isAnyBlockedBy(['limit'])) {
@@ -97,8 +101,8 @@ export function advanceMassFailureState(
 }
 
 /**
- * The interval at which an ongoing mass failure is logged again, so that it stays within the part of the
- * event log that a pass reads.
+ * The interval at which an ongoing mass failure is logged again, so that it stays within the recent part of
+ * the event log, from which the state is read back.
  */
 const LOG_AGAIN_MS = 3_600_000;
 
@@ -110,8 +114,8 @@ export function readMassFailureState(entries: readonly LogEntry[]): MassFailure 
 }
 
 /**
- * Returns the event to log if a mass failure starts, continues or ends. Log it after the jobs of the pass
- * were submitted, because a new mass failure must not stop them.
+ * Returns the event to log if a mass failure starts, continues or ends. The caller must submit the offline
+ * jobs that fit within the limit first, because a logged mass failure would block them too.
  */
 export function findMassFailureEvent(
   decisions: readonly Decision[],

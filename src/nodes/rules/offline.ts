@@ -34,7 +34,8 @@ export interface OfflineFacts {
   readonly states: readonly ObservedNodeState[];
   readonly situation: SituationFrom<'cluster' | 'overrides'>;
   /**
-   * The state from which a node is marked offline. An administrator can choose `lost`, which needs no proof.
+   * The state that a failed node must have to be marked offline. With `lost`, leaving the cluster is enough,
+   * and no fencing is required.
    */
   readonly evidenceWanted: 'fenced' | 'lost';
   /** Ganeti's name of the current master. If it is not known, no node is marked offline. */
@@ -44,24 +45,33 @@ export interface OfflineFacts {
   readonly pendingJobs: readonly string[];
   /** Nodes with an offline job that has not ended. */
   readonly beingMarked: readonly string[];
-  /** Nodes with an offline job that failed. They are tried again and keep their slot. */
+  /**
+   * Nodes with an offline job that failed. Their retries take precedence over newly failed nodes under the
+   * limit on offline nodes.
+   */
   readonly retries: readonly string[];
   readonly recentOfflinings: readonly OfflineEvent[];
   readonly limit: OfflineLimit | undefined;
   readonly massFailure: MassFailure;
-  /** How long no further node is marked offline after a mass failure. With 0, free slots are used at once. */
+  /**
+   * For how long no further node is marked offline after more nodes have failed than the offline limit
+   * allows. 0 disables this cooldown.
+   */
   readonly cooldownMs: number;
   /** Ganeti's master candidates that are not offline, including the master. */
   readonly candidates: readonly string[];
   readonly overrides: Overrides;
   readonly nowMs: number;
-  /** All Ganeti nodes. A limit as a fraction refers to them, and nothing is done to any other node. */
+  /**
+   * The names of all Ganeti nodes. Only these can be marked offline, and an offline limit such as 1/3 is a
+   * fraction of their number.
+   */
   readonly knownNodes: readonly string[];
 }
 
 /**
- * Why a failed node is not marked offline. Each blocker is reported as a problem, except `fencing`, where the
- * proof normally follows within seconds.
+ * Why a failed node is not marked offline. Each blocker is reported as a problem, except `fencing`, which
+ * means that fencing is under way and normally ends within seconds.
  */
 export type OfflineBlocker =
   | 'name'
@@ -79,16 +89,17 @@ export type OfflineBlocker =
   | 'candidates';
 
 /**
- * Whether the node is blocked only because other nodes failed at the same time.
- * `gnt-ha recover --ignore-limit` lifts this.
+ * Whether this rule keeps a node from being marked offline only because too many nodes have failed at once.
+ * `gnt-ha recover --ignore-limit` overrides these rules.
  */
 export function isOfflineLimitBlocker(rule: string): boolean {
   return rule === 'limit' || rule === 'cooldown' || rule === 'candidates';
 }
 
 /**
- * Whether the decision is a block that can end without this host noticing a change. A wrong name is not
- * temporary, because it stays wrong until an administrator corrects it.
+ * Whether a node is kept from being marked offline for a reason that may end unnoticed, so that the decision
+ * has to be repeated. The only lasting reason is a node name that does not match between Ganeti and
+ * Pacemaker, which an administrator must correct.
  */
 export function isTemporaryBlock(decision: OfflineDecision): boolean {
   return decision.kind === 'blocked' && decision.rule !== 'name';
@@ -128,7 +139,7 @@ export function decideOffline(input: OfflineFacts): readonly OfflineDecision[] {
   return decisions.map((decision) => selected.get(decision.node) ?? decision);
 }
 
-/** Decides on one node, without the limits. */
+/** Decides whether to mark one node offline, ignoring the limits on how many nodes may be marked. */
 function decideNode(node: string, input: OfflineFacts): OfflineDecision {
   const [state, ...duplicates] = input.states.filter((candidate) => candidate.node === node);
   const isGanetiNode = node !== '' && input.knownNodes.includes(node);
@@ -148,7 +159,8 @@ function decideNode(node: string, input: OfflineFacts): OfflineDecision {
     case 'unknown':
       return blocked(node, blockerOfUnknown(state), because);
     case 'lost':
-      // The proof follows within seconds, so even `evidence:lost` waits for it.
+      // A running fencing operation ends within seconds, so wait for it even if the setting `evidence:lost`
+      // does not require fencing.
       if (hasReason(state, 'fencing-under-way')) {
         return blocked(node, 'fencing', `${because}; it is marked offline once that has succeeded`);
       }
@@ -161,16 +173,19 @@ function decideNode(node: string, input: OfflineFacts): OfflineDecision {
 }
 
 function blockerOfUnknown(state: ObservedNodeState): OfflineBlocker {
-  // Without a Pacemaker node nothing is known about this node, and only an administrator can change that.
+  // A Ganeti node whose name matches no Pacemaker node, or several, has an unknown state until an
+  // administrator corrects the name.
   if (hasReason(state, 'not-mapped', 'ambiguous-name')) return 'name';
   return hasReason(state, 'gone-but-answers') ? 'answers' : 'unknown';
 }
 
 /**
- * Decides on a node whose failure is sufficiently proven, by checking what else forbids marking it offline.
+ * Decides whether to mark a node offline that is known to have failed. A lost quorum, a pause, the master
+ * role or a pending job can still prevent that.
  */
 function decideFailedNode(node: string, because: string, input: OfflineFacts): OfflineDecision {
-  // A pause is reported last, because it neither withdraws a job nor changes which node is the master.
+  // If ganeti-ha is paused, give that as the reason only after the checks below. That the node is the master,
+  // or already has an offline job, holds during a pause too and is the more specific reason.
   const refusal = predictRefusal(withFailedNodes(input.situation, node), 'mark-offline');
   if (refusal !== undefined && refusal.kind !== 'pause') return refuse(node, because, refusal);
 
@@ -189,9 +204,9 @@ function decideFailedNode(node: string, because: string, input: OfflineFacts): O
 }
 
 /**
- * Applies the offline limit, the cooldown and the protection of master candidates. Nodes with a lifted limit
- * are always selected, followed by as many others as there are free slots. Nodes with a failed job come
- * before new ones, because they already have a slot.
+ * Selects the failed nodes that may be marked offline now, under the offline limit, the cooldown after a mass
+ * failure, and the rule that most master candidates must remain. Nodes that an administrator has exempted are
+ * always selected. Next come the nodes whose offline job is being retried, and then newly failed nodes.
  */
 function selectWithinLimits(
   wanted: readonly OfflineRequest[],
@@ -226,7 +241,10 @@ function selectWithinLimits(
   return decisions;
 }
 
-/** Blocks a node if no slot is left after the `nodesAhead` that come before it in this pass. */
+/**
+ * Returns why a node cannot be marked offline if the offline limit is used up, counting the `nodesAhead`
+ * failed nodes that are handled before it.
+ */
 function findLimitBlock(nodesAhead: number, input: OfflineFacts): SlotBlock | undefined {
   const taken = listNodesCountedAgainstLimit(input);
   const slots = computeOfflineLimit(input);
@@ -240,7 +258,10 @@ function findLimitBlock(nodesAhead: number, input: OfflineFacts): SlotBlock | un
   };
 }
 
-/** Blocks a node during a mass failure and its cooldown, unless the node's offline job is being retried. */
+/**
+ * Returns why a node cannot be marked offline during a mass failure or the cooldown after it. Retries of a
+ * failed offline job are exempt.
+ */
 function findCooldownBlock(
   node: string,
   { retries, massFailure, cooldownMs, nowMs }: OfflineFacts,
@@ -259,9 +280,9 @@ function findCooldownBlock(
 }
 
 /**
- * Blocks a master candidate while other candidates are being marked offline, unless more than half of the
- * candidates remain. Ganeti needs their copies of the configuration to promote others. If no other candidate
- * is affected, the node is never blocked, because it is dead anyway.
+ * Postpones marking a failed master candidate offline while other candidates are being marked offline, unless
+ * more than half of the candidates remain. Ganeti needs their copies of the configuration to promote others.
+ * If no other candidate is affected, the node is marked at once, because it is dead anyway.
  * Scenario: `two-of-three-candidates-that-fail-are-marked-offline-one-after-the-other`.
  */
 function findCandidateBlock(
@@ -311,7 +332,8 @@ export function buildOfflineFacts(
   const { ssconf, settings, entries, ganeti, nowMs } = snapshot;
   const justFailed = findScheduledOfflineRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
 
-  // A former master never logs the end of the jobs that outlived its role.
+  // Use the event log's pending jobs only on the master. On a former master, jobs that ended after it lost
+  // the role would look pending forever.
   const pending = listPendingJobs(snapshot.onMaster ? entries : [])
     .filter(({ what }) => what === 'offline')
     .map(({ node }) => node);
@@ -345,8 +367,8 @@ export function buildOfflineFacts(
 }
 
 /**
- * Returns the nodes that luxid lists as offline or about to be, and since when. A node without a known time
- * counts as changed now, so the offline limit may allow too few nodes, but never too many.
+ * Returns the nodes that luxid lists as offline or about to be, and since when. If that time is unknown, the
+ * current time is used, which is the cautious choice: the node then counts against the offline limit.
  */
 function offlineEvents({ ganeti, nowMs }: Pick<NodesSnapshot, 'ganeti' | 'nowMs'>): readonly OfflineEvent[] {
   const nodes = ganeti?.nodes ?? [];
@@ -355,16 +377,18 @@ function offlineEvents({ ganeti, nowMs }: Pick<NodesSnapshot, 'ganeti' | 'nowMs'
     .map(({ name, changedMs }) => ({ node: name, atMs: changedMs ?? nowMs }));
   const beingMarked = listNodesBeingMarkedOffline(ganeti).map((node) => ({ node, atMs: nowMs }));
 
-  // Nodes that the maintenance daemon has emptied have not failed, and must not delay the next failover.
+  // Nodes that were evacuated because they reported a fault do not count against the offline limit. They have
+  // not crashed, and must not delay the handling of a node that does.
   const emptied = nodes.filter(({ tags }) => hasEvacuationIncident(tags)).map(({ name }) => name);
   return [...offline, ...beingMarked].filter(({ node }) => !emptied.includes(node));
 }
 
 /**
  * Returns the nodes that the previous master marked offline, with the time at which this host saw their
- * fencing. Ganeti's own time comes from the clock of that master, and a wrong clock could hide them from the
- * limit. Only a new master needs this; later its own event log has them. An old offline node may be fenced
- * again, and must not use a slot then.
+ * fencing. Ganeti's own timestamp comes from that master's clock, which if wrong could put the nodes outside
+ * the time window of the offline limit. The list is empty unless this node became master recently: later its
+ * own event log covers the window, and a long-offline node that is fenced again would wrongly count against
+ * the limit.
  * Scenario: `a-wrong-clock-on-the-old-master-does-not-reset-the-offline-limit`.
  */
 function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly OfflineEvent[] {
@@ -380,7 +404,10 @@ function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly OfflineEven
   });
 }
 
-/** Whether all slots of the offline limit are in use. A limit of zero never counts as reached. */
+/**
+ * Whether as many nodes were marked offline recently as the offline limit allows. Returns false for a limit
+ * of zero.
+ */
 export function isLimitReached(input: OfflineFacts): boolean {
   const slots = computeOfflineLimit(input);
   return slots > 0 && listNodesCountedAgainstLimit(input).length >= slots;
@@ -391,7 +418,10 @@ export function computeOfflineLimit({ limit, knownNodes }: OfflineFacts): number
   return countAllowedOfflineNodes(limit, new Set(knownNodes).size);
 }
 
-/** Returns the nodes that use a slot: marked within the window, and still offline or about to be. */
+/**
+ * Returns the nodes that count against the offline limit: marked offline within its time window, and still
+ * offline or about to be.
+ */
 export function listNodesCountedAgainstLimit(input: OfflineFacts): readonly string[] {
   const offlineOrPending = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
   return listRecentlyOfflinedNodes(input.recentOfflinings, offlineOrPending, input.nowMs);

@@ -1,4 +1,4 @@
-// When a master stops the master daemons on another node.
+// Decides whether the master stops the master daemons on another node.
 
 import {
   excludeNodes,
@@ -18,9 +18,15 @@ import { advise, type Remedy } from '../../problems/remedy.ts';
 export interface OldMasterFacts {
   readonly node: string;
   readonly ssconf: Pick<Ssconf, 'masterNode' | 'nodeList'>;
-  /** Whether the stop rounds have ended without reaching the node, which may have missed the failover. */
+  /**
+   * Whether all scheduled attempts to stop the node's master daemons have failed, so that the node may not
+   * know of the failover.
+   */
   readonly isRetry: boolean;
-  /** The old master of the failover to this node, or undefined if the agent found the role here already. */
+  /**
+   * The node from which the agent has taken the master role, or undefined if this node was already the master
+   * when the agent started.
+   */
   readonly takenFrom: string | undefined;
   /** The answers of the candidate's noded and, in a retry, of its confd. */
   readonly answers?: PeerReplies;
@@ -45,7 +51,8 @@ type MissingFact =
 const NODED_TIMEOUT_MS = 1_000;
 
 /**
- * The timeout of the poll of all nodes. It is longer, because missing answers can get master daemons stopped.
+ * The timeout for asking all nodes who is master. It is longer than `NODED_TIMEOUT_MS`, because missed
+ * answers could hide a majority for the other master, whose daemons would then be stopped wrongly.
  */
 const MAJORITY_TIMEOUT_MS = 4_000;
 
@@ -56,9 +63,9 @@ function askNoded(nodes: readonly string[], timeoutMs = NODED_TIMEOUT_MS): PeerQ
 /**
  * Decides whether to stop the master daemons on another candidate, or names the fact that is still needed.
  *
- * A node that names this node as master must not run them. An old master that was isolated during the
- * failover still names itself, and has the master IP. If it has left Pacemaker or is in standby, no agent
- * stops it.
+ * A node that names this node as master must not run master daemons. An old master that was isolated during
+ * the failover still names itself, and has the master IP. If it has left Pacemaker or is in standby, no local
+ * agent stops its daemons, so this master has to.
  * Scenario: `an-isolated-old-master-is-stopped-as-soon-as-it-is-reachable-again`.
  */
 export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | MissingFact {
@@ -73,7 +80,8 @@ export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | Miss
   if (named === ssconf.masterNode) return { kind: 'stop' };
   if (!isRetry) return { kind: 'wait' };
 
-  // The health assessment reports a returning node that rejects our certificate as the other side of a fork.
+  // A returning node that rejects our certificate has a configuration that has diverged from ours. The
+  // cluster health check reports that, so no problem is reported here.
   const isFork =
     answers.noded.get(node)?.kind === 'rejects-certificate' && answers.peerAnswers[0]?.isReturning;
   if (isFork) return { kind: 'wait' };
@@ -88,8 +96,8 @@ export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | Miss
 }
 
 /**
- * Decides on a candidate whose noded does not answer. If its confd does, the node is up, and may run master
- * daemons that only an administrator can stop.
+ * Decides whether to report a master candidate whose noded does not answer. If its confd answers, the node is
+ * up, and may run master daemons that only an administrator can stop.
  */
 function decideWithoutNoded(
   { node, ssconf, takenFrom, ownNoded }: OldMasterFacts,
@@ -99,7 +107,8 @@ function decideWithoutNoded(
   const isUp = peerAnswers.some(({ report }) => report.kind !== 'no-reply');
   if (!mayBeOldMaster || !isUp) return { kind: 'wait' };
 
-  // If our own noded does not answer either, the problem is here: a wrong certificate, or no time left.
+  // Ask this master's own noded as a cross-check. If that fails too, the fault is on this host (a wrong
+  // certificate, or the agent's timeout), and the candidate is not reported.
   if (ownNoded === undefined) return { missing: 'ownNoded', questions: [askNoded([ssconf.masterNode])] };
   if (findMasterNamedByNoded(ownNoded, ssconf.masterNode) === undefined) return { kind: 'wait' };
 
@@ -112,8 +121,9 @@ function decideWithoutNoded(
 }
 
 /**
- * Whether the candidate's configuration is older than this master's. If confd does not report the serial,
- * only the old master of our own failover counts as older, unless most nodes agree with it.
+ * Whether the candidate's configuration is older than this master's. If confd does not report the serial, the
+ * configuration is assumed to be older only if this node took the role from that candidate, and no majority
+ * of nodes names the same master as the candidate does.
  */
 function hasOlderConfiguration(
   { node, ssconf, takenFrom, own, allNodes }: OldMasterFacts,

@@ -1,4 +1,5 @@
-// Which pauses and lifted limits have expired.
+// Finds an administrator's expired overrides: pauses of ganeti-ha, and exemptions of nodes from the offline
+// limit.
 
 import {
   type Overrides,
@@ -11,8 +12,9 @@ import type { OfflineDecision } from './offline.ts';
 const KEEP_PAUSE_MS = 3_600_000;
 
 /**
- * Returns the cluster properties of the pauses and lifted limits that have expired. A lifted limit applies to
- * one failure only, so it also ends once its node is offline or a member again.
+ * Returns the names of the Pacemaker properties that store an expired pause of ganeti-ha, or a node's expired
+ * exemption from the offline limit. An exemption covers one failure only, so it also ends once its node is
+ * marked offline or has rejoined.
  */
 export function findExpiredOverrides(
   answer: Overrides,

@@ -1,4 +1,5 @@
-// Makes the plan of a pass from a snapshot: one decision for each node, and the actions in order.
+// Plans what the master does about failed and rejoined nodes: one decision for each node, and the actions in
+// order.
 
 import { isPoweredOffByFencing } from '../../cluster/rules/dead.ts';
 import { isFullMember } from '../../cluster/rules/members.ts';
@@ -39,7 +40,7 @@ import { decideReadmit, type ReadmitDecision } from './readmit.ts';
 /** What happens to a node: it is marked offline, set online again, or nothing changes. */
 export type NodeDecision = OfflineDecision | ReadmitDecision;
 
-/** An action that the master takes in a node pass. All except `block-traffic` are Ganeti jobs. */
+/** An action that the master takes after checking the nodes. All except `block-traffic` are Ganeti jobs. */
 export type PassAction =
   | { readonly do: 'block-traffic'; readonly states: readonly ClusterNode[] }
   | {
@@ -48,31 +49,43 @@ export type PassAction =
       readonly because: string;
       readonly evidence: readonly Evidence[];
     }
-  /** Powers the node off. `offlineJob` is set only if an earlier pass has submitted the offline job. */
+  /**
+   * Powers the node off. `offlineJob` is set only if an earlier run of the agent has submitted the offline
+   * job.
+   */
   | { readonly do: 'power'; readonly node: string; readonly offlineJob?: number }
-  /** Sets the ownership tag. `serial` is the node's serial number before its offline job. */
+  /**
+   * Tags the node as marked offline by ganeti-ha. `serial` is the node's serial number before its offline
+   * job.
+   */
   | { readonly do: 'tag-offline'; readonly node: string; readonly serial: number }
   | { readonly do: 'push-config'; readonly nodes: readonly string[]; readonly because: string }
   | { readonly do: 'activate-master-ip' }
   | { readonly do: 'readmit'; readonly node: string; readonly because: string };
 
-/** What a pass does with this snapshot, and why. The agents carry it out, and the commands print it. */
+/**
+ * What the master is to do about failed and rejoined nodes, and why. The resource agents carry out the plan,
+ * and `gnt-ha` commands print it.
+ */
 export interface NodePassPlan {
-  /** Whether the other candidates still agree with this master. */
+  /** Whether the other master candidates still name this node as master. */
   readonly master: PeerAgreement;
-  /** The conditions against which the permissions table checks each action. */
+  /** The cluster state, such as quorum and pauses, that determines whether each action is permitted. */
   readonly situation: Situation;
   /** The actions in order. The list is empty until luxid has answered and the failed nodes were probed. */
   readonly actions: readonly PassAction[];
-  /** The node states after the check over the network. */
+  /**
+   * The node states from Pacemaker, corrected by the results of probing the failed nodes over the network.
+   */
   readonly states: readonly ClusterNode[];
   /** The decision for each node on whether to mark it offline. */
   readonly offline: readonly OfflineDecision[];
   /**
-   * The final decision for each node: on readmission if it is offline and has rejoined, or else `offline`.
+   * The final decision for each node. For an offline node that has rejoined, it says whether to set the node
+   * online. For any other node, it is the entry from the field `offline`.
    */
   readonly nodes: readonly NodeDecision[];
-  /** The facts behind the offline limit. */
+  /** The input from which `decideOffline` has chosen the nodes to mark offline. */
   readonly input: OfflineFacts;
   /** Nodes that must be probed over the network before they can be marked offline or powered off. */
   readonly unasked: readonly string[];
@@ -80,7 +93,10 @@ export interface NodePassPlan {
   readonly unchecked: readonly string[];
 }
 
-/** Plans a node pass, with a decision on every node. The same snapshot always gives the same plan. */
+/**
+ * Decides for every node whether to mark it offline or set it online, and lists the resulting actions. The
+ * same snapshot always gives the same plan.
+ */
 export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
   const states = applyNetworkAnswers(snapshot.cluster.states, snapshot.network);
   const input = buildOfflineFacts(snapshot, states);
@@ -105,7 +121,8 @@ export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
 }
 
 /**
- * Checks whether the peers agree with this master. Lists an outdated peer only if it may be corrected now.
+ * Checks whether the other master candidates name this node as master. A candidate with an outdated
+ * configuration is listed only if sending it the current one is permitted now.
  */
 function assessPeers(snapshot: NodesSnapshot, { situation }: OfflineFacts): PeerAgreement {
   const { masterNode } = snapshot.ssconf;
@@ -136,13 +153,14 @@ function isOfflineInGaneti(node: string, { ganeti, ssconf }: NodesSnapshot): boo
 }
 
 /**
- * Whether luxid must be asked to submit or follow jobs. `needsLuxidForReadmission` covers the jobs for living
- * nodes.
+ * Whether a connection to luxid is needed to submit jobs or to check earlier ones. Setting rejoined nodes
+ * online is not considered here: see `needsLuxidForReadmission`.
  */
 export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: NodePassPlan): boolean {
   const { entries, nowMs, trigger } = snapshot;
 
-  // A new master cancels the offline jobs of its predecessor for nodes that have rejoined.
+  // A master that has just started needs luxid too, to cancel its predecessor's offline jobs for nodes that
+  // have rejoined.
   const hasEarlierWork =
     listPendingJobs(entries).length > 0 ||
     findDecisionsWithoutJob(entries, nowMs).length > 0 ||
@@ -156,7 +174,10 @@ export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: NodePassPlan): 
   return hasEarlierWork || (hasNewWork && !plan.master.isReplaced);
 }
 
-/** Whether the decision needs luxid. A cooldown does, because it depends on the nodes that are offline. */
+/**
+ * Whether acting on the decision needs luxid: to submit the offline job, or to list the offline nodes, on
+ * which the cooldown after a mass failure depends.
+ */
 function dependsOnLuxid(decision: OfflineDecision): boolean {
   return decision.kind === 'offline' || (decision.kind === 'blocked' && decision.rule === 'cooldown');
 }
@@ -186,23 +207,27 @@ export function listNodeNames(items: readonly { readonly node: string }[]): read
   return items.map(({ node }) => node);
 }
 
-/** Returns the decisions that mark a node offline in this pass. */
+/** Returns the decisions that mark a node offline now. */
 export function listNodesToMarkOffline({ offline }: Decisions): readonly OfflineDecision[] {
   return offline.filter(({ kind }) => kind === 'offline');
 }
 
 /**
- * Whether the pass has to activate the master IP. Right after a failover or a boot, a missing address is
+ * Whether this master has to activate the master IP. Right after a failover or a boot, a missing address is
  * ignored, because Ganeti may still be activating it.
  */
 export function needsMasterIpActivation({ isMasterIpMissing, trigger }: NodesSnapshot): boolean {
   return isMasterIpMissing === true && trigger !== 'master-start' && trigger !== 'start';
 }
 
-/** Whether this master may submit any job at all. A tag change is the test, as the least restricted job. */
+/**
+ * Whether this master may submit any job at all. Tests the permission to change tags, because no other job
+ * has fewer restrictions.
+ */
 export function maySubmitJobs({ situation }: Decisions): boolean {
   const refusal = predictRefusal(situation, 'change-tags');
-  // With a drained queue, the pass still reports the jobs that it cannot submit, and frees those that hang.
+  // Return true for a drained queue, so that the caller still reports the jobs that it cannot submit, and
+  // cancels jobs that block an offline job.
   return refusal === undefined || refusal.kind === 'queue-drained';
 }
 
@@ -212,7 +237,8 @@ function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PassAct
     plan.unasked.length === 0 && snapshot.network.every(({ answers }) => answers !== undefined);
   if (ganeti === undefined || !maySubmitJobs(plan) || !wereAllAsked) return [];
 
-  // Readmissions stay in the plan with a drained queue, because their own check reports that queue.
+  // With a drained queue, plan only to set rejoined nodes online. The check before that job then tells the
+  // administrator that the drained queue prevents it.
   const readmissions = planReadmissions(plan);
   if (ganeti.queueDrained) return readmissions;
 
@@ -234,8 +260,8 @@ function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PassAct
 }
 
 function planReadmissions(plan: Decisions): readonly PassAction[] {
-  // An offline job may make Ganeti promote a node to master candidate, so readmissions wait for the next
-  // pass.
+  // Set no node online while another is being marked offline. The offline job may make Ganeti promote other
+  // nodes to master candidates, so the node list has to be read again first.
   if (listNodesToMarkOffline(plan).length > 0) return [];
 
   return plan.nodes
@@ -245,8 +271,8 @@ function planReadmissions(plan: Decisions): readonly PassAction[] {
 
 /**
  * Plans to reject this host's traffic to fenced nodes, which would delay the offline jobs: luxid copies each
- * job and each configuration change to all candidates, and waits for dead ones. A node that is still waiting
- * for a slot under the offline limit causes the same delay.
+ * job and each configuration change to all candidates, and waits for dead ones. Fenced nodes that the offline
+ * limit keeps online are included, because they cause the same delay.
  */
 function planTrafficBlock(
   plan: Decisions,
@@ -260,7 +286,8 @@ function planTrafficBlock(
     decision.kind === 'offline' || (decision.kind === 'blocked' && isOfflineLimitBlocker(decision.rule));
   const delaying = listNodeNames(plan.offline.filter(isToBeMarked));
 
-  // A node that was power-cycled delays nothing, and the repairs must be able to ask it.
+  // Block only nodes that are powered off. A power-cycled node is up again, so it causes no timeouts, and
+  // instance repairs have to query it.
   const states = cluster.states.filter(
     (state) => isPoweredOffByFencing(state) && delaying.includes(state.node),
   );
@@ -302,9 +329,9 @@ function planOfflineJobs(
 }
 
 /**
- * Returns the offline jobs of earlier passes whose nodes are still gone, and still need their power-off job.
- * A slow luxid leaves a pass time only for the offline job. Such a delay is normal in a cluster without
- * fencing, where the power job shuns the node.
+ * Returns the earlier offline jobs whose nodes are still gone, and have not got their power-off job yet. That
+ * job is postponed if luxid was slow to accept the offline job. luxid is usually that slow in a cluster
+ * without fencing, where the power-off job isolates the node through `ganeti-shun`.
  * Scenario: `after-a-slow-luxid-the-next-pass-submits-the-poweroff-job`.
  */
 function listLatePowerOffs(states: readonly ClusterNode[], snapshot: NodesSnapshot): readonly PendingJob[] {

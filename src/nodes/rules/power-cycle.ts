@@ -1,5 +1,5 @@
-// When the tag `use-powercycle` reboots a node that has left Corosync, and when that reboot counts as its
-// fencing.
+// Decides when to reboot a node that has left Corosync through its noded (cluster tag `use-powercycle`), and
+// when to confirm the rebooted node as fenced.
 
 import { hasRebootedEmpty } from '../../cluster/rules/dead.ts';
 import { findNode } from '../../cluster/rules/node.ts';
@@ -25,22 +25,27 @@ export interface PowerCycleFacts extends Omit<MissingNodeFacts, 'signOfLife' | '
 }
 
 /**
- * How long a rebooted node may take to rejoin before it is confirmed as fenced. Pacemaker starts some seconds
- * after noded, and stops again if it learns that its own node was fenced.
+ * How long a rebooted node may take to rejoin before it is confirmed as fenced. An earlier confirmation would
+ * keep the node out: its Pacemaker starts some seconds after noded, and stops again if it learns that its own
+ * node was fenced.
  */
 const JOIN_MS = 30_000;
 
-/** Decides the next step for a `lost` node. Anything that forbids its power cycle also restarts the delay. */
+/**
+ * Decides whether to power-cycle an unfenced node that has left Corosync, to confirm it as fenced after its
+ * reboot, or to wait. Anything that forbids the power cycle also restarts the delay before it.
+ */
 export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): MissingNodeDecision {
   const { boot, cycledBootId, isOffline } = facts;
   const record = { requestsMs: facts.record.requestsMs };
   const hasRebooted = boot.kind === 'ok' && cycledBootId !== undefined && boot.value.bootId !== cycledBootId;
 
-  // An offline node is left to the administrator, who may be working on it, and who has to choose if a guest
-  // runs twice.
+  // Do not power-cycle a node that is offline in Ganeti. An administrator may be working on it, and if one of
+  // its guests also runs elsewhere, the administrator must choose which copy to stop.
   if (isOffline && !hasRebooted) return { kind: 'nothing', record };
 
-  // A silent node is marked offline only with `evidence:lost`, just as without `use-powercycle`.
+  // A node whose noded does not answer is never confirmed as fenced, because silence does not prove a reboot.
+  // Only the setting `evidence:lost` lets such a node be marked offline.
   // Scenario: `silence-after-a-power-cycle-is-no-proof`.
   if (boot.kind === 'failed') {
     const text = 'does not answer after its power cycle, which proves nothing';
@@ -63,7 +68,7 @@ export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): 
 
 /**
  * Returns an obstacle if a partition without a majority would power-cycle the master. In a two-node cluster
- * both halves have quorum, and each would reboot the other, so only the master may do that.
+ * both halves have quorum, and each would reboot the other, so only the master may power-cycle its peer.
  * Scenario: `of-two-nodes-only-the-master-power-cycles-the-other`.
  */
 function findTie({ node }: MissingNode, { master, cluster }: PowerCycleFacts): string | undefined {

@@ -29,7 +29,9 @@ export function describeSilentPacemaker(message: string): Problem {
   return { code: Reason.clusterStateUnknown, text };
 }
 
-/** Returns one problem if a pause is active, or if the pauses cannot be read. */
+/**
+ * Returns a warning if an administrator has paused ganeti-ha, or if it cannot be determined whether one has.
+ */
 export function listPauseProblems(overrides: Overrides, nowMs: number): readonly Problem[] {
   const nothing = 'failures are not handled';
   if (overrides.kind === 'unknown') {
@@ -50,7 +52,8 @@ export function describeNoSuccessor(successors: Successors): Problem {
 }
 
 /**
- * Returns one problem for each node that is not a member or is offline in Ganeti, except for planned work.
+ * Returns one problem for each node that is not a member or is offline in Ganeti, except for nodes that are
+ * down for a maintenance or a fencing rehearsal.
  */
 export function listNodeProblems(snapshot: NodesSnapshot, plan: NodePassPlan): readonly Problem[] {
   return plan.states
@@ -69,8 +72,8 @@ function describeNode(
   const isOffline = plan.input.offlineInGaneti.includes(node);
   if (!isOffline) return state === 'member' ? undefined : describeAbsentNode(observed, decision, snapshot);
 
-  // A rehearsal readmits its own node, and is reported as GNH335. Following the usual advice would disturb
-  // it.
+  // Skip a node that was fenced as a test by a rehearsal, which is reported separately (GNH335). The
+  // rehearsal sets the node online itself, so the usual advice to run `gnt-ha readmit` would interfere.
   if (tagsOf(node, snapshot).includes(REHEARSAL_TAG)) return undefined;
   if (state === 'member') return describeRejoinedNode(node, decision, snapshot);
 
@@ -174,8 +177,9 @@ export function describeRejoinedNode(
     return { code, node, text: readmission.text, remedy: advise('Wait until then.'), isPublic: true };
   }
 
-  // The default of `on-return` needs no explanation. Other reasons may quote an administrator, so they are
-  // private.
+  // Give the reason why the node stays offline, unless it is merely the default of the setting `on-return`.
+  // The problem is not marked `isPublic`, because the reason may quote text that an administrator has
+  // entered.
   if (readmission?.kind === 'blocked' && readmission.rule !== 'on-return') {
     return { code, node, text: readmission.text };
   }
@@ -208,7 +212,8 @@ export function describeBlockedOffline(
 }
 
 /**
- * Returns a specific remedy for a blocked node, or undefined if the default remedy of its reason code fits.
+ * Returns specific advice for a failed node that cannot be marked offline, or undefined if the standard
+ * advice for the problem's code fits.
  */
 function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedCluster): Remedy | undefined {
   if (rule === 'master') return advise('Another node must become the master first. Fix what prevents that.');

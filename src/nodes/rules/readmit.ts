@@ -1,4 +1,5 @@
-// When an offline node that has rejoined is set online again, and the objections against it.
+// Decides whether an offline node that has rejoined the cluster is set online again, and lists the reasons
+// against that.
 
 import { findHealthySinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
@@ -129,7 +130,10 @@ function findBlocker(state: ClusterNode, snapshot: NodesSnapshot): ReadmitBlock 
   return isHealthy(state) ? undefined : { rule: 'not-healthy', why: explainNodeState(state) };
 }
 
-/** Blocks a node unless ganeti-ha marked it offline, nobody has changed it since, and it is not flapping. */
+/**
+ * Returns why the node must not be set online automatically: ganeti-ha did not mark it offline, somebody has
+ * modified it since, or it was already readmitted within the last day.
+ */
 function checkOwnershipTags({ serial, ownershipTags }: GanetiNode, nowMs: number): ReadmitBlock {
   const { offlinedSerial, readmittedMs } = ownershipTags;
   if (offlinedSerial === undefined) {
@@ -159,7 +163,7 @@ export function findReadmitObjections(node: string, snapshot: NodesSnapshot): re
   const refusal = predictRefusal(situationFromSnapshot(snapshot, 'person'), 'readmit');
   if (refusal !== undefined) found.push({ text: refusal.text, remedy: adviseOnRefusal(refusal) });
 
-  // The silent noded of a node that is down is not worth a second objection.
+  // If the node is down, which is already listed above, do not also list that its noded does not answer.
   const check = snapshot.checks.find((nodeCheck) => nodeCheck.node === node);
   const isDown = check?.daemons.kind === 'failed' && findNodeState(snapshot.cluster, node) !== 'member';
   if (check !== undefined && !isDown) found.push(...listNodeObjections(check));
@@ -235,7 +239,8 @@ function listNodeObjections({
     found.push({ text: `the clock of ${node} is ${seconds} s off`, remedy: advise('Set the clock') });
   }
 
-  // A wrong clock also silences confd, so its silence is an objection only if the clock does not explain it.
+  // confd also ignores requests if the clocks differ too much, so report an unresponsive confd only if the
+  // node's clock does not explain it.
   if (!confd && !isSkewTooLargeForConfd(daemons.clockMs)) {
     found.push({
       text: `ConfD on ${node} does not answer`,
