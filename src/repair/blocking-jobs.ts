@@ -42,11 +42,15 @@ const INTERVAL_MS = 2_000;
 const TIMEOUT_MS = 30_000;
 
 /**
- * The wait after which a failover looks for another node, and its blocker is reported. Most jobs end sooner.
+ * How long another job may block a failover before that job is reported and the failover looks for another
+ * target node. Most blocking jobs end by themselves within this time.
  */
 const LONG_WAIT_MS = 15_000;
 
-/** How long a job that has done its work may block a recovery. By then Ganeti has begun its post hooks. */
+/**
+ * How long a job that has made its change may still block a recovery before the job is killed. The delay
+ * gives Ganeti time to launch the job's post hooks, which survive the kill.
+ */
 const HOOKS_MS = 5_000;
 
 /**
@@ -54,10 +58,16 @@ const HOOKS_MS = 5_000;
  */
 const FILTER_ID = '67616e65-7469-4d68-a100-6261636b7570';
 
-/** The longest time for which backups are held, so that a hung recovery does not stop them for good. */
+/**
+ * The longest time for which the job filter keeps backups in the queue, so that a hung recovery does not stop
+ * them for good.
+ */
 const MAX_HOLD_MS = 900_000;
 
-/** How long backups stay held after a recovery. They begin with a shutdown, which a booting guest ignores. */
+/**
+ * How long backups are still kept in the queue after a recovery, so that the guests can boot. A backup first
+ * asks its guest to shut down, and a booting guest would ignore that request.
+ */
 const BOOT_MS = 60_000;
 
 /** The input of one run of the task: the current job queue, and the report of the last repair pass. */
@@ -76,7 +86,10 @@ interface BlockedJob {
   readonly instances: readonly string[];
 }
 
-/** Ends, postpones or reports the jobs and hooks that block a recovery. All its times are monotonic. */
+/**
+ * The daemon's task that ends, postpones or reports the Ganeti jobs and hooks which block the recovery of
+ * guests. Its timestamps come from the monotonic clock.
+ */
 export class BlockingJobTask implements Task<RepairPassReport> {
   readonly name = 'blocking-jobs';
   /** A problem for each job that blocks a recovery and cannot be removed. */
@@ -101,7 +114,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   /** The time since which each job has blocked the recovery, by job ID. */
   #blockingSinceMs: ReadonlyMap<number, number> = new Map();
   /**
-   * The instances whose failover was planned again. That is done only once, as there may be no other node.
+   * The instances whose blocked failover was canceled in order to choose another target node. This is done
+   * only once for each instance, because there may be no other node.
    */
   readonly #replanned = new Set<string>();
   /** The IDs of the unfinished jobs at the time when luxid was last made to reread its queue. */
@@ -111,12 +125,15 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     this.#env = env;
   }
 
-  /** Whether the last pass found jobs of a recovery in the queue. */
+  /** Whether the last repair pass found unfinished jobs that bring back guests which are down. */
   get hasRecoveryJobs(): boolean {
     return this.#recovery.jobs.size > 0;
   }
 
-  /** Whether guests are coming back now, while further ones still wait. */
+  /**
+   * Whether a failover has succeeded recently, while the starts or failovers of other guests are still
+   * unfinished.
+   */
   get isMakingProgress(): boolean {
     return isRecoveryProgressing(this.#pass?.facts.jobs ?? [], this.#env.clock.now());
   }
@@ -145,7 +162,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   /**
-   * Whether a recovery shares the queue, waits for a hook or stands still, or an earlier run has left work.
+   * Whether the task should run now. It runs if unrelated jobs, a slow hook or a stalled queue may delay a
+   * recovery, or if it has to follow up on an earlier run, for example to remove its job filter.
    */
   isDue({ sinceEndMs }: LastRun): boolean {
     const pass = this.#pass;
@@ -180,7 +198,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   /**
-   * Whether a job is not part of the recovery. The agents' jobs are part of it, as they mark nodes offline.
+   * Whether a job is unrelated to the recovery. Jobs from our resource agents are related, because they mark
+   * the failed nodes offline.
    */
   #isUnrelated(id: number, source: string | undefined): boolean {
     return !this.#recovery.jobs.has(id) && !isAgentSource(source);
@@ -193,7 +212,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const recovery = jobs.filter(({ id }) => this.#recovery.jobs.has(id));
     const context = { ...pass, call, queue, recovery, situation: withAnyFencedNode(pass.facts.situation) };
 
-    // Hold new backups first, because a script submits its next backup as soon as one has ended.
+    // Add the job filter that pauses new backups before ending any backup, because a backup script submits
+    // its next job as soon as one has ended.
     const { end, cancel } = planUnblocking(recovery, queue);
     const hasBackup = [...end, ...cancel].some(({ ops }) => ops.some(({ OP_ID }) => OP_ID === EXPORT_OPCODE));
     if (hasBackup && this.#heldSinceMs === undefined) await this.#holdBackups(context);
@@ -237,7 +257,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const isHeldTooLong = nowMs - this.#heldSinceMs > MAX_HOLD_MS;
     if (!isRecoveryOver && !isHeldTooLong) return;
 
-    // If the removal fails, the next pass finds the filter again.
+    // Forgetting the job filter first is safe: if its removal fails, the next repair pass finds the filter in
+    // the configuration, and this task tries again.
     this.#heldSinceMs = undefined;
     await releaseHeldJobs(call, FILTER_ID);
   }
@@ -259,7 +280,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const ids = jobs.map(({ id }) => id).join();
     if (nowMs - this.#stalledSinceMs < LONG_WAIT_MS || ids === this.#refreshedJobs) return;
 
-    // luxid would also mark as failed a job that may still run on the old master: see `failDeadJobs`.
+    // Do not make luxid reread its queue while a job may still run on the previous master, because luxid
+    // would mark that job as failed: see `failDeadJobs`.
     const hasJobOfOtherMaster = jobs.some(({ id }) => findJobProcess(this.#env, id).kind === 'not-here');
     if (hasJobOfOtherMaster) return;
 
@@ -287,9 +309,9 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   /**
-   * Ends the transfer of a backup rather than its job. Ganeti then removes its snapshots, starts a guest that
-   * it had stopped, and keeps the older backup. On a dead node it can do none of that, so the job is killed
-   * as well.
+   * Aborts a running backup by ending its data transfer. The job then cleans up by itself: it removes its
+   * snapshots, restarts a guest that it had stopped, and keeps the older backup. If the instance's primary
+   * node is dead, no such cleanup is possible, and the job is killed as well.
    */
   async #endBackup(job: OpenJob, context: RunContext): Promise<void> {
     const { instance, target, isSourceDead } = locateJob(job, context);
@@ -321,7 +343,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       this.#endingBackups.delete(id);
       if (kind !== 'failed') continue;
 
-      // Another running export may be about to use the directory of the incomplete one.
+      // Keep the directory of the incomplete export while another export runs, which may be about to use it.
       const { instance, target } = locateJob(job, context);
       const mayBeInUse = queue.jobs.some(
         (other) => other.id !== id && other.running?.OP_ID === EXPORT_OPCODE,
@@ -341,7 +363,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   /**
-   * Works around the running jobs that block the recovery, and returns a problem for each that has for long.
+   * Works around the running jobs that block the recovery, and returns a problem for each job that has
+   * blocked it for `LONG_WAIT_MS` or more.
    */
   async #handleObstacles(context: RunContext): Promise<readonly Problem[]> {
     const { queue, recovery, facts } = context;
@@ -379,7 +402,8 @@ export class BlockingJobTask implements Task<RepairPassReport> {
    * Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`.
    */
   async #replanFailover({ job, obstacle, instances }: BlockedJob, context: RunContext): Promise<void> {
-    // Only a plain failover can have another target, and its job has a single instance.
+    // Taking the first instance is enough: only a job with Ganeti's own failover opcode can get another
+    // target node, and such a job has a single instance.
     const [instance = ''] = instances;
     if (this.#replanned.has(instance) || !canUseOtherTarget(job, obstacle, context.queue)) return;
 
@@ -392,9 +416,9 @@ export class BlockingJobTask implements Task<RepairPassReport> {
   }
 
   /**
-   * Handles the slow hooks on this master that delay the recovery, in its own jobs or in the jobs before
-   * them. An offline job that has only post hooks left is killed, and any other such hook is returned as a
-   * problem.
+   * Handles the slow hooks on this master that delay the recovery's jobs, or the jobs for which those wait. A
+   * job that has marked a node offline and only waits for its post hooks is killed. Any other slow hook is
+   * returned as a problem.
    * Scenario: `a-slow-hook-before-a-job-is-named-and-not-skipped`.
    */
   async #handleSlowHooks({ call, queue, recovery, facts }: RunContext): Promise<readonly Problem[]> {

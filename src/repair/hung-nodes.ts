@@ -12,14 +12,18 @@ import type { RepairSnapshot } from './load.ts';
 /** The time after which Ganeti abandons a call without a TLS handshake (Constants.hs, rpcConnectTimeout). */
 const CONNECT_MS = 5_000;
 
-/** The time allowed for nft to load a rule, whose lifetime begins only then. */
+/**
+ * The time allowed for nft to load the firewall rule against a hung noded. The rule's timeout starts only
+ * once it is loaded, so the rule may expire this much later.
+ */
 const LOAD_MS = 1_000;
 
 /**
  * Makes calls to a hung noded fail at once while guests are down.
  *
- * Ganeti copies each step of each job to all master candidates, and waits 5 s for each copy that a noded does
- * not accept. The hung node loses nothing, because it would not have received the copies anyway.
+ * Ganeti replicates every update of a job file to all master candidates, and waits 5 s each time for a noded
+ * that hangs, which slows down all failovers. Failing these calls early does no harm, because the hung node
+ * would not have received the files anyway.
  * Scenario: `a-noded-that-hangs-on-one-node-holds-up-no-failover-to-another`.
  */
 export class HungNodeTask implements Task<RepairSnapshot> {
@@ -27,14 +31,14 @@ export class HungNodeTask implements Task<RepairSnapshot> {
   readonly #env: Env;
   readonly #queue: { readonly hasRecoveryJobs: boolean };
   #pass: RepairSnapshot | undefined;
-  /** The addresses of the living nodes that did not answer the last pass. */
+  /** The addresses of the running nodes whose noded did not answer during the last repair pass. */
   #silent: readonly string[] = [];
   /** The monotonic time at which the next probe is due. */
   #probeMs = 0;
   #refusedUntilMs = 0;
   /**
-   * The addresses that hung at the last probe. Probes run in advance, so that a recovery need not wait for
-   * one.
+   * The addresses at which noded timed out in the last probe. The task probes even while no guest is down, so
+   * that it can block these addresses as soon as a recovery begins.
    */
   #hung: readonly string[] = [];
 
@@ -66,7 +70,9 @@ export class HungNodeTask implements Task<RepairSnapshot> {
   }
 
   /**
-   * Returns the work that is due. A refusal is a subject of its own, so that it need not wait for a probe.
+   * Returns the work that is due: `probe` looks for hung nodeds, and `refusal` makes the firewall reject
+   * calls to them. The two are scheduled separately, so that the firewall rule need not wait for a running
+   * probe.
    */
   listSubjects(): readonly ('refusal' | 'probe')[] {
     if (this.#hung.length > 0 && (this.#queue.hasRecoveryJobs || this.#hasNodeJustFailed())) {
@@ -92,8 +98,8 @@ export class HungNodeTask implements Task<RepairSnapshot> {
   }
 
   /**
-   * Whether a node has just vanished, which happens some seconds before a job marks it offline. A change of
-   * Corosync's ring alone does not count.
+   * Whether a node has just dropped out of the cluster unexpectedly. This announces a recovery some seconds
+   * before a job marks the node offline. A change of Corosync's ring without a lost node is not enough.
    * Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
    */
   #hasNodeJustFailed(): boolean {

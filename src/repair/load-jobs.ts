@@ -1,4 +1,5 @@
-// Loads the jobs that a repair plan depends on, and the tags that they have deferred.
+// Loads the Ganeti jobs that a repair plan depends on, and the tag changes that those jobs have left for
+// later jobs to write.
 
 import type { Env } from '../env/env.ts';
 import {
@@ -41,11 +42,17 @@ const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
   OP_INSTANCE_STARTUP: 'start',
 };
 
-/** The jobs that a repair plan depends on, and the tags that they have deferred. */
+/**
+ * The Ganeti jobs that a repair plan depends on, and the tag changes that those jobs have left for later jobs
+ * to write.
+ */
 export interface LoadedJobs {
   /** The unfinished jobs, and all jobs of pending repairs. */
   readonly jobs: readonly RepairJob[];
-  /** For each instance with deferred tags, the complete tags that it will have once those are written. */
+  /**
+   * For each instance with a tag change that is still to be written, all the tags that it will have after
+   * that change.
+   */
   readonly dueTags: ReadonlyMap<string, readonly string[]>;
 }
 
@@ -60,7 +67,7 @@ type JobLoader = (ids: readonly number[]) => Promise<JobsById>;
 /**
  * Loads the jobs that a repair plan depends on.
  *
- * @param tagJobs The tag jobs of the previous pass, whose changes may not be visible yet.
+ * @param tagJobs The tag-changing jobs from the previous repair pass, whose changes luxid may not show yet.
  * @throws LuxiError
  */
 export async function loadJobs(
@@ -79,7 +86,8 @@ export async function loadJobs(
   const stepsByInstance = groupByInstance(stepJobs.jobs);
   const dueTags = await loadDueTags(load, snapshot, stepsByInstance, listIdsWith(['OP_TAGS_SET']));
 
-  // A repair needs the step jobs of its instance, and every job that its tags list.
+  // For each instance under repair, collect the jobs with repair opcodes and the jobs that its `pending` tags
+  // list.
   const listedIds = new Set(tagJobs);
   const repairJobs: RepairJob[] = [];
   for (const { name, tags } of cluster.instances) {
@@ -95,7 +103,8 @@ export async function loadJobs(
   }
   const listed = await load([...listedIds]);
 
-  // The parts of a shared job have the same ID, so duplicates are recognized by ID and instance.
+  // A job that fails over several instances has one entry for each of them, so duplicates are recognized by
+  // job ID and instance together.
   const all = [...repairJobs, ...listed.jobs, ...snapshot.jobs.map(toRepairJob)];
   const unique = new Map(all.map((job) => [`${job.id} ${job.instances[0]}`, job]));
   const gone = listed.gone
@@ -104,7 +113,10 @@ export async function loadJobs(
   return { jobs: [...unique.values(), ...gone], dueTags };
 }
 
-/** Returns a function that loads jobs by ID, in the state that matches the snapshot. */
+/**
+ * Returns a function that loads jobs by ID. A job that ended after the snapshot was taken is returned as
+ * unfinished, because the snapshot does not show its result.
+ */
 function createJobLoader(
   call: LuxiCall,
   { clock }: Pick<Env, 'clock'>,
@@ -123,7 +135,8 @@ function createJobLoader(
 }
 
 /**
- * Finds the deferred tag changes that no job has written yet, and returns the resulting tags by instance.
+ * Finds the tag changes that repair jobs have noted in their reason trails and that no job has written yet.
+ * Returns, by instance, the tags as they will be after these changes.
  * Scenario: `the-next-master-writes-the-tags-that-failovers-have-deferred`.
  */
 async function loadDueTags(
@@ -148,7 +161,8 @@ async function loadDueTags(
 }
 
 /**
- * How far in the future a job's end may lie. A later time comes from another clock, or this clock was set.
+ * How far in the future the end time of a job may lie and still be trusted. A time beyond that was written by
+ * a node with a different clock, or before this node's clock was set back.
  */
 const MAX_CLOCK_SKEW_MS = 1_000;
 

@@ -17,7 +17,10 @@ const LOCKS_TIMEOUT_MS = 3_000;
 
 type PlanningInput = Pick<RepairInputs, 'facts' | 'instancesSnapshot' | 'living'>;
 
-/** Makes the repair plan. The nodes and `hail` are asked only if an instance needs a place. */
+/**
+ * Makes the repair plan. The nodes' free resources and the advice of `hail` are loaded only if a first draft
+ * of the plan shows that they are needed.
+ */
 export async function planWithPlacement(
   env: Env,
   input: PlanningInput,
@@ -37,8 +40,9 @@ export async function planWithPlacement(
 }
 
 /**
- * Returns the nodes, with `isLocked` set on those that another job has locked. A lock on all nodes does not
- * count, because it leaves no choice. Neither do our own starts and failovers, which end soon.
+ * Returns the nodes, with `isLocked` set on those that another job has locked, so that repairs can prefer
+ * other targets. A lock on all nodes is ignored, because no target would avoid it. The locks of our own
+ * starts and failovers are ignored too, because those jobs end soon.
  */
 async function markLockedNodes(env: Env, input: PlanningInput): Promise<RepairFacts['nodes']> {
   const { facts } = input;
@@ -74,10 +78,12 @@ function loadForPlan(env: Env, input: PlanningInput, plan: RepairPlan): Promise<
 }
 
 /**
- * Returns the facts with the free resources of the living nodes, and with what those nodes lack for the
- * `moving` instances. The resources are missing if luxid does not answer in time.
+ * Adds to the repair facts the free resources of the running nodes, and whether those nodes have what the
+ * `moving` instances need, such as bridges and storage. The resources are missing if luxid does not answer in
+ * time.
  *
- * The query has its own connection. luxid answers in order, so a slow node would delay all later queries.
+ * The query uses a separate connection to luxid, which answers the requests of one connection in order. On a
+ * shared connection, a slow node would delay all later queries.
  */
 export async function loadPlacementFacts(
   env: Env,
@@ -96,7 +102,7 @@ export async function loadPlacementFacts(
   return { ...facts, freeResources: answer.value?.reports, layout: answer.value?.layout, survey };
 }
 
-/** Asks `hail` about the instances that the plan for these facts moves. */
+/** Asks `hail` to suggest target nodes for the instances that have to move for their repair. */
 export function askHailAboutRepairs(env: Env, facts: RepairFacts): Promise<HailAnswer> {
   return askHail(env, toPlacementFacts(facts), listPlacementRequests(facts));
 }

@@ -20,15 +20,18 @@ import { parseRepairTag } from './tags.ts';
 /** The time after which a repair that is still blocked for the same reason is logged again. */
 const LOG_AGAIN_MS = 6 * 3_600_000;
 
-/** The waits that are not logged, because they end soon or with one of our jobs. */
+/**
+ * The reasons for a waiting repair that are not logged, because the wait is short or ends when one of our own
+ * jobs finishes.
+ */
 const SHORT_WAITS = ['jobs-running', 'retry-later', 'limit-cluster', 'limit-node'];
 
 /** The most instances that one event names, so that a power failure of the cluster does not fill the log. */
 const MAX_NAMED_INSTANCES = 20;
 
 /**
- * Logs the jobs of a pass, and the repairs that are newly blocked. Jobs that luxid did not confirm are logged
- * too, because the next pass would not log them.
+ * Logs the jobs that a repair pass has submitted, and the repairs that are newly blocked. A submission that
+ * luxid did not confirm is logged too: the job may exist, and later passes log only their own submissions.
  *
  * @param canceled The events for the jobs that the pass has ended or canceled.
  */
@@ -69,7 +72,7 @@ export function logEvents(env: Env, trigger: string, events: readonly LogEvent[]
 interface SubmittedPlan extends InstancePlan {
   /** A clause to append to the event if luxid has not confirmed the job, and otherwise an empty string. */
   readonly caveat: string;
-  /** The ID of the job, if it is confirmed and carries out a step. */
+  /** The ID of the job, or undefined if luxid has not confirmed it or it only changes tags. */
   readonly job: number | undefined;
 }
 
@@ -131,8 +134,8 @@ function listBlockedEvents({ instances }: RepairPlan): readonly BlockedEvent[] {
     const rule = plan.state === 'unclear' ? plan.state : findHoldup(plan);
     if (rule === undefined || !isRepairRequested(plan)) continue;
 
-    // A node in an unknown state is soon fenced, or answers again. What the nodes report about a guest
-    // becomes a problem of its own if it lasts.
+    // Two causes are not logged. A node in an unknown state is soon fenced or answers again, and a lasting
+    // fault of the guest or its mirror is reported as a separate problem.
     if (rule === 'node-unknown' || isBlockedByGuestState(plan.diagnosis)) continue;
 
     const isShort = SHORT_WAITS.includes(rule) && !isWaitingForSlowRetry(plan);

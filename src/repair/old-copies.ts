@@ -13,9 +13,11 @@ import { findOldCopyUsedByStep } from './rules/departure.ts';
 import { adviseNodeReturn } from './rules/observed.ts';
 
 /**
- * Gives up the writes that the planned steps would lose by using an outdated copy.
+ * Lets DRBD promote each outdated copy on which a planned repair relies. The newer writes on the other node
+ * are thereby given up.
  *
- * @returns The snapshot without the steps for which that has failed, or which have no consent.
+ * @returns The snapshot, without the repairs whose outdated copy may not be used or could not be made
+ * promotable.
  */
 export async function acceptOldCopies(
   env: Env,

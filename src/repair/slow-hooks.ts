@@ -1,4 +1,4 @@
-// Keeps the post hooks of an offline job from delaying the failovers of its node.
+// Keeps the slow post hooks of a job that marks a node offline from delaying the failovers from that node.
 
 import type { Env } from '../env/env.ts';
 import { findOpcodeSource } from '../ganeti/job.ts';
@@ -23,10 +23,10 @@ interface JobInHooks {
 }
 
 /**
- * Kills an offline job that has done its work, but holds the lock of the dead node while its post hooks run.
+ * Kills a job that has marked a dead node offline, but still holds that node's lock while its post hooks run.
  *
- * The hooks keep running, and Ganeti fails all jobs that depend on the killed one. The agents' jobs among
- * them are submitted again here, and the failovers by the next pass.
+ * The hooks keep running, but Ganeti fails all jobs that depend on the killed one. This function resubmits
+ * those that came from our resource agents, and the next repair pass resubmits the failovers.
  *
  * @returns Whether the job was killed.
  * @throws LuxiError
@@ -42,8 +42,8 @@ export async function killOfflineJobInPostHooks(
   const { done } = await endJob(call, env, nodeSituation, id, 'kill');
   if (!done) return false;
 
-  // Ganeti lists the job as failed, but its change is stored. Log a success, or the node pass would report
-  // the failure and repeat the job.
+  // Ganeti lists the killed job as failed, although the node is marked offline. Log a success, or the next
+  // check of the nodes would report a failure and repeat the job.
   const text = `${node} is offline, but the hook ${hook.path} held up its failovers. Job ${id} was ended, and the hook goes on`;
   const log = (event: LogEvent): void => logEvents(env, 'maintd', [event]);
   log({ event: 'job-ended', node, job: id, what: 'offline', outcome: 'success', text });

@@ -29,7 +29,10 @@ import { permitsRepairType } from './rules/policy.ts';
 
 interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits'> {
   readonly why: JobReason;
-  /** Whether a failover runs in steps, which lets other failovers run beside it. */
+  /**
+   * Whether a failover is split into a change of the primary node and a start, which lets several failovers
+   * run in parallel.
+   */
   readonly isInSteps?: boolean;
 }
 
@@ -46,7 +49,8 @@ export function buildStepOpcodes(
   const { step, memoryLimit } = action;
   const why = { ...context.why, text: `${step} of ${instance.name}: ${context.why.text}` };
 
-  // All failovers and starts are submitted at once, so Ganeti has to enforce their limits.
+  // All failovers and starts are submitted at once, so they carry rate limits with which Ganeti caps how many
+  // run in parallel.
   if (isUrgentStep(step)) why.limits = buildRateLimits(findChosenNode(action, instance), context.limits);
 
   const target = action.target ?? instance.secondary;
@@ -99,7 +103,9 @@ function buildPlainOpcodes(
     case 'migrate':
       return buildMigration(action, instance, destination, why);
     case 'failover': {
-      // A reassignment stops nothing, so the nodes must have reported that the guest has no process.
+      // If the primary node cannot close the disks, change the primary in the configuration instead of
+      // failing over. That does not stop the guest, so it is allowed only if the nodes report that the guest
+      // has no process.
       const mayReassign = retry?.isStuck === true && instance.observed.state.kind === 'down';
       if (mayReassign && target !== undefined) return reassignIfUnmoved(name, primary, target, why);
       return failOverIfUnmoved(name, primary, destination, why);

@@ -32,12 +32,15 @@ import { groupIntoSharedJobs, isRecovering, orderUrgentSteps, type PriorityClass
 import { narrowSituationToStep } from './rules/permission.ts';
 import { buildStepOpcodes, findChosenNode } from './step-opcodes.ts';
 
-/** A job that is to be submitted, or one instance's part of a shared job. */
+/** A job that is to be submitted, or one instance's part of a job that fails over several instances. */
 export interface JobRequest {
   /** The object that the job changes, and its repair step. */
   readonly of: Omit<SubmittedRepairJob, 'job'>;
   readonly situation: Situation;
-  /** The identity of a shared job. Requests with the same value become one job, and need equal situations. */
+  /**
+   * A token that merges requests: all requests with the same object here become one job. They must have equal
+   * permission contexts.
+   */
   readonly shares?: object;
   readonly writesTags?: boolean;
   /**
@@ -54,7 +57,10 @@ export type SubmissionResult = SubmittedRepairJob | FailedSubmission;
 interface SubmitOptions {
   /** The administrator's text for the reason trail. */
   readonly reason: string | undefined;
-  /** Whether the daemon runs this pass. More passes then follow, and whatever starts no guest can wait. */
+  /**
+   * Whether the daemon runs this repair pass. The daemon repeats its passes, so it can leave the jobs that
+   * start no guest to a later one.
+   */
   readonly isUnattended?: boolean;
   /** The objects whose tags cannot be written now, each with the reason. The keys come from `toObjectKey`. */
   readonly failing: ReadonlyMap<string, string>;
@@ -69,7 +75,7 @@ interface PlanSubmission extends SubmitOptions {
   readonly results: SubmissionResult[];
 }
 
-/** The most tag jobs that one pass submits. More would delay the repairs themselves. */
+/** The most tag-only jobs that one repair pass submits. More would delay the jobs that repair instances. */
 const MAX_TAG_JOBS = 100;
 
 /**
@@ -81,8 +87,9 @@ const JOBS_PER_CALL = 8;
 /**
  * Submits the jobs of a plan, without waiting for them.
  *
- * Starts and failovers come first, because their instances are down. All other steps wait until those have
- * ended, either for a later pass or in Ganeti's queue. An error of luxid is returned as a result, not thrown.
+ * Starts and failovers come first, because their instances are down. All other repairs run after them: they
+ * are either left to a later repair pass, or submitted with job dependencies. An error of luxid is returned
+ * as a result, not thrown.
  */
 export async function submitPlan(
   call: LuxiCall,
@@ -100,7 +107,8 @@ export async function submitPlan(
   const hasSubmittedUp = await submitUrgent(submission, stepsOfUpInstances);
   if (!hasSubmittedUp) return results;
 
-  // While guests wait for their jobs, the daemon leaves everything else to a later pass.
+  // While guests still wait for their starts or failovers, the daemon leaves all other jobs to a later repair
+  // pass.
   // Scenario: `until-the-last-guest-runs-only-its-jobs-are-submitted`.
   if (isUnattended && (listJobIds(results).length > 0 || isRecovering(facts))) return results;
 
@@ -131,7 +139,8 @@ async function submitUrgent(submission: PlanSubmission, steps: readonly PlannedS
   for (const priorityClass of orderUrgentSteps(steps, submission.facts)) {
     const isComplete = await submitPriorityClass(submission, priorityClass);
 
-    // Lower priorities must not overtake the jobs that are left for the next pass.
+    // Stop if some jobs of this priority are left for the next repair pass, so that lower priorities do not
+    // overtake them.
     if (!isComplete) return false;
   }
   return true;
@@ -144,7 +153,8 @@ async function submitPriorityClass(
 ): Promise<boolean> {
   const higherJobIds = [...after, ...listJobIds(submission.results)];
 
-  // The starts and plain failovers come first, because the followers need the job IDs of their leaders.
+  // Submit the starts and ordinary failovers first. The parallel failovers depend on the first failover from
+  // their node, and so need its job ID.
   const plainRequests = plain
     .map((step) => requestStepJob(submission, step, higherJobIds))
     .flatMap((request) => splitIfContended(request, submission.facts));
@@ -154,14 +164,18 @@ async function submitPriorityClass(
   const hasSubmittedFollowers = await submitFollowers(submission, inSteps, higherJobIds);
   if (!hasSubmittedFollowers) return false;
 
-  // The daemon waits until the held failovers can run in steps. A command submits them as plain failovers.
+  // The failovers in `held` cannot run in parallel until DRBD has noticed the death of its peer. The daemon
+  // leaves them to a later repair pass, while `gnt-ha repair` submits them now as ordinary failovers.
   if (submission.isUnattended && held.length > 0) return false;
 
   const heldRequests = held.map((step) => requestStepJob(submission, step, higherJobIds));
   return await submitInBatches(submission, heldRequests);
 }
 
-/** Submits the failovers in steps of one priority, and returns whether none is left for a later pass. */
+/**
+ * Submits the parallel failovers (see `failOverInSteps`) of one priority, and returns whether none is left
+ * for a later repair pass.
+ */
 async function submitFollowers(
   submission: PlanSubmission,
   followers: PriorityClass<PlannedStep>['inSteps'],
@@ -182,8 +196,9 @@ async function submitFollowers(
     return writesTags ? undefined : JSON.stringify([step.instance.primary, situation]);
   });
 
-  // Submitting all followers together with their leader would delay the first guest. Shared jobs keep the
-  // master so busy that a later pass may get no answers in time, so twice as many of them go at once.
+  // The daemon submits only a limited number of jobs together with a node's first failover, because more
+  // would delay that failover. The limit is doubled for jobs with several instances: they keep the master so
+  // busy that the next repair pass, which submits the rest, may time out.
   // Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
   const hasNewLeader = followers.some(({ leader }) => leader !== undefined);
   const hasSharedJobs = jobs.length < followers.length;
@@ -305,11 +320,12 @@ function listJobIds(results: readonly SubmissionResult[]): readonly number[] {
 }
 
 /**
- * Splits a request into a tag job and a step job if somebody else's job competes for the instance's lock.
+ * Splits a request into one job for the tags and one for the repair, if somebody else's waiting job competes
+ * for the instance's lock.
  *
- * A job that waits for nodes holds the lock of its instance, and releases it at least every 75 s
- * (lib/mcpu.py). All our waiting jobs then go first, by their priority. Between two opcodes of one job,
- * however, the other job would take the lock again.
+ * A job that waits for node locks holds the lock of its instance, but releases it at least every 75 s
+ * (lib/mcpu.py). All our waiting jobs then get the lock first, because of their priority. A single job would
+ * lose the lock to the other job again between its two opcodes.
  * Scenario: `a-job-that-changes-data-and-waits-lets-a-crashed-guest-start`.
  */
 function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly JobRequest[] {
@@ -324,7 +340,8 @@ function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly 
 }
 
 /**
- * Separates the leading tag opcodes of a job from its step. Both parts keep its dependencies and priority.
+ * Splits a job's opcodes into the leading tag changes and the repair itself. Both parts keep the job's
+ * dependencies and priority.
  */
 function splitOpcodes(ops: readonly Opcode[]): Record<'tags' | 'step', readonly Opcode[]> {
   const stepIndex = ops.findIndex(({ OP_ID }) => !OP_ID.startsWith('OP_TAGS_'));
@@ -337,9 +354,9 @@ function splitOpcodes(ops: readonly Opcode[]): Record<'tags' | 'step', readonly 
 interface PlannedStep {
   readonly instance: RepairInstance;
   readonly action: RepairAction;
-  /** The change that the job writes before its step. */
+  /** The tag change that the job writes before it repairs the instance. */
   readonly tags: TagChange;
-  /** The change that the job only names in its reason trail, and that a later job writes. */
+  /** The tag change that the job, to save time, only notes in its reason trail. A later job writes it. */
   readonly deferred: TagChange;
   readonly because: string;
   readonly isInSteps?: boolean;
@@ -382,11 +399,12 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
     .map((name) => facts.nodes.get(name))
     .filter((node) => node !== undefined);
 
-  // Ganeti refuses a failover from an online node that does not answer, so the offline job must succeed
-  // first.
+  // Depend on the success of the jobs that mark the instance's nodes offline, because Ganeti refuses a
+  // failover from an online node that does not answer.
   const offlineJobIds = nodes.map(({ offlineBy }) => offlineBy).filter((id) => id !== undefined);
 
-  // Ganeti's design requires each job to name the incidents that make the instance leave its node.
+  // If a node is evacuated because it has reported a fault, Ganeti's design requires the ID of that incident
+  // in the reason trail of each job.
   const incidentIds = nodes.flatMap((node) => listOpenEvacuations(node.tags)).map(({ uuid }) => uuid);
 
   const buildOpcodes = (): readonly Opcode[] => {
@@ -411,7 +429,8 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
 }
 
 /**
- * Returns the requests for the jobs that only change tags: the records of repairs, then expired suspensions.
+ * Returns the requests for the jobs that only change tags: first those that update the repair state of
+ * instances, then those that remove expired `suspend` tags.
  */
 function requestTagJobs(
   submission: PlanSubmission,
@@ -426,7 +445,8 @@ function requestTagJobs(
     requests.push(requestTagJob(submission, { object: 'instance', name }, change, because));
   }
 
-  // If a job already removes a tag, a second job that removes the same tag would fail.
+  // Skip objects with an unfinished tag job. That job may already remove the expired tag, and a second
+  // removal would fail.
   const instancesBeingTagged = submission.facts.jobs
     .filter((job) => job.tagsOnly && job.status === 'unfinished')
     .flatMap((job) => job.instances);
@@ -472,7 +492,10 @@ function toJobReason({ facts, reason }: PlanSubmission, repairId: string, becaus
   return { source: formatJobSource(repairId), text, nowMs: facts.nowMs };
 }
 
-/** Names an object in the same form as `instances` and `others` of `InstanceJob`. */
+/**
+ * Returns the key of a Ganeti object in the form that `InstanceJob` uses: the bare name of an instance,
+ * `cluster`, or the kind followed by the name.
+ */
 function toObjectKey(on: PolicySource): string {
   const target = toTagTarget(on);
   if (target.kind === 'cluster') return target.kind;

@@ -1,4 +1,5 @@
-// Sums up a repair pass for the monitor and the daemon: counts, problems, and the next pass.
+// Sums up a repair pass for Pacemaker's monitor operation and the daemon: the number of instances in each
+// state, the problems, and when the next pass is due.
 
 import type { Result } from '../env/attempt.ts';
 import { isGuestAbsent } from '../instances/rules/health.ts';
@@ -87,13 +88,15 @@ function collectReasons(
   const ofInstances = plan.instances.flatMap((instancePlan) => {
     const { instance, state } = instancePlan;
 
-    // A rejected job is reported by itself, and already explains why its guest is absent.
+    // If the instance's repair job was rejected, omit the problems that only say that the guest is not
+    // running. The rejection is reported separately, and explains the outage.
     const hasRejectedJob = failures.some(({ on, known }) => known && on.name === instance);
     if (hasRejectedJob) {
       return listInstanceProblems(instancePlan, facts).filter((problem) => !matchReason('absence')(problem));
     }
 
-    // An instance that may not be repaired has nothing to wait for, so it is reported at once.
+    // An instance is normally reported only once its repair is overdue. If its repair is forbidden or
+    // suspended, waiting would not help, so it is reported at once.
     const wait = waits.find((waiting) => waiting.instance === instance);
     const isLeftAlone =
       ['not-allowed', 'suspended'].includes(state) && findGuestFaultCode(instancePlan) === undefined;
@@ -111,7 +114,10 @@ function collectReasons(
   return CODES_BY_URGENCY.flatMap((code) => byCode.get(code)?.slice(0, MAX_LISTED_ENTRIES) ?? []);
 }
 
-/** The most warnings about tags that become problems. `gnt-ha status --all` lists all of them. */
+/**
+ * The most warnings about invalid tags that a repair pass reports as problems. `gnt-ha status --all` lists
+ * all warnings.
+ */
 const MAX_WARNINGS = 3;
 
 /** Returns the problem for a job that luxid has rejected or not confirmed. */
@@ -122,7 +128,8 @@ export function describeFailedSubmission({ on: { name }, text, known }: FailedSu
 }
 
 /**
- * Whether a guest runs without its runtime file, lost with the source of a migration. Only a start writes it.
+ * Whether a guest runs without Ganeti's KVM runtime file. This happens if the source node fails during a
+ * migration, and lasts until the guest is next started.
  */
 function isRuntimeFileMissing({ observed }: RepairInstance): boolean {
   return observed.state.kind === 'running' && !observed.state.hasRuntime;
@@ -134,7 +141,8 @@ function describeMissingRuntime({ name }: RepairInstance): Problem {
 }
 
 /**
- * Returns the instances that are absent or under repair, each with the time since it has waited in that way.
+ * Returns the instances that should run but are not seen running, or are under repair, each with the time at
+ * which that state began.
  */
 function listWaits(
   { facts, plan }: RepairPassReport,
@@ -149,7 +157,8 @@ function listWaits(
     const wait = { instance, sinceMs: nowMs, isAbsent: adminState === 'up' && isGuestAbsent(observed.state) };
     if (!wait.isAbsent && !pending.has(instance)) continue;
 
-    // A wait begins anew if the clock was set back, because it would otherwise become overdue far too late.
+    // Restart the instance's waiting time if the clock was set back. With a start time in the future, the
+    // delay would be reported far too late.
     const previous = previousWaits.get(instance);
     const isSameWait = previous?.isAbsent === wait.isAbsent && previous.sinceMs <= nowMs;
     waits.push(isSameWait ? previous : wait);
@@ -160,17 +169,21 @@ function listWaits(
   return waits.toSorted(byUrgency).slice(0, MAX_LISTED_ENTRIES);
 }
 
-/** The time between passes while repairs are open. A failed job changes nothing that the daemon notices. */
+/**
+ * The time between repair passes while repairs are under way. It is short because a failed job triggers no
+ * pass, and is noticed only by polling.
+ */
 const OPEN_INTERVAL_MS = 5_000;
 
 /**
- * The time between passes while failovers are queued. A pass takes their CPU time, and its jobs would wait.
+ * The time between repair passes while failovers wait in Ganeti's queue. More frequent passes would take CPU
+ * time from the failovers, and any new jobs would only queue behind them.
  */
 const BUSY_INTERVAL_MS = 10_000;
 
 /**
- * The time between passes while repairs are paused or retried slowly, or a guest is unhealthy. Neither the
- * end of a pause nor a QEMU that resumes triggers a pass.
+ * The time between repair passes while repairs are paused or in a long backoff, or a guest is unhealthy. The
+ * daemon has to poll then, because it is not notified when a pause ends or a paused QEMU resumes.
  */
 const PAUSED_INTERVAL_MS = 20_000;
 
@@ -188,7 +201,8 @@ export function computeNextPassDelayMs(
     return pass !== undefined && hasWaitingFailovers(pass) ? BUSY_INTERVAL_MS : OPEN_INTERVAL_MS;
   }
 
-  // Only a pass turns a wait into a problem, so one must run when a wait becomes overdue.
+  // Schedule a repair pass for the moment at which an instance has waited too long, because only a pass can
+  // report that as a problem.
   const untilOverdueMs = state.waits
     .map((wait) => findWaitDeadlineMs(wait) - state.atMs)
     .filter((ms) => ms > 0);
@@ -196,7 +210,7 @@ export function computeNextPassDelayMs(
   return Math.min(MAX_INTERVAL_MS, ...intervalsMs, ...untilOverdueMs);
 }
 
-/** Returns how soon one instance needs another pass. */
+/** Returns the milliseconds after which a repair pass should look at this instance again. */
 function chooseIntervalMs({ action, diagnosis }: InstancePlan): number {
   const wait = action.kind === 'wait' ? action.wait : undefined;
   if (isBlockedByGuestState(diagnosis) || wait === 'stopped' || wait === 'retry-later') {
@@ -218,15 +232,19 @@ export function hasWaitingFailovers({ facts, plan, submitted }: RepairPassReport
   return openJobs.filter(({ step }) => isUrgentStep(step)).length > facts.limits.cluster;
 }
 
-/** What is known about the faults of the nodes after a pass. */
+/** The incidents and problems that follow from the faults which nodes report, as of the last repair pass. */
 export interface FaultSummary extends Pick<RepairState, 'incidents'> {
   readonly reasons: readonly Problem[];
-  /** Whether the reaction to a fault waits for something that triggers no pass by itself. */
+  /**
+   * Whether the handling of a node's fault waits for something of which the daemon is not notified, so that
+   * the next repair pass must run soon.
+   */
   readonly isOpen?: boolean;
 }
 
 /**
- * Returns the repair state after a pass. A refused pass has learned nothing, so the last results stay valid.
+ * Returns the repair state to store after a repair pass. If the pass could not run, the results of the
+ * previous one are kept.
  */
 export function summarizePass(
   last: RepairState,
@@ -264,7 +282,10 @@ function readResults(last: RepairState, pass: RepairPassReport, nowMs: number): 
   };
 }
 
-/** Returns the last results, with the refusal in place of earlier problems of the passes themselves. */
+/**
+ * Returns the previous results for a repair pass that could not run. The reason why it could not run is added
+ * as a problem, and replaces any such problem of an earlier pass.
+ */
 function keepResults(last: RepairState, { kind: _, ...refusal }: PassRefusal): PassResults {
   const text = 'luxid does not serve this master, so no instance is repaired';
   const problem: Problem =

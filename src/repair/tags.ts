@@ -1,4 +1,5 @@
-// Reads and formats the tags for repairs: policies, records of repairs, priorities and limits.
+// Reads and formats the Ganeti tags for repairs: policies, pending repairs and their results, priorities and
+// limits.
 
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { SETTINGS } from '../cluster/rules/settings.ts';
@@ -16,7 +17,8 @@ import {
 } from './facts.ts';
 
 /**
- * The tag, on an instance, group or cluster, that lets a guest run on an outdated copy rather than stay down.
+ * The tag, on an instance, group or cluster, that lets a guest run on an outdated DRBD copy rather than stay
+ * down.
  */
 export const PREFER_AVAILABILITY_TAG = SETTINGS['repairs.prefer-availability'].tag;
 
@@ -29,14 +31,15 @@ export function readRepairLimits(clusterTags: readonly string[]): RepairLimits {
 }
 
 /**
- * The number of job slots that stay free for marking nodes offline. Ganeti limits the number of running jobs,
- * whatever their priority.
+ * The number of Ganeti's job slots that repairs leave free for the jobs that mark nodes offline. A high
+ * priority would not be enough, because no job starts while all slots are taken.
  */
 const FREE_SLOTS = 2;
 
 /**
- * Reduces the limit so that some job slots stay free. Failovers and all other steps are counted separately,
- * so each group gets half of the slots.
+ * Lowers the cluster-wide limit on parallel repairs so that some of Ganeti's job slots stay free. The limit
+ * applies once to starts and failovers and once to all other repairs, so it may be at most half of the usable
+ * slots.
  */
 export function capLimitsToJobSlots({ cluster, node }: RepairLimits, maxRunningJobs: number): RepairLimits {
   const slotsPerGroup = Math.max(1, Math.floor((maxRunningJobs - FREE_SLOTS) / 2));
@@ -73,12 +76,15 @@ export type RepairTag =
 
 type UnclearTag = { readonly tag: string; readonly because: string };
 
-/** The longest repair ID, which leaves room for jobs in a tag of 128 characters. A UUID has 36. */
+/**
+ * The maximum length of a repair ID. It is enough for a UUID (36 characters), and leaves room for job IDs
+ * within Ganeti's 128 characters for a tag.
+ */
 export const MAX_ID_LENGTH = 40;
 
 /**
- * The form of a repair ID. Tags allow more (VALID_TAG_RE), but the ID is also in reasons, which must be
- * ASCII.
+ * The pattern of a valid repair ID. It is stricter than Ganeti's pattern for tags (VALID_TAG_RE), because the
+ * ID also appears in reason trails, which must be ASCII.
  */
 const ID = /^[\w.+*/@-]+$/;
 
@@ -157,7 +163,10 @@ export function formatResultTag({ type, id, at, outcome, jobs }: Omit<ResultTag,
   return appendJobs(`${AUTOREPAIR_PREFIX}result:${type}:${id}:${at}:${outcome}:`, jobs);
 }
 
-/** Returns the tag that makes an instance run after this repair, whatever its admin state. harep has none. */
+/**
+ * Returns the tag which records that the instance must be started after this repair, even if a reinstallation
+ * has set its admin state to down. The tag is our own addition to those of harep.
+ */
 export function formatStartTag(id: string): string {
   return START_TAG_PREFIX + id;
 }
@@ -167,7 +176,10 @@ export function readStartTag(tag: string): string | undefined {
   return tag.startsWith(START_TAG_PREFIX) ? tag.slice(START_TAG_PREFIX.length) : undefined;
 }
 
-/** Appends job IDs, oldest first, to a tag. If not all fit, it keeps the newest, which show the progress. */
+/**
+ * Appends job IDs, oldest first, to a tag. If the tag would get too long, the oldest IDs are dropped, because
+ * the newest jobs show how far the repair is.
+ */
 function appendJobs(start: string, jobs: readonly number[]): string {
   const kept: number[] = [];
   let freeBytes = MAX_TAG_LENGTH - start.length + '+'.length;
@@ -181,8 +193,9 @@ function appendJobs(start: string, jobs: readonly number[]): string {
 }
 
 /**
- * Returns one pending repair for each ID. An update sets the new tag before it removes the old one. If the
- * master fails in between, or two processes write at once, both tags remain. Together they list all jobs.
+ * Merges the `pending` tags with the same repair ID into one repair that lists all their jobs. Such
+ * duplicates remain if the master fails between adding the updated tag and removing the old one, or if two
+ * processes write at once.
  */
 function mergeCopies(copies: readonly PendingRepair[]): PendingRepair[] {
   return [...Map.groupBy(copies, ({ id }) => id).values()].map((sameId) => sameId.reduce(mergeTwo));
@@ -192,7 +205,8 @@ function mergeTwo(left: PendingRepair, right: PendingRepair): PendingRepair {
   const since = Math.min(left.since, right.since);
   const jobs = [...new Set([...left.jobs, ...right.jobs])].sort((first, second) => first - second);
 
-  // If one of the tags is complete, it stays as it is.
+  // If one of the two tags already has all job IDs and the earlier start time, reuse it, so that no new tag
+  // has to be written.
   const complete = [left, right].find((copy) => copy.since === since && copy.jobs.length === jobs.length);
   const { type, id } = left;
   return complete ?? { type, id, since, jobs, tag: formatPendingTag({ type, id, since, jobs }) };
@@ -211,8 +225,8 @@ function findContradictions(copies: readonly PendingRepair[]): UnclearTag[] {
 }
 
 /**
- * Returns the change that leaves one `pending` tag for each open repair, and no `pending` or start tag of
- * others.
+ * Returns the tag change that leaves exactly one `pending` tag for each open repair, and removes the
+ * `pending` and start tags of all repairs that are not open.
  *
  * @param copies All `pending` tags.
  * @param open The `pending` tags whose repairs have no result.
@@ -257,13 +271,22 @@ export interface RepairTagState {
   readonly active: PendingRepair | undefined;
   /** All other pending repairs, oldest first. */
   readonly later: readonly PendingRepair[];
-  /** Repairs that policy did not allow, newest first. A refusal is recorded only once. */
+  /**
+   * The results of the repairs that the policy did not allow, newest first. They are used to avoid writing
+   * the same `enoperm` result again.
+   */
   readonly enoperm: readonly ResultTag[];
   /** The newest repair that has succeeded. */
   readonly success: ResultTag | undefined;
-  /** Result tags that need no attention. The next tag change removes them. */
+  /**
+   * The `result` tags with the outcome `success` or `enoperm`. They are removed when a repair next begins or
+   * ends.
+   */
   readonly finished: readonly string[];
-  /** The cleanup that is needed before anything else, or undefined if the tags are in order. */
+  /**
+   * The change that cleans up duplicate and leftover repair tags before the repair continues, or undefined if
+   * the tags are in order.
+   */
   readonly tidy: TagChange | undefined;
   /** IDs of the repairs after which the instance must run. */
   readonly starts: ReadonlySet<string>;
@@ -291,7 +314,7 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
   starts.sort();
   const hasRepairTags = unclear.length + copies.length + results.length + starts.length > 0;
 
-  // With too many `pending` tags, none of them counts.
+  // If there are too many `pending` tags, ignore them all and report the instance's tags as unclear.
   const excess = copies[MAX_PENDING_TAGS];
   if (excess !== undefined) {
     unclear.unshift({
@@ -301,7 +324,7 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
     copies.length = 0;
   }
 
-  // A result ends its repair even if the `pending` tag is still there.
+  // A repair with a `result` tag has ended, even if its `pending` tag is still there.
   const ended = new Set(results.map(({ id }) => id));
   const open = copies.filter(({ id }) => !ended.has(id));
   unclear.push(...findContradictions(open));
@@ -334,7 +357,7 @@ function newestFirst(left: ResultTag, right: ResultTag): number {
 export class RunningRepairs {
   readonly #limits: RepairLimits;
   #count = 0;
-  /** The nodes under load, each listed once for each repair that uses it. */
+  /** The nodes that running repairs use. A node is listed once for each repair that uses it. */
   readonly #nodes: string[] = [];
 
   constructor(limits: RepairLimits) {
@@ -347,14 +370,16 @@ export class RunningRepairs {
     this.#nodes.push(...nodes);
   }
 
-  /** Returns a wait if one of the limits is 0, which forbids even a failover. */
+  /** Returns the reason to wait if a limit on parallel repairs is set to 0, which forbids even a failover. */
   findZeroLimit(): RepairWait | undefined {
     const { cluster, node } = this.#limits;
     if (cluster > 0 && node > 0) return undefined;
     return { wait: cluster > 0 ? 'limit-node' : 'limit-cluster', because: 'a tag sets the limit to 0' };
   }
 
-  /** Returns a wait if one more repair on these nodes would exceed a limit. */
+  /**
+   * Returns the reason to wait if one more repair on these nodes would exceed a limit on parallel repairs.
+   */
   findExceededLimit(nodes: readonly string[]): RepairWait | undefined {
     const { cluster, node } = this.#limits;
     if (this.#count >= cluster) {
@@ -380,7 +405,10 @@ interface TaggedObject {
   readonly tags: readonly string[];
 }
 
-/** Returns the cluster, the node groups and the instances, in this order, as far as they have tags. */
+/**
+ * Returns the Ganeti objects that have at least one tag: first the cluster, then the node groups, then the
+ * instances.
+ */
 export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts): readonly TaggedObject[] {
   const objects: readonly TaggedObject[] = [
     { on: CLUSTER_POLICY_SOURCE, tags: clusterTags },

@@ -21,17 +21,18 @@ import { formatTagRemoval } from './policy.ts';
 type RepairNodes = RepairFacts['nodes'];
 
 /**
- * Returns the remedy for an unhealthy instance. `advice.slow.test.ts` checks it for each row of the decision
- * table.
+ * Returns what the administrator should do about an unhealthy instance. `advice.slow.test.ts` checks this
+ * advice for each row of the repair decision table.
  *
- * @param stop The refusal that keeps repairs from beginning automatically, if there is one.
+ * @param stop Why automatic repairs are forbidden now (a pause, for example), or undefined if they are
+ * allowed.
  */
 export function adviseOnInstance(plan: InstancePlan, nodes: RepairNodes, stop: Refusal | undefined): Remedy {
   const { diagnosis, subject } = plan;
 
-  // While no node in service has the current data, the only advice is to get that node back. Anything else
-  // that lets the repair continue could end in a reinstallation: fencing, a retry, a resume, or removing a
-  // tag.
+  // If the instance's current data is only on a node that is out of service, advise getting that node back.
+  // The usual advice (to fence, retry, resume or remove a tag) would let the repair continue, which could end
+  // in a reinstallation that erases the data.
   // Scenario: `a-guest-with-local-disks-waits-for-its-node`.
   const hasRemedyForCopies =
     diagnosis.kind === 'blocked' && ['runs-twice', 'old-copy'].includes(diagnosis.rule);
@@ -136,7 +137,10 @@ function adviseOnWait({ state, action, lack, subject }: InstancePlan, stop: Refu
   return advise('Wait for the jobs to end. To see them, run', 'gnt-job list');
 }
 
-/** Says how to allow a repair. The most specific tag wins, so the cluster's setting does not always help. */
+/**
+ * Returns advice on how to allow a repair that the policy forbids. A policy tag on the instance or its group
+ * overrides the cluster's setting, so the advice names that tag if there is one.
+ */
 function advisePolicy(policy: RepairPolicy, { type }: BrokenDiagnosis): Remedy {
   const from = policy.kind === 'none' ? undefined : policy.from;
   if (from?.object === 'instance' || from?.object === 'group') {

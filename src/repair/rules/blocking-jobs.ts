@@ -34,7 +34,10 @@ function mayEnd(op: Opcode, clusterTags: readonly string[]): boolean {
   return isBackup(op) && !readSetting(clusterTags, 'repairs.keep-exports');
 }
 
-/** Whether one of these running opcodes would hold up each failover until its end. */
+/**
+ * Whether one of these running opcodes is an export that locks all nodes and may not be aborted. Every
+ * failover has to wait for such an export.
+ */
 export function hasUninterruptibleExport(
   running: readonly Opcode[],
   clusterTags: readonly string[],
@@ -50,7 +53,8 @@ export interface QueueFacts {
   readonly slots: number;
   readonly clusterTags: readonly string[];
   /**
-   * Other people's jobs on crashed guests or those of a dead node. A start or failover waits for their end.
+   * The IDs of the jobs, other than our repairs, that work on an instance which has crashed or whose primary
+   * node is dead. The start or failover of that instance has to wait until they end.
    */
   readonly stranded: readonly number[];
 }
@@ -78,7 +82,9 @@ export function listBlockingJobs(id: number, { jobs, locks }: QueueFacts): reado
   const visitLockOwner = (ownerId: number, isOnInstance: boolean): void => {
     const owner = byId.get(ownerId);
 
-    // A waiting job soon releases the instance (see `splitIfContended`). Clearing its way would let it begin.
+    // A job that holds the instance's lock while it waits for other locks soon releases it (see
+    // `splitIfContended`). Do not search for that job's own blockers: removing them would let it run ahead of
+    // the recovery.
     const willReleaseLock = isOnInstance && owner?.status === 'waiting';
     if (owner !== undefined && canStepAside(owner, isOnInstance)) {
       obstacles.add(owner);
@@ -102,7 +108,7 @@ export function listBlockingJobs(id: number, { jobs, locks }: QueueFacts): reado
   return [...obstacles];
 }
 
-/** The jobs that have to give way to a recovery. */
+/** The jobs that are ended or canceled because they block the recovery of guests. */
 export interface UnblockingPlan {
   /** The running backups that are ended. */
   readonly end: readonly OpenJob[];
@@ -111,7 +117,7 @@ export interface UnblockingPlan {
 }
 
 /**
- * Decides which jobs give way to a recovery.
+ * Decides which jobs are ended or canceled so that the recovery of guests can proceed.
  * Scenarios: `a-backup-is-ended-for-a-failover`, `a-tag-keeps-a-backup-running`.
  *
  * @param recovery The unfinished jobs that bring back guests that are down.
@@ -123,7 +129,8 @@ export function planUnblocking(recovery: readonly OpenJob[], facts: QueueFacts):
     .filter((job) => obstacles.includes(job) || stranded.includes(job.id))
     .filter(({ running }) => running !== undefined && mayEnd(running, clusterTags));
 
-  // Waiting backups occupy job slots, and would take the locks that an ended backup releases.
+  // Also cancel all waiting backups if the recovery needs their job slots, or if they would take over the
+  // locks that an aborted backup releases.
   const lacksSlot =
     recovery.some(({ status }) => status === 'queued') &&
     jobs.filter(({ status }) => status !== 'queued').length >= slots;
@@ -156,8 +163,8 @@ function isOfRepair(op: Opcode): boolean {
 }
 
 /**
- * Whether a job is one of our failovers of which only the post hooks are left. The hooks keep running without
- * the job, and their result changes nothing (lib/mcpu.py, _ExecLU).
+ * Whether a job is one of our failovers that only waits for its post hooks. Such a job can be killed safely:
+ * the hooks keep running without it, and their result changes nothing (lib/mcpu.py, _ExecLU).
  * Scenario: `a-slow-hook-after-a-failover-delays-no-other-failover`.
  *
  * @param sources The primary node of each job's instance before that job.
@@ -177,9 +184,9 @@ export function hasOnlyHooksLeft(
 }
 
 /**
- * Returns the node that an agent's job has marked offline, if only the post hooks of that job are left. The
- * offline flag alone does not show this: Ganeti still has to promote another candidate and revoke the node's
- * keys.
+ * Returns the node that a resource agent's job has marked offline, if the job now only waits for its post
+ * hooks. The offline flag alone does not prove that the job is that far: after setting it, Ganeti still has
+ * to promote another master candidate and revoke the node's keys.
  * Scenario: `a-slow-hook-after-the-offline-job-delays-no-failover`.
  */
 export function findOfflinedNode(
@@ -189,7 +196,8 @@ export function findOfflinedNode(
 ): string | undefined {
   const isOwnOfflineJob = running?.offline === true && isAgentSource(findOpcodeSource(running));
 
-  // Check the node itself, because Ganeti also runs the `config-update` hooks after an opcode has failed.
+  // Check that the node really is offline. A running hook does not prove success, because Ganeti also runs
+  // the `config-update` hooks after an opcode has failed.
   const node = nodes.get(hook.target);
   const isMarkedOffline = node?.state === 'dead' && node.offlineBy === undefined;
 
@@ -223,15 +231,15 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
 
 /** The jobs for which the guests that are down have to wait. */
 export interface RecoveryJobs extends Pick<QueueFacts, 'stranded'> {
-  /** The jobs that bring guests back, each with its instances. A shared job has several. */
+  /** The jobs that bring guests back, as a map from the job ID to the names of the job's instances. */
   readonly jobs: ReadonlyMap<number, readonly string[]>;
 }
 
 export const NO_RECOVERY: RecoveryJobs = { jobs: new Map(), stranded: [] };
 
 /**
- * Finds the jobs for which absent guests wait after a pass. During a pause it finds none, so nothing gives
- * way.
+ * Finds the jobs for which the guests that should run, but do not, are waiting. While failovers are
+ * forbidden, as during a pause, the result is empty, so that no other job is ended for their sake.
  */
 export function findRecovery(
   facts: RepairFacts,
@@ -271,7 +279,8 @@ function findRecoveryJobs(
   guests: AbsentGuests,
 ): RecoveryJobs['jobs'] {
   const earlierJobs = facts.jobs.filter(({ status, repair, isReconciling, step, instances }) => {
-    // An administrator's failover from a dead node takes the place of ours.
+    // An administrator's failover from a dead node is part of the recovery too, because it replaces the one
+    // that we would submit.
     // Scenario: `a-backup-is-ended-for-a-failover-by-hand-from-a-dead-node`.
     const isFailoverFromDeadNode = step === 'failover' && guests.onDeadNode.has(instances[0] ?? '');
     return status === 'unfinished' && (repair !== undefined || isReconciling || isFailoverFromDeadNode);
@@ -282,7 +291,8 @@ function findRecoveryJobs(
   for (const { id, step, instances } of [...earlierJobs, ...newJobs]) {
     const [name = ''] = instances;
 
-    // For a guest that is down even a tag job counts, because its start is submitted only after that job.
+    // For a guest that is down, even a job that only changes tags is part of the recovery, because the
+    // guest's start is submitted only after that job.
     const isAwaited = isUrgentStep(step) ? guests.all.has(name) : guests.down.has(name);
     if (isAwaited) jobs.set(id, [...(jobs.get(id) ?? []), name]);
   }
@@ -290,7 +300,8 @@ function findRecoveryJobs(
 }
 
 /**
- * Returns other people's jobs that work on a guest which has crashed, or whose node is dead.
+ * Returns the unfinished jobs, other than our repairs, that work on a guest which has crashed or whose node
+ * is dead.
  * Scenario: `a-guest-that-crashes-during-its-own-backup-is-started`.
  */
 function listStrandedJobs(facts: RepairFacts, plan: RepairPlan, guests: AbsentGuests): readonly number[] {

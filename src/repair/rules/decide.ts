@@ -39,10 +39,13 @@ import {
 import { findMirrorWait } from './resync.ts';
 import { decideNextAttempt, mayBeReinstallJob, mayHaveEmptyDisks } from './retry.ts';
 
-/** Everything that is known about one instance before the decision. */
+/** Everything that is known about one instance, as the input of the decision about its repair. */
 export interface InstanceRepairFacts
   extends Pick<RepairFacts, 'nowMs' | 'reinstallDelayMs' | 'mirrorWaitMs' | 'nodes'> {
-  /** The clause that says why no new step may begin, or undefined if one may. */
+  /**
+   * Why no new repair step may begin (a pause, for example), as text for the administrator. It is undefined
+   * if a step may begin.
+   */
   readonly stopped: string | undefined;
   /** Why the instance must not leave its primary node, even if it may be started there. */
   readonly noMove?: string | undefined;
@@ -61,7 +64,7 @@ export function listPendingRepairs({ active, later }: RepairTagState): readonly 
 /** The decision for one instance, without regard to other instances. */
 export type InstanceDecision = Pick<InstancePlan, 'state' | 'action' | 'because' | 'ended' | 'lack'>;
 
-/** Returns the state that follows from the tags, the diagnosis and the policy, before any change. */
+/** Returns the repair state of an instance from its current tags, its diagnosis and its repair policy. */
 function deriveHealthState({ records, diagnosis, policy }: InstanceRepairFacts): RepairHealthState {
   if (records.active !== undefined) return 'pending';
   if (diagnosis.kind === 'healthy') return 'healthy';
@@ -88,11 +91,11 @@ function changeTags(
 }
 
 /**
- * Whether the failure of a repair of this type no longer counts.
+ * Whether an earlier failed repair of this type can be forgotten, so that it no longer prevents new repairs.
  *
- * A failure is over if the instance is healthy, if it needs a start, or if it needs a failover and a less
- * risky repair has failed. After a failed reinstallation, only an administrator can tell whether the disks
- * are empty.
+ * A failure is forgotten if the instance is healthy, if it needs a start, or if it needs a failover and a
+ * less risky repair has failed. A failed reinstallation is never forgotten automatically, because only an
+ * administrator can tell whether the disks are empty.
  * Scenario: `a-failed-migration-forbids-no-failover-and-is-forgotten-when-a-person-has-mended-it`.
  */
 function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceRepairFacts): boolean {
@@ -105,8 +108,9 @@ function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceRepairFa
 }
 
 /**
- * Decides about an instance with a `failure` tag, and returns undefined for any other. As in Ganeti's design,
- * such an instance is skipped, but only until the failure is over.
+ * Decides what to do with an instance whose tags record a failed repair, and returns undefined for any other.
+ * As in Ganeti's autorepair design, such an instance is not repaired, but here only until `isFailureOver`
+ * allows the tag's removal.
  */
 function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | undefined {
   const { diagnosis, records } = instanceCase;
@@ -123,7 +127,8 @@ function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | und
   const jobWait = findRunningWork(instanceCase);
   if (jobWait !== undefined) return decideToWait('failed', jobWait);
 
-  // Clean up before removing the failures. Without its result, a leftover `pending` tag would count again.
+  // Remove leftover `pending` tags before the tags that record the failure. A `pending` tag without its
+  // `result` tag would look like an open repair again.
   const change = records.tidy ?? { set: [], remove: records.failures.map(({ tag }) => tag) };
   const because = `${diagnosis.because}; the failure of its repair ${failure.id} no longer counts`;
   const isFixed = diagnosis.kind === 'healthy' && records.tidy === undefined;
@@ -131,8 +136,8 @@ function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | und
 }
 
 /**
- * Decides about an instance that is suspended or has an unreadable tag, and returns undefined for any other.
- * Such an instance is skipped completely, so its pending repairs get no result either.
+ * Returns the decision to skip an instance whose repairs are suspended or that has an unreadable autorepair
+ * tag, and undefined for any other instance. Even the pending repairs of a skipped instance stay open.
  */
 function decideSkipped({ instance, policy, records }: InstanceRepairFacts): InstanceDecision | undefined {
   if (policy.kind === 'suspended') {
@@ -160,11 +165,17 @@ function describeSource({ object, name }: PolicySource): string {
 
 /** The jobs of one repair. */
 interface RepairJobs {
-  /** The jobs that Ganeti has described, oldest first, including those that did not fit into the tag. */
+  /**
+   * The repair's jobs whose status is known, oldest first, including those whose IDs did not fit into the
+   * `pending` tag.
+   */
   readonly known: readonly RepairJob[];
-  /** The IDs of the jobs that are newer than the tag. A tag cannot name the job that writes it. */
+  /**
+   * The IDs of the repair's jobs that its `pending` tag does not list yet. The tag lags behind, because a job
+   * has no ID yet when the tag that it writes is composed.
+   */
   readonly unlisted: readonly number[];
-  /** The IDs in the tag whose jobs have an unknown outcome. */
+  /** The job IDs in the `pending` tag for which no status is known. */
   readonly unaccounted: readonly number[];
 }
 
@@ -172,7 +183,8 @@ interface RepairJobs {
 export function findRepairJobs(pending: PendingRepair, { instance, jobs }: InstanceRepairFacts): RepairJobs {
   const { byId, byRepair } = jobs;
 
-  // An administrator who sets `pending` tags by hand may use the same ID for several instances.
+  // Match jobs by instance as well as by repair ID, because an administrator who sets `pending` tags by hand
+  // may use one ID for several instances.
   const isOnInstance = ({ instances }: RepairJob): boolean => instances.includes(instance.name);
   const submitted = (byRepair.get(pending.id) ?? []).filter(isOnInstance);
   const listed = pending.jobs
@@ -180,7 +192,8 @@ export function findRepairJobs(pending: PendingRepair, { instance, jobs }: Insta
     .filter((job) => job !== undefined);
   const known = [...new Set([...submitted, ...listed])].sort((left, right) => left.id - right.id);
 
-  // Older jobs may be missing from the tag merely because its length is limited.
+  // Only jobs newer than all those in the `pending` tag need to be added to it. Older ones may have been
+  // dropped to fit Ganeti's limit on the length of a tag.
   const newestListedId = Math.max(-1, ...pending.jobs);
   return {
     known,
@@ -190,13 +203,14 @@ export function findRepairJobs(pending: PendingRepair, { instance, jobs }: Insta
 }
 
 /**
- * Returns the wait for a job that works on the instance or whose outcome is unknown, if there is such a job.
- * Nothing new begins for the instance until that job has ended.
+ * Returns why the repair has to wait, if a job still works on the instance or the outcome of one of its
+ * repair jobs is unknown. Nothing new is submitted for the instance until that job has ended.
  */
 export function findRunningWork(instanceCase: InstanceRepairFacts): RepairWait | undefined {
   const jobs = instanceCase.jobs.unfinished.get(instanceCase.instance.name) ?? [];
 
-  // While one of our tag jobs is unfinished, the tags that this pass has read are outdated.
+  // Wait for our own unfinished tag job, because it is about to change the tags on which the decision would
+  // be based.
   const tagJob = jobs.find(({ tagsOnly, repair }) => tagsOnly && repair !== undefined);
   if (tagJob !== undefined) return waitForJobs(`job ${tagJob.id} still has to write its tags`);
 
@@ -218,7 +232,8 @@ function mayOvertake(job: RepairJob, { diagnosis, instance }: InstanceRepairFact
     diagnosis.kind === 'broken' && isUrgentStep(diagnosis.step) && instance.observed.state.kind === 'down';
   if (!needsUrgentStep || !job.isStandingBy) return false;
 
-  // If an administrator's failover ran first after all, ours would stop the guest again.
+  // Never try to overtake an administrator's waiting failover with ours. If theirs ran first after all, ours
+  // would stop the guest again.
   const isSecondFailover = job.step === 'failover' && diagnosis.step === 'failover';
   return !isSecondFailover;
 }
@@ -271,7 +286,8 @@ function failRepair(instanceCase: InstanceRepairFacts, failed: PendingRepair, wh
 }
 
 /**
- * Decides about a healthy instance on which no job works. Its pending repairs end, no matter who repaired it.
+ * Decides what to do with a healthy instance on which no job works. Its pending repairs are closed, even if
+ * somebody else has repaired it.
  * @replaceable
  */
 export function decideHealthy(instanceCase: InstanceRepairFacts): InstanceDecision {
@@ -290,8 +306,8 @@ export function decideHealthy(instanceCase: InstanceRepairFacts): InstanceDecisi
 }
 
 /**
- * Returns why the instance may not be healthy although its nodes are online. An unfinished reinstallation
- * leaves empty disks.
+ * Returns why an instance that looks healthy may still be damaged by an incomplete reinstallation, which can
+ * leave it stopped or with empty disks. Returns undefined if there is no such doubt.
  */
 function findDoubt(pending: PendingRepair, instanceCase: InstanceRepairFacts): string | undefined {
   const { instance, records } = instanceCase;
@@ -301,7 +317,8 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceRepairFacts): s
     return `${describeJobOutcome(last)}, and its disks may be empty`;
   }
 
-  // A stopped instance is suspect only after a reinstallation. In other cases an administrator stopped it.
+  // A stopped instance indicates a failed repair only if a reinstallation was tried, because that stops the
+  // instance. In all other cases an administrator has stopped it.
   const wasReinstallTried = known.some((job) => mayBeReinstallJob(job, pending.type));
   const isStopped = wasReinstallTried && instance.adminState !== 'up' && records.starts.has(pending.id);
   return isStopped ? 'it was up before its reinstallation, but it is down now' : undefined;
@@ -331,8 +348,8 @@ function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string)
   const resumedId = step === 'start' ? findRecentStartRepairId(records, nowMs) : undefined;
   const id = resumedId ?? newId();
 
-  // A policy may allow the first step but not the last. The repair then ends early, with safer data than
-  // before.
+  // If the policy allows the first repair step but not a later one, begin anyway with the type that it
+  // allows. Even a partial repair, such as a new mirror without the migration, makes the data safer.
   const allowedType = permitsRepairType(policy.type, type) ? type : policy.type;
   const set = [formatPendingTag({ type: allowedType, id, since: nowSeconds, jobs: [] })];
 
@@ -344,8 +361,9 @@ function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string)
 }
 
 /**
- * Says why a broken instance is not repaired. A reinstallation is never shown as merely lacking a permission,
- * because the data comes back with the node.
+ * Says why a broken instance is not repaired. If it would need a reinstallation, the text does not mention
+ * the policy: the administrator should bring back the node with the data, rather than allow a repair that
+ * erases it.
  */
 function describeForbidden({ step, because }: BrokenDiagnosis, limit: string): string {
   return step === 'reinstall' ? because : `${because}, and ${limit}`;
@@ -376,7 +394,8 @@ function decidePendingRepair(instanceCase: InstanceRepairFacts, pending: Pending
   if (nodeWait !== undefined) return decideToWait('pending', nodeWait);
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
 
-  // The start tag must match the admin state, unless an earlier reinstallation has stopped the instance.
+  // Before a reinstallation, the tag that requests a start afterwards must be set exactly if the admin state
+  // is up. The tag also stays if an earlier attempt to reinstall has stopped the instance.
   const hasStartTag = records.starts.has(pending.id);
   const isUp = instance.adminState === 'up';
   const isStartTagWrong = isUp ? !hasStartTag : hasStartTag && !wasReinstallTried;
@@ -387,7 +406,10 @@ function decidePendingRepair(instanceCase: InstanceRepairFacts, pending: Pending
   return { state: 'pending', action: { ...action, ...retry }, because };
 }
 
-/** Returns the wait of a new mirror or a first reinstallation for a node that may come back with its data. */
+/**
+ * Returns why a new DRBD mirror or a first reinstallation still waits for the failed node to come back with
+ * its data, or undefined if it need not wait.
+ */
 function findNodeReturnWait(
   { step, because }: Pick<BrokenDiagnosis, 'step' | 'because'>,
   pending: PendingRepair,
@@ -406,8 +428,9 @@ function findNodeReturnWait(
 }
 
 /**
- * Ends a repair whose type does not allow the step that is needed now. If the policy allows a start or
- * failover, no result is reported, because `planTagsAndSteps` begins a new repair in the same job.
+ * Ends a pending repair whose type (such as `fix-storage`) does not cover the step that is needed now. If
+ * that step is a start or failover which the policy allows, the end is not reported, because
+ * `planTagsAndSteps` begins a new repair in the same job.
  * Scenario: `failed-starts-do-not-delay-a-failover`.
  */
 function endTooWeakRepair(
@@ -442,7 +465,10 @@ function findWhySlow(instanceCase: InstanceRepairFacts): string | undefined {
   return describeFailedAttempts(listFailedAttempts(endedJobs, step, instanceCase), whyNoMove);
 }
 
-/** Returns the step that the instance needs. An absent guest on which a job works still needs its start. */
+/**
+ * Returns the repair step that the instance needs. A guest that is not running is taken to need a start even
+ * while a job works on it.
+ */
 function findNeededStep({ diagnosis, instance }: InstanceRepairFacts): StepKind | undefined {
   if (diagnosis.kind === 'broken') return diagnosis.step;
 
@@ -461,7 +487,10 @@ function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): 
   return changeTags('pending', change, `${because}; first its tags record that it is ${adminState} now`);
 }
 
-/** Decides what this pass does with one instance. The plan checks free resources and limits afterwards. */
+/**
+ * Decides what a repair pass does with one instance. The caller then checks the decision against the free
+ * resources and the limits on parallel repairs.
+ */
 export function decideInstance(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
   const settled = decideFailed(instanceCase) ?? decideSkipped(instanceCase);
   if (settled !== undefined) return writeDeferred(settled, instanceCase);
@@ -477,18 +506,24 @@ export function decideInstance(instanceCase: InstanceRepairFacts, newId: () => s
 }
 
 /**
- * Gives a skipped instance a tag job if it has deferred tags, because they record which node it came from.
+ * Plans a tag job for an instance that is otherwise skipped, if an earlier repair job has left tags to be
+ * written later. These tags must not be lost, because they name the node to which the instance can be brought
+ * back.
  * Scenario: `an-instance-that-is-suspended-during-its-failover-can-be-brought-back`.
  */
 function writeDeferred(settled: InstanceDecision, instanceCase: InstanceRepairFacts): InstanceDecision {
   const isDue = instanceCase.instance.writtenTags !== undefined && settled.action.kind === 'none';
   if (!isDue || findRunningWork(instanceCase) !== undefined) return settled;
 
-  // The change can be empty, because every tag job also writes the deferred tags.
+  // An empty change is enough, because the tags that are still to be written are added to every tag job on
+  // submission.
   return { ...settled, action: { kind: 'tag', set: [], remove: [] } };
 }
 
-/** Decides about an instance that is not skipped. While a job works on it, any action becomes a wait. */
+/**
+ * Decides what to do with an instance whose repairs are not ruled out by a suspension, a failure or an
+ * unreadable tag. While a job works on the instance, any action is postponed.
+ */
 function decideByRepairs(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
   const jobWait = findRunningWork(instanceCase);
   if (jobWait === undefined) return correctTags(instanceCase) ?? decideByDiagnosis(instanceCase, newId);

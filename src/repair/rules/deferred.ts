@@ -14,7 +14,8 @@ export function formatDeferredTags({ set, remove }: TagChange): readonly string[
 }
 
 /**
- * Whether a tag is a mere record of a repair. Anyone can write a reason trail, so no other tag is accepted.
+ * Whether a tag may be written later from a job's reason trail, which holds only for tags that merely
+ * document a repair. Other tags are rejected because anyone who submits a job can write a reason trail.
  */
 function isDeferrable(tag: string): boolean {
   const kind = parseRepairTag(tag)?.kind;
@@ -26,10 +27,10 @@ function findPending({ set }: TagChange): PendingRepair | undefined {
 }
 
 /**
- * Whether a job may leave this change to a later job.
+ * Whether a start or failover job may leave this tag change for a later job to write.
  *
- * The change must begin a repair, because the tags of that repair later show whether it was written. A tag
- * that protects data is never deferred.
+ * The change must add the `pending` tag of a new repair, because the presence of that repair's tags later
+ * shows whether the change was written. A tag that protects data is always written at once.
  */
 export function canDeferTags(change: TagChange, instance: RepairInstance): boolean {
   const written = readRepairTagState(instance.writtenTags ?? instance.tags);
@@ -37,28 +38,34 @@ export function canDeferTags(change: TagChange, instance: RepairInstance): boole
   return isNewRepair && [...change.set, ...change.remove].every(isDeferrable);
 }
 
-/** Combines a planned change with the deferred one, so that it applies to the tags that Ganeti really has. */
+/**
+ * Merges a planned tag change with the one that an earlier job has left unwritten. The result applies to the
+ * tags that are really in Ganeti's configuration.
+ */
 export function includeDeferredTags(change: TagChange, { tags, writtenTags }: RepairInstance): TagChange {
   return writtenTags === undefined ? change : diffTags(writtenTags, applyTagChange(tags, change));
 }
 
 /**
- * Whether a job counts as an attempt of a repair. A job that ended before it began does not, for example if
- * the offline job on which it depended has failed.
+ * Whether a job is an attempt at a repair. A job that ended without ever running is none, for example if it
+ * depended on a job that failed to mark the node offline.
  */
 function isRepairAttempt({ repair, status, untouched }: RepairJob): boolean {
   return repair !== undefined && (status === 'unfinished' || untouched !== true);
 }
 
-/** A tag change, and the ID of the job that has deferred it. */
+/**
+ * A tag change that a job has noted in its reason trail for a later job to write, and the ID of the job that
+ * noted it.
+ */
 export interface DeferredTags {
   readonly job: number;
   readonly change: TagChange;
 }
 
 /**
- * Returns the change that an instance's newest repair job has deferred, unless the tags show that it was
- * written.
+ * Returns the tag change that an instance's newest repair job has left for a later job to write, or undefined
+ * if there is none or the instance's tags already show it.
  *
  * @param jobs The jobs on this instance, oldest first.
  */
@@ -76,7 +83,8 @@ export function findDeferredTags(
   const isWritten = tags.map(parseRepairTag).some((tag) => {
     if (tag?.kind === 'pending') return tag.pending.id === pending.id;
 
-    // A guest that crashes again reuses the ID of its last repair, so an older result does not count.
+    // Compare the time as well as the repair ID. A guest that crashes again reuses the ID of its last repair,
+    // so an older `result` tag does not prove that this change was written.
     return tag?.kind === 'result' && tag.result.id === pending.id && tag.result.at >= pending.since;
   });
   return isWritten ? undefined : { job: job.id, change };
@@ -90,8 +98,8 @@ function readDeferredTags({ reasons = [] }: RepairJob, prefix: string): readonly
 }
 
 /**
- * Whether a later job has written the deferred tags. If they are missing nevertheless, somebody has removed
- * them.
+ * Whether a later job has written the tags that a repair job left unwritten. If so, they must not be written
+ * again even if they are missing, because somebody has then removed them.
  * Scenario: `a-removed-result-tag-does-not-come-back`.
  */
 export function wereDeferredTagsWritten({ job }: DeferredTags, tagJobs: readonly RepairJob[]): boolean {

@@ -6,7 +6,10 @@ import { formatReplacedCopyTag, KEEP_VOLUMES_TAG, planDepartureTags } from '../.
 import { findEvacuationMode } from '../../state/incident-tags.ts';
 import type { RepairFacts, RepairInstance, StepKind, TagChange } from '../facts.ts';
 
-/** Returns the outdated copy that a step makes the valid one. Such a step is planned only with consent. */
+/**
+ * Returns the outdated DRBD copy that the instance would use after this repair step, if any. Such a step
+ * loses writes, and is planned only with the administrator's consent.
+ */
 export function findOldCopyUsedByStep(step: StepKind, instance: RepairInstance): BadCopy | undefined {
   const { observed, primary, secondary } = instance;
   if (step === 'reinstall' || observed.mirror === 'syncing') return undefined;
@@ -17,8 +20,9 @@ export function findOldCopyUsedByStep(step: StepKind, instance: RepairInstance):
 }
 
 /**
- * Adds the tags that record what a step leaves behind to the tag change of its job. They then need no opcode
- * of their own, and no step runs without them.
+ * Extends the tag change of a repair job with the tags that `gnt-ha readmit` needs later: which failed node
+ * the instance leaves, and which volumes stay behind. As part of the same change, these tags need no extra
+ * opcode, and the repair cannot run without them.
  */
 export function addDepartureTags(
   change: TagChange,
@@ -29,7 +33,8 @@ export function addDepartureTags(
   const { tags, primary, secondary = '' } = instance;
   const source = nodes.get(primary);
 
-  // Record only the departure from a failed node. An administrator who drains a node wants it to stay empty.
+  // Tag the instance for a later return to its node only if that node has failed. An administrator who drains
+  // a node wants it to stay empty.
   const hasSourceFailed = source?.state === 'dead' || findEvacuationMode(source?.tags) !== undefined;
   const isDisplaced = hasSourceFailed && (step === 'failover' || step === 'migrate');
   const departure = isDisplaced ? planDepartureTags(tags, primary) : { set: [], remove: [] };
@@ -38,7 +43,8 @@ export function addDepartureTags(
   const isDeadMirrorReplaced = step === 'replace-secondary' && nodes.get(secondary)?.state === 'dead';
   if (isDeadMirrorReplaced) records.push(formatReplacedCopyTag(secondary));
 
-  // Volumes with data that the instance gives up must survive the readmission of their node.
+  // If the repair abandons data, tag the instance so that `gnt-ha readmit` does not delete the old volumes
+  // that still hold it.
   const hasOwnDisks = instance.template === 'drbd' || instance.template === 'plain';
   const hasLostWrites = (findOldCopyUsedByStep(step, instance) ?? instance.observed.givenUp) !== undefined;
   if (hasOwnDisks && (step === 'reinstall' || hasLostWrites)) records.push(KEEP_VOLUMES_TAG);

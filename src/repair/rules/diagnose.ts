@@ -88,8 +88,8 @@ export function diagnose(instance: RepairInstance, given: InstanceNodes): Diagno
 }
 
 /**
- * Treats a retired secondary node as dead while the primary node is up. No guest runs on a secondary node, so
- * a start or a new mirror needs no proof that it is down.
+ * Treats a secondary node that is offline, silent and not expected back as dead, provided that the primary
+ * node is up. This is safe without fencing, because the guest does not run on its secondary node.
  */
 function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
   const { primary, secondary } = nodes;
@@ -101,7 +101,9 @@ function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
 
 const NOT_COPYABLE = 'its disks are only on that node, and Ganeti cannot copy them';
 
-/** Returns the clause for a storage provider that is not declared as shared. */
+/**
+ * Returns the text which explains that the administrator has not declared this storage provider as shared.
+ */
 export function describeUndeclaredStorage(provider: string): string {
   return `the setting repairs.storage does not declare ${provider} as shared`;
 }
@@ -115,7 +117,8 @@ function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: Insta
   if (storage === undefined) return impossible('its disk template is not known');
   if (instance.isDeclaredLocal) return impossible(NOT_COPYABLE);
 
-  // Undeclared storage may be local, so such an instance moves on only if a node's failure has displaced it.
+  // Storage that is not declared as shared may exist on one node only. Such an instance may therefore try
+  // another node only if a node failure has already moved it off its original node.
   // Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
   if (undeclared !== undefined && !isDisplaced(tags, primary)) {
     return impossible(describeUndeclaredStorage(undeclared));
@@ -129,14 +132,16 @@ function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: Insta
   const isSecondaryReady = secondary?.state === 'online' && !secondary.isOff && !secondary.isGoingDown;
   if (!isSecondaryReady) return impossible('its secondary node is not online');
 
-  // A failed start deactivates the disks, after which Ganeti would silently fail over to an outdated copy.
+  // Allow the failover only if nothing suggests that the mirror is behind. Ganeti cannot check that itself
+  // once a failed start has deactivated the disks, and would silently use an outdated copy.
   const isCurrent = observed.mirror === 'none' || observed.mirror === 'in-sync';
   return isCurrent ? { kind: 'possible', step: 'failover' } : impossible('its mirror may be behind');
 }
 
 /**
- * Blocks a step that needs a node which is off or shutting down. Three jobs would fail and end the repair,
- * and the instance would then stay down even after that node was fenced.
+ * Blocks a repair step that needs a node which is off or shutting down. Without this check, the step would
+ * fail three times and the repair would be given up, so that the instance would stay down even after that
+ * node was fenced.
  * Scenario: `no-instance-is-moved-from-a-drained-node-that-is-off`.
  */
 function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes): Diagnosis | undefined {
@@ -196,7 +201,10 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
   return adjustStep({ ...outcome, because: fault }, instance, primary);
 }
 
-/** Adjusts the step from the decision table to a fault of the primary node, and to a stopped instance. */
+/**
+ * Adjusts the repair from the decision table in two cases: moving a stopped instance needs only the policy
+ * `migrate`, and a node whose fault makes live migration unsafe is left by failover.
+ */
 function adjustStep(
   diagnosis: BrokenDiagnosis,
   instance: RepairInstance,
@@ -225,8 +233,8 @@ function findMoveObstacle(
 ): string | undefined {
   const { adminState, undeclared, isDeclaredLocal } = instance;
 
-  // A stopped instance is not started on its new node, so nothing would show that its disks are missing
-  // there.
+  // Do not move a stopped instance whose storage is not declared as shared. It would not be started on the
+  // new node, so nobody would notice if its disks were missing there.
   // Scenario: `a-stopped-guest-stays-with-undeclared-storage`.
   if (undeclared !== undefined && adminState !== 'up') {
     return `it is stopped, and ${describeUndeclaredStorage(undeclared)}`;
@@ -237,12 +245,16 @@ function findMoveObstacle(
   return hasOtherNode ? undefined : 'its only copy is on that node, and its group has no other online node';
 }
 
-/** Blocks the repairs that a rehearsal would cause: new mirrors, and reinstallations of stopped instances. */
+/**
+ * Blocks the needless repairs that the test fencing of `gnt-ha rehearse` would cause: new DRBD mirrors, and
+ * reinstallations of stopped instances.
+ */
 function findRehearsal(
   { adminState }: RepairInstance,
   { primary, secondary }: InstanceNodes,
 ): Diagnosis | undefined {
-  // A rehearsal first moves all running instances away, so one that is still on the node has really failed.
+  // `gnt-ha rehearse` moves all running instances away before it fences a node. An instance that should run
+  // and still has that node as its primary has a real outage, so its repair is not blocked.
   const candidates = adminState === 'up' ? [secondary] : [secondary, primary];
   const node = candidates.find(
     (candidate) =>
@@ -277,7 +289,7 @@ function findTableState({ state, tags }: RepairNode): TableNodeState {
   return isDrainedForMaintenance ? 'online' : toTableState(state);
 }
 
-/** Returns a clause about those nodes of an instance that are not online. */
+/** Describes, for a message, the state of each of the instance's nodes that is not online. */
 function describeNodes(instance: RepairInstance, { primary, secondary }: InstanceNodes): string {
   const clauses: string[] = [];
 
@@ -300,7 +312,10 @@ function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnos
   return toBlockedDiagnosis('node-unknown', `its ${role} node is unknown (${detail})`, remedy);
 }
 
-/** Returns the diagnosis, with its remedy, for a blocked cell of the decision table. */
+/**
+ * Returns the diagnosis, with advice for the administrator, for an instance whose node states allow no safe
+ * repair.
+ */
 function blockByNodes(
   rule: BlockReason,
   fault: string,

@@ -4,8 +4,8 @@ import type { TagChange } from '../facts.ts';
 import { applyTagChange, diffTags, readRepairTagState } from '../tags.ts';
 
 /**
- * Returns the change that removes the records which prevent a new repair: failures, and unreadable records.
- * The change is empty if the instance has none.
+ * Returns the tag change that removes the tags which prevent a new repair: the results of failed repairs, and
+ * unreadable `pending` or `result` tags. The change is empty if the instance has no such tags.
  */
 export function planFailureTagRemoval(tags: readonly string[]): TagChange {
   let remaining = tags;
@@ -14,7 +14,8 @@ export function planFailureTagRemoval(tags: readonly string[]): TagChange {
     const { unclear, tidy, failures } = readRepairTagState(remaining);
     if (unclear.length + failures.length === 0) return diffTags(tags, remaining);
 
-    // Remove the failures last. Without its result, a leftover `pending` tag would count again.
+    // Remove the `result` tags of failed repairs last. A leftover `pending` tag without its `result` tag
+    // would look like an open repair again.
     const next = unclear.length > 0 ? unclear : failures;
     remaining = applyTagChange(remaining, tidy ?? { set: [], remove: next.map(({ tag }) => tag) });
   }

@@ -24,7 +24,8 @@ export function readRepairId(source: string | undefined): string | undefined {
 const CHOSEN_NODE_PREFIX = 'chosen-node:';
 
 /**
- * Returns the element of the reason trail from which later passes learn on which node an attempt has failed.
+ * Returns the reason trail entry that names a job's target node. If the job fails, later repair passes read
+ * the entry to learn which node was tried.
  */
 export function formatChosenNode(node: string): string {
   return CHOSEN_NODE_PREFIX + node;
@@ -36,7 +37,8 @@ export function readChosenNode(reasons: readonly string[] = []): string | undefi
 }
 
 /**
- * Whether a step brings back an instance that is down. Such steps are submitted together, before all others.
+ * Whether a repair step is a start or a failover. These steps bring back an instance that is down, so they
+ * are submitted before all others.
  */
 export function isUrgentStep(step: StepKind | undefined): boolean {
   return step === 'failover' || step === 'start';
@@ -52,9 +54,9 @@ export function isOpenRepairJob({ status, repair }: RepairJob): boolean {
   return status === 'unfinished' && repair !== undefined;
 }
 
-/** The jobs of a pass, indexed so that no instance has to search the whole list. */
+/** The jobs that a repair pass has loaded, indexed to avoid a search of the whole list for each instance. */
 export interface JobIndex {
-  /** The parts of each job, by job ID. A shared job has one part for each of its instances. */
+  /** The jobs by ID. A job that fails over several instances has one entry for each of them. */
   readonly byId: ReadonlyMap<number, readonly RepairJob[]>;
   /** The jobs by repair ID, except those that only change tags. */
   readonly byRepair: ReadonlyMap<string | undefined, readonly RepairJob[]>;
@@ -85,7 +87,8 @@ export function findWhyObsolete(
   const secondary = nodes.get(instance.secondary ?? '');
   const diagnosis = diagnose(instance, { primary, secondary, hasOtherNode: true });
 
-  // A failover in steps does not check its target itself.
+  // Check that the target node still takes instances. Ganeti does not check that for a failover which is
+  // split into a change of the primary node and a start.
   // Scenario: `a-waiting-failover-avoids-a-node-that-was-drained`.
   const target = job.step === 'failover' ? nodes.get(job.target ?? '') : undefined;
   if (target?.state === 'drained' || target?.state === 'dead' || target?.isGoingDown === true) {
@@ -94,7 +97,8 @@ export function findWhyObsolete(
 
   if (!isRestart(job, jobs, instance)) return isObsolete(job, diagnosis) ? diagnosis.because : undefined;
 
-  // A restart was planned while the primary node was running, so that alone does not make it obsolete.
+  // The job restarts a guest whose primary node was already up when the job was planned. Unlike a failover
+  // from a dead node, it is therefore not obsolete merely because that node is up.
   if (instance.adminState !== 'up') return 'somebody has stopped it';
   if (instance.observed.state.kind === 'running') return job.step === 'start' ? undefined : 'it runs again';
   return primary?.state === 'dead' ? undefined : primary?.noStart?.because;
@@ -111,14 +115,15 @@ function isRestart(job: RepairJob, jobs: readonly RepairJob[], { name, primary }
 }
 
 /**
- * Whether the current diagnosis contradicts a waiting job. An unknown node state does not, as it is
- * temporary.
+ * Whether the current diagnosis shows that a waiting repair job is no longer needed or safe. A node in an
+ * unknown state is no reason to cancel the job, because that state is temporary.
  */
 function isObsolete({ reinstalls = false }: RepairJob, diagnosis: Diagnosis): boolean {
   if (diagnosis.kind === 'healthy') return true;
   if (diagnosis.kind === 'broken') return reinstalls && diagnosis.step !== 'reinstall';
 
-  // `busy` and `mirror-behind` count because they are diagnosed only while the primary node runs.
+  // `busy` and `mirror-behind` make the job obsolete too, because these diagnoses imply that the primary node
+  // is running.
   const forbidding = ['node-running', 'runs-twice', 'busy', 'mirror-behind', 'resync', 'bad-copy'];
   return forbidding.includes(diagnosis.rule) || (reinstalls && diagnosis.rule === 'last-copy');
 }
@@ -131,7 +136,10 @@ const TAG_RETRY_MS = 60_000;
 
 const TAG_RETRY_FACTOR = 4;
 
-/** The longest delay after failed tag jobs. It also holds up the starts and failovers that write tags. */
+/**
+ * The longest backoff after jobs have failed to write tags. It is kept short because it also delays the
+ * starts and failovers that write tags.
+ */
 const MAX_TAG_RETRY_MS = 300_000;
 
 /**

@@ -1,4 +1,5 @@
-// The state of a node for repairs, from Ganeti's flags, Pacemaker and its answer on the network.
+// Determines the state of a node for repairs from Ganeti's flags, Pacemaker's view, and whether the node
+// answers on the network.
 
 import { isDead } from '../../cluster/rules/dead.ts';
 import { isGoingDown } from '../../cluster/rules/members.ts';
@@ -37,7 +38,10 @@ export function toRepairNode(node: ConfiguredNode, evidence: NodeEvidence): Repa
 
 type NodeVerdict = Pick<RepairNode, 'state' | 'isFenced' | 'isRetired'>;
 
-/** Judges a node without the offline flag. If it does not run, it is `unknown` until it is marked offline. */
+/**
+ * Determines the state of a node that Ganeti lists as online. A node that is lost or fenced is `unknown`
+ * until it is marked offline.
+ */
 function judgeOnline({ drained, vmCapable }: ConfiguredNode, { state }: NodeEvidence): NodeVerdict {
   if (state?.state === 'fenced') return { state: 'unknown', isFenced: true };
   if (isMemberMissing(state)) return { state: 'unknown' };
@@ -52,8 +56,8 @@ function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
   if (state?.state === 'fenced' && answer?.answers !== true) return { state: 'dead' };
   if (answer?.answers === undefined) return { state: 'unknown' };
 
-  // Without proof of fencing, even an answer that lacks the cluster's certificate may come from the hung
-  // node.
+  // Treat any answer from the node's address as a sign that the node is up. Without proof of fencing, even an
+  // answer that lacks the cluster's certificate may come from that node.
   if (answer.answers !== false) return { state: 'offline-running' };
   if (isDead({ ...proof, isOffline: true })) return { state: 'dead' };
 
@@ -62,11 +66,11 @@ function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
 }
 
 /**
- * Whether an offline node must be asked over the network.
+ * Whether a node that Ganeti lists as offline must be probed over the network to see if it is up.
  *
  * The node may have been marked offline by hand and still run its instances, or it may have booted after
- * fencing with the only copy of their data. The state `left` only means that Pacemaker was stopped cleanly
- * there.
+ * fencing with the only copy of their data. A node in the state `left` is probed too, because that state only
+ * means that Pacemaker was stopped cleanly there.
  */
 export function isNodeQueryNeeded({ offline }: ConfiguredNode, state: ClusterNode | undefined): boolean {
   return offline && state?.state !== 'member';
@@ -80,14 +84,15 @@ export function findStartObstacle(
 ): RepairNode['noStart'] {
   if (isWatcherPaused) return { kind: 'watcher-paused', because: 'ganeti-watcher is paused' };
 
-  // After a plain reboot, the guests that stayed on the node must not wait until all others have migrated
-  // back.
+  // Allow starts on a node that is back from an ordinary reboot but still tagged as in maintenance. The
+  // guests that stayed on it would otherwise be down until all other guests have migrated back.
   const isBackFromReboot = tags.includes(SHUTDOWN_TAG) && !drained;
   if (isInMaintenance(tags) && !isBackFromReboot) {
     return { kind: 'maintenance', because: `${name} is in maintenance` };
   }
 
-  // A node that shuts down leaves Pacemaker first, and then stops its guests.
+  // Start nothing on a node that is not a Pacemaker member. It may be shutting down, in which case it leaves
+  // Pacemaker first and then stops its guests on purpose.
   return isMember ? undefined : { kind: 'not-member', because: `${name} is not a member of the cluster` };
 }
 

@@ -74,7 +74,8 @@ export function applyGuestState(
   }
   if (expected.kind === 'blocked') return expected;
 
-  // Ganeti stops nothing on an offline node, so any step would start the guest a second time.
+  // Block the repair if the guest still has a process on a node that is marked offline. Ganeti would not stop
+  // that process, so a repair would start the guest a second time.
   const hasProcess = state.kind === 'running' || state.kind === 'paused';
   if (hasProcess && primary.state === 'dead') {
     const remedy = advise('If that node is healthy, run', `gnt-ha readmit --bring-back ${primary.name}`);
@@ -116,7 +117,8 @@ function diagnoseByState(
 
   switch (state.kind) {
     case 'busy': {
-      // A broken instance waits for the job anyway, and keeps its reserved resources in the meantime.
+      // Keep the diagnosis of an instance that needs a repair. The repair waits for the running job anyway,
+      // and with this diagnosis the resources on its target node stay reserved.
       if (isBroken) return expected;
 
       const remedy = advise('Wait for that job. To follow it, run', `gnt-job watch ${state.job}`);
@@ -141,18 +143,19 @@ function diagnoseByState(
   }
 }
 
-/** Whether a guest that is down may leave its primary node now, which also starts it. */
+/** Whether a guest that is down may be moved off its primary node now. The move also starts the guest. */
 function mayMoveWhileDown({ observed }: RepairInstance, primary: RepairNode): boolean {
-  // A dead node is left even if the watcher is paused. Its peer may still report a resync for some seconds.
+  // Always allow the move off a dead node, even if ganeti-watcher is paused or a resync is reported. The DRBD
+  // peer may keep reporting a resync for some seconds after the node has died.
   if (primary.state === 'dead') return true;
 
-  // A paused watcher forbids the start. A resync would delay the move for hours, so the guest starts in
-  // place.
+  // Do not move the guest while ganeti-watcher is paused, because the move would start it. Do not move it
+  // during a resync either: that could mean hours of waiting, so it is started on its current node instead.
   return primary.noStart?.kind !== 'watcher-paused' && observed.mirror !== 'syncing';
 }
 
 /**
- * Blocks a repair that would use a bad copy on the primary node.
+ * Blocks a repair that would use an outdated, incomplete or failed DRBD copy on the primary node.
  *
  * A manual failover, or a migration that has lost its job, can leave the outdated copy on the primary node. A
  * start would run on that copy, and a new mirror would be made from it.
@@ -163,11 +166,13 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
   const badCopy = isToSecondary(diagnosis) ? undefined : findBadCopy(observed, primary);
   if (badCopy === undefined) return diagnosis;
 
-  // During a resync DRBD reads from the newer copy, just as it does if the local one is unusable.
+  // The primary node depends on its peer if its own copy is unusable or still resyncing, because DRBD then
+  // reads from the peer's copy.
   const dependsOnPeer = !isUsableWithConsent(badCopy) || observed.mirror === 'syncing';
   if (dependsOnPeer) return checkBadPrimaryCopy(diagnosis, instance, badCopy);
 
-  // No writes are given up as long as the mirror may still be reconnected: see `decideMirrorJob`.
+  // Even with the administrator's consent, do not use the outdated copy while DRBD may still be reconnected,
+  // which would save the newer writes: see `decideMirrorJob`.
   const isSplitBrain = badCopy.kind === 'outdated' && findBadCopy(observed, secondary)?.kind === 'outdated';
   const mayReconnect = !isSplitBrain && observed.apart !== undefined;
   if (mayUseOldCopy === true && diagnosis.kind === 'broken' && !mayReconnect) return diagnosis;
@@ -188,8 +193,9 @@ function checkPrimaryCopy(diagnosis: Diagnosis, instance: RepairInstance): Diagn
 }
 
 /**
- * Blocks every step but a start during a resync if the primary node depends on its peer's copy. The guest can
- * run as long as DRBD reaches that copy, but Ganeti makes a new mirror only from the primary node.
+ * Blocks the repair of an instance whose primary node has a bad DRBD copy and depends on its peer's. Only a
+ * start during a resync is allowed, because DRBD then reads from the peer. A new mirror is not, because
+ * Ganeti would copy it from the primary node.
  */
 function checkBadPrimaryCopy(
   diagnosis: Diagnosis,
@@ -234,8 +240,8 @@ function diagnoseUserDown(
 }
 
 /**
- * Diagnoses a guest that is down and stays on its node. Its start precedes a new mirror, which may take
- * hours.
+ * Diagnoses a guest that is down and stays on its primary node. If it also needs a new DRBD mirror, it is
+ * started first, because copying the mirror may take hours.
  */
 function diagnoseDown(
   expected: Diagnosis,
@@ -274,14 +280,16 @@ function checkTargetCopy(expected: Diagnosis, instance: RepairInstance, primary:
   if (template !== 'drbd' || !isToSecondary(expected)) return expected;
   if (primary.state === 'dead') return checkSurvivingCopy(expected, instance, primary);
 
-  // During a resync Ganeti would refuse the move three times, which would end the repair.
+  // Wait for the resync to end. Ganeti refuses the move until then, and after three failed jobs the repair
+  // would be given up.
   // Scenario: `a-drained-node-waits-for-a-long-resync`.
   if (observed.mirror === 'syncing') return WAITS_FOR_MIRROR;
 
   const badCopy = findBadCopy(observed, secondary);
   if (badCopy === undefined) return expected;
 
-  // The good copy is still reachable, so the outdated one is not used even with consent.
+  // The primary node still has the current data, so the secondary's outdated copy is not used even if the
+  // administrator allows that.
   const canCatchUp = isUsableWithConsent(badCopy) && observed.state.kind === 'running';
   return canCatchUp ? WAITS_FOR_MIRROR : blockByMirror(instance, badCopy);
 }
@@ -305,7 +313,8 @@ function checkSurvivingCopy(expected: Diagnosis, instance: RepairInstance, prima
     return toBlockedDiagnosis('not-observed', because, CHECK_NODED);
   }
 
-  // Ganeti would make an incomplete or failed copy the primary one, and then fail to start the guest.
+  // Block the failover to an incomplete or failed copy. Ganeti would change the primary node, and then fail
+  // to start the guest.
   const fault = `${offline}, and ${describeBadCopy(badCopy)}`;
   if (!isUsableWithConsent(badCopy))
     return toBlockedDiagnosis('bad-copy', fault, adviseNodeReturn(primary.name));

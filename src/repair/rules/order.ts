@@ -1,4 +1,4 @@
-// Decides in which order the failovers and starts of a pass run, and which failovers run side by side.
+// Decides in which order the failovers and starts of a repair pass run, and which failovers run in parallel.
 
 import { findUnmetRequirement } from '../../ganeti/requirements.ts';
 import type { PlannedAction, RepairFacts, RepairInstance, RepairJob, RepairLimits } from '../facts.ts';
@@ -17,20 +17,28 @@ export interface PriorityClass<Step> {
   readonly after: readonly number[];
   /** The starts, and the failovers that use Ganeti's own opcode. */
   readonly plain: readonly Step[];
-  /** The failovers that run side by side, each after the plain one of its leader. See `failOverInSteps`. */
+  /**
+   * The failovers that are split into two opcodes so that they can run in parallel (see `failOverInSteps`).
+   * Each waits for its `leader`, the first failover from the same node, which uses Ganeti's own opcode.
+   */
   readonly inSteps: readonly { readonly step: Step; readonly leader: Step | undefined }[];
   /**
-   * The failovers that cannot run in steps yet. The daemon leaves them and all lower priorities for later.
+   * The parallel failovers that have to wait until DRBD has noticed the death of the primary node. The daemon
+   * leaves them, and all lower priorities, to a later repair pass.
    */
   readonly held: readonly Step[];
 }
 
 /**
- * The fewest failovers from one node that run in steps. For fewer, checking the targets costs all the gain.
+ * The minimum number of failovers from one node for which running them in parallel pays off. With fewer, the
+ * extra checks of the target nodes take as much time as is saved.
  */
 const MIN_SIDE_BY_SIDE = 4;
 
-/** How long the jobs of an earlier pass hold up other work without progress. One of them may hang. */
+/**
+ * How long unfinished starts and failovers may delay less urgent repairs while none of them makes progress.
+ * The limit keeps a hung job from blocking those repairs forever.
+ */
 const MAX_WAIT_MS = 120_000;
 
 /**
@@ -48,7 +56,8 @@ export function orderUrgentSteps<Step extends UrgentStep>(
 
   const importanceOf = createImportanceLookup(facts);
   const rankOf = (instance: RepairInstance): number => {
-    // A DRBD instance cannot avoid a locked secondary node, so it goes last and holds up no other instance.
+    // A DRBD instance can fail over only to its secondary node. If another job has locked that node, rank the
+    // instance last, so that no other instance waits behind it.
     const isLocked = facts.nodes.get(instance.secondary ?? '')?.isLocked === true;
     return instance.adminState === 'up' && !isLocked ? importanceOf(instance, undefined).priority : -1;
   };
@@ -72,8 +81,9 @@ function buildPriorityClass<Step extends UrgentStep>(
   const followers = findFollowers(sorted, facts);
   const followerSteps = new Set(followers.map(({ step }) => step));
 
-  // DRBD refuses the start until it notices that its peer is gone. A plain failover would wait for that while
-  // holding the lock of the dead node.
+  // Postpone a parallel failover while the secondary's DRBD still sees its dead peer as connected, because
+  // DRBD would refuse the start. Ganeti's own failover opcode is no better: it would wait for DRBD while
+  // holding the dead node's lock.
   // Scenario: `failovers-of-drbd-run-side-by-side-when-drbd-has-noticed-the-death`.
   const isHeld = ({ instance }: Step): boolean => instance.observed.isSecondaryConnected === true;
 
@@ -86,16 +96,17 @@ function buildPriorityClass<Step extends UrgentStep>(
 }
 
 /**
- * Whether a step should go last within its priority. A DRBD failover takes longer and keeps the lock of the
- * dead node, and a guest with a memory limit takes all free memory for a moment.
+ * Whether a failover would hinder others, and should therefore go last within its priority. A DRBD failover
+ * holds the lock of the dead node for longer. A guest whose memory is reduced after its start first takes all
+ * free memory of its new node.
  */
 function delaysOthers({ instance, action }: UrgentStep): boolean {
   return action.step === 'failover' && (instance.template === 'drbd' || action.memoryLimit !== undefined);
 }
 
 /**
- * Whether guests still wait for the starts or failovers of earlier passes, so that other work has to wait. A
- * job that hangs counts only for `MAX_WAIT_MS`.
+ * Whether guests still wait for starts or failovers that earlier repair passes have submitted. Less urgent
+ * work is postponed meanwhile. A job that hangs is ignored after `MAX_WAIT_MS`.
  * Scenario: `a-failover-that-hangs-holds-back-other-tags-for-two-minutes`.
  */
 export function isRecovering(facts: RepairFacts): boolean {
@@ -116,7 +127,8 @@ interface RecentJob {
 }
 
 /**
- * Returns our unfinished starts and failovers, as long as their repair is new or the recovery makes progress.
+ * Returns our unfinished start and failover jobs, except those that seem to hang: their repair is older than
+ * `MAX_WAIT_MS`, and no failover has succeeded within that time.
  */
 function listRecentJobs({ jobs, instances, nowMs }: RepairFacts): readonly RecentJob[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
@@ -127,7 +139,8 @@ function listRecentJobs({ jobs, instances, nowMs }: RepairFacts): readonly Recen
     const instance = byName.get(job.instances[0] ?? '');
     if (job.status !== 'unfinished' || instance === undefined) continue;
 
-    // A job that still waits has not written its `pending` tag, and counts as new.
+    // Treat a repair without a `pending` tag as just begun, because its job is still waiting and has not
+    // written the tag yet.
     const sinceSeconds = readRepairTagState(instance.tags).active?.since;
     const isNew = sinceSeconds === undefined || Math.abs(nowMs - sinceSeconds * 1_000) < MAX_WAIT_MS;
     if (isNew || isProgressing) recent.push({ id: job.id, instance });
@@ -136,8 +149,9 @@ function listRecentJobs({ jobs, instances, nowMs }: RepairFacts): readonly Recen
 }
 
 /**
- * Finds the failovers that run in steps. The first instance of each dead node, the leader, gets a plain
- * failover and runs alone, because that is the fastest way for a single instance.
+ * Finds the failovers that are split into two opcodes so that they can run in parallel. The first instance of
+ * each dead node, the leader, is left out: it runs first and alone with Ganeti's own opcode, which is the
+ * fastest way for a single instance.
  */
 function findFollowers<Step extends UrgentStep>(
   steps: readonly Step[],
@@ -158,8 +172,9 @@ function findFollowers<Step extends UrgentStep>(
 }
 
 /**
- * Whether a failover can do without Ganeti's checks of the target: its flags, memory, instance policy and
- * bridges. The plan has checked all of them if the target has answered the survey.
+ * Whether a failover may be split into a change of the primary node and a start. That skips Ganeti's checks
+ * of the target node (flags, memory, instance policy and bridges), so the target must have answered the
+ * queries with which the planner makes the same checks.
  */
 function canRunInSteps({ instance, action }: UrgentStep, { nodes, survey }: RepairFacts): boolean {
   const isFailoverFromDeadNode = action.step === 'failover' && nodes.get(instance.primary)?.state === 'dead';
@@ -174,12 +189,16 @@ function canRunInSteps({ instance, action }: UrgentStep, { nodes, survey }: Repa
   );
 }
 
-/** The most instances in a shared job. A start that fails or hangs delays the later instances of its job. */
+/**
+ * The most instances that one job fails over. The number is small because a start that fails or hangs delays
+ * the later instances of the same job.
+ */
 const MAX_IN_ONE_JOB = 5;
 
 /**
- * Groups failovers in steps into shared jobs (see src/ganeti/shared-jobs.ts). Instances share a job only if
- * they would otherwise wait for each other in Ganeti's queue.
+ * Groups parallel failovers into jobs that each handle several instances (see src/ganeti/shared-jobs.ts).
+ * Instances share a job only if there are so many that they would wait for each other in Ganeti's queue
+ * anyway.
  * Scenario: `many-failovers-share-a-few-jobs`.
  *
  * @param keyOf Returns equal keys for steps that may share a job, and undefined for a step that needs its

@@ -9,13 +9,17 @@ import {
 } from '../../permissions/rules/table.ts';
 import type { Diagnosis, PendingRepair, RepairFacts, RepairInstance, StepKind } from '../facts.ts';
 
-/** How long starts count as part of a failover, which may have moved the instance and failed to start it. */
+/**
+ * How long after the beginning of a failover a start of the instance is permitted as part of that failover.
+ * Such a start is needed if the failover has moved the instance but failed to boot it.
+ */
 const STARTS_MS = 600_000;
 
 type StepFacts = Pick<RepairFacts, 'situation' | 'nowMs'>;
 
 /**
- * Narrows the situation to one repair step of an instance.
+ * Returns the permission context for one repair step of an instance. The context says which node's failure
+ * has made the step necessary.
  *
  * @param active The instance's pending repair.
  */
@@ -31,7 +35,10 @@ export function narrowSituationToStep(
   return withFailedNodes(situation, step === 'replace-secondary' ? secondary : primary);
 }
 
-/** Returns why the next step of this instance may not begin, or undefined if it may. */
+/**
+ * Returns why the permissions table forbids the next repair step of this instance, or undefined if it allows
+ * it.
+ */
 export function findStepRefusal(
   instance: RepairInstance,
   diagnosis: Diagnosis,

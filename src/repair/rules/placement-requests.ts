@@ -51,7 +51,8 @@ export function pinToJobTarget({ layout }: RepairFacts, request: PlacementReques
   const [need] = request.needs;
   if (request.move === 'none' || need === undefined) return request;
 
-  // The layout has a moving instance on its target, and any other on the node that it has to leave.
+  // `layout` already lists an instance that a job is moving under its target node. If it still lists the node
+  // that the instance has to leave, no job is moving the instance.
   const node = layout?.instances.get(request.instance)?.primary;
   const isMoving = node !== undefined && !need.not.includes(node);
   return isMoving ? { ...request, needs: [{ ...need, on: node }] } : request;
@@ -64,12 +65,14 @@ function listNeeds(step: StepKind, instance: RepairInstance, willRun: boolean): 
   const [, secondary] = ownNodes;
   const memory = willRun ? instance.memory : 0;
 
-  // Nodes report only the free space of their volume group. For files, Ganeti checks the space itself.
+  // Request disk space only for LVM disks, because nodes report only the free space of their volume group.
+  // For file disks, Ganeti checks the space itself.
   const disk = template === 'drbd' || template === 'plain' ? instance.disk : 0;
 
   switch (step) {
     case 'start':
-      // The guest has run on this node before, and Ganeti checks the memory itself.
+      // A start reserves no resources: the guest has run on this node before, and Ganeti checks the memory
+      // itself.
       return [];
     case 'replace-secondary':
       return [{ memory: 0, disk, on: undefined, not: ownNodes }];

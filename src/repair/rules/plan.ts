@@ -1,4 +1,5 @@
-// Makes the repair plan for all instances, within the free resources and the limits.
+// Makes the repair plan for all instances, within the nodes' free resources and the limits on parallel
+// repairs.
 
 import { findRefusal, isAllowed, withFailedNodes } from '../../permissions/rules/table.ts';
 import type { FoundPlacement, Placement, PlacementRequest } from '../../placement/facts.ts';
@@ -43,7 +44,10 @@ import {
 } from './policy.ts';
 import { countTrailingJobs } from './restart.ts';
 
-/** Returns the instance's own nodes that a step puts under load, which are those that are not dead. */
+/**
+ * Returns those of the instance's primary and secondary nodes that are not dead. Its repair counts towards
+ * their per-node limit on parallel repairs.
+ */
 function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes']): readonly string[] {
   return listNodesOfInstance(instance).filter((name) => nodes.get(name)?.state !== 'dead');
 }
@@ -70,8 +74,8 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
     const nodes = [...findNodesUnderLoad(instance, facts.nodes)];
     if (action.target !== undefined && !createsDisks(action.step)) nodes.push(action.target);
 
-    // All failovers and starts are submitted at once, so that Ganeti can begin the next one without another
-    // pass. Ganeti itself enforces their limits.
+    // Starts and failovers wait here only if a limit on parallel repairs is 0. They are all submitted at once
+    // with rate limits that Ganeti enforces, so that the next one can begin without another repair pass.
     const limitWait = isUrgentStep(action.step)
       ? running.findZeroLimit()
       : (findCleanup(interrupted, nodes) ?? running.findExceededLimit(nodes));
@@ -92,7 +96,10 @@ function createsDisks(step: StepKind): boolean {
   return step === 'replace-secondary' || step === 'reinstall';
 }
 
-/** Gives a step its nodes. If no node may be tried now, the instance waits or is started where it is. */
+/**
+ * Adds the chosen target nodes to a repair decision. If no node is available now, the instance waits or is
+ * started on its current node.
+ */
 function applyPlacement(
   decided: InstanceDecision,
   instance: RepairInstance,
@@ -115,7 +122,10 @@ function applyPlacement(
   return { ...decideToWait(state, { wait: 'no-resources', because }), ...lack };
 }
 
-/** Returns the fallback of a retry for which no node is available now, or undefined if none is needed. */
+/**
+ * Decides what a retry does if no target node is available now: start the guest on its current node, or wait.
+ * Returns undefined if a node is available or the retry has no such alternative.
+ */
 function decideRetryFallback(decided: InstanceDecision, placement: Placement): InstanceDecision | undefined {
   const { action, state, because } = decided;
   if (action.kind !== 'repair' || action.retry?.otherwise === undefined) return undefined;
@@ -140,7 +150,8 @@ function assignNodes(
   if (mirror) placed.mirror = mirror;
   if (fit.memoryLimit) placed.memoryLimit = fit.memoryLimit;
 
-  // Ganeti has no option to reinstall against the instance policy.
+  // List no violated placement rules for a reinstallation, because its opcodes have no option to ignore the
+  // instance policy.
   const broken = action.step === 'reinstall' ? [] : fit.broken;
   if (broken.length === 0) return { ...decided, action: placed };
 
@@ -149,8 +160,8 @@ function assignNodes(
 }
 
 /**
- * Returns the wait for the cleanup of an interrupted migration on one of these nodes. The cleanup needs their
- * locks, which another migration would keep for minutes.
+ * Returns a reason to wait if an interrupted migration on one of these nodes has to be cleaned up first. The
+ * cleanup needs the node locks, which a new migration would hold for minutes.
  */
 function findCleanup(
   interrupted: readonly InstanceRepairFacts[],
@@ -164,15 +175,15 @@ function findCleanup(
   return { wait: 'limit-node', because: `first the migration of ${first.instance.name} is cleaned up` };
 }
 
-/** Whether the decision only writes the tags for a new repair, without a step. */
+/** Whether the decision only writes the tags that begin a new repair, and does not repair anything yet. */
 function isAnnounced({ state, action }: Pick<InstanceDecision, 'state' | 'action'>): boolean {
   return state === 'needs-repair' && action.kind === 'tag';
 }
 
 /**
- * Returns the placement requests of the steps that are due, and reservations for the repairs that begin later
- * or whose jobs do not show in the free resources yet. Less important instances would otherwise take their
- * places.
+ * Returns the placement requests of the repairs that are due now. It also reserves resources for repairs that
+ * begin later, or whose running jobs have not used their resources yet, so that less important instances do
+ * not take them.
  */
 function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readonly PlacementRequest[] {
   const requests: PlacementRequest[] = [];
@@ -209,8 +220,9 @@ function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedC
 }
 
 /**
- * Returns the nodes that the job names. A DRBD instance needs none, because it moves to its secondary. For
- * new disks Ganeti's allocator chooses whenever it can, since it knows more than the free resources.
+ * Returns the target nodes to name in a repair job's opcodes. The failover or migration of a DRBD instance
+ * needs none, because it goes to the secondary. The nodes for new disks are left to Ganeti's allocator
+ * whenever possible, because it considers more than free memory and disk space.
  */
 function listChosenNodes(
   step: StepKind,
@@ -221,7 +233,10 @@ function listChosenNodes(
   return step === 'move' || getStorageKind(instance) === 'shared' ? [fit.node] : [];
 }
 
-/** Whether a repair keeps its resources because it runs, or will begin as soon as possible. */
+/**
+ * Whether memory and disk space stay reserved for a repair, because it is running or will begin as soon as
+ * possible.
+ */
 function isReservationNeeded(
   instanceCase: InstanceRepairFacts,
   { state, action }: InstanceDecision,
@@ -236,12 +251,16 @@ function isReservationNeeded(
 }
 
 /**
- * The number of refusals in a row after which an instance reserves nothing, so that others need not wait.
- * Ganeti must then be seeing a limit other than memory or disk space.
+ * How many jobs of a repair may fail in a row for lack of resources before its reserved resources are left to
+ * other instances. By then the reservation is evidently useless: Ganeti must be missing something other than
+ * memory or disk space.
  */
 const MAX_REFUSALS = 3;
 
-/** Whether the instance must run after the repair. An earlier attempt to reinstall it may have stopped it. */
+/**
+ * Whether the instance must run after the repair. A tag is checked besides the admin state, because an
+ * earlier attempt to reinstall the instance may have set that state to down.
+ */
 function isRunningAfter({ instance, records: { active, starts } }: InstanceRepairFacts): boolean {
   return instance.adminState === 'up' || (active !== undefined && starts.has(active.id));
 }
@@ -273,7 +292,10 @@ function countRunning(
   return running;
 }
 
-/** Makes one plan for the whole cluster. The same facts and the same IDs always give the same plan. */
+/**
+ * Makes one repair plan for the whole cluster. The result depends only on `facts` and on the repair IDs that
+ * `newId` returns.
+ */
 export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
   const cases = decideCases(facts, newId);
   const scheduled = scheduleRepairs(cases, facts);
@@ -292,7 +314,8 @@ export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
 }
 
 /**
- * Whether a plan depends on free resources. The first plan is made without them, to spare the nodes a query.
+ * Whether a draft plan has repairs for which the nodes' free memory and disk space must be known. The draft
+ * is made without these figures, so that the nodes are queried only if necessary.
  */
 export function needsFreeResources({ instances }: RepairPlan): boolean {
   return instances.some(({ action, diagnosis, state }) => {
@@ -303,7 +326,10 @@ export function needsFreeResources({ instances }: RepairPlan): boolean {
   });
 }
 
-/** Returns a case for each instance that is unhealthy or has repair tags, the most important first. */
+/**
+ * Returns the input of the repair decision for each instance that is unhealthy or has repair tags, the most
+ * important instance first.
+ */
 function buildCases(facts: RepairFacts): readonly InstanceRepairFacts[] {
   const policyOf = createPolicyLookup(facts);
   const importanceOf = createImportanceLookup(facts);
@@ -328,8 +354,8 @@ function buildCases(facts: RepairFacts): readonly InstanceRepairFacts[] {
   }
   cases.sort((left, right) => compareByImportance(left.importance, right.importance));
 
-  // Ganeti's allocator finds no node for a reinstallation while any mirror has an offline node (GlobalN1.hs),
-  // so new mirrors must not wait then.
+  // If a reinstallation is due, replace offline DRBD secondaries without waiting for their return. Ganeti's
+  // allocator finds no node for a reinstallation while any mirror has an offline node (GlobalN1.hs).
   // Scenario: `no-new-mirror-waits-while-an-instance-needs-a-reinstallation`.
   if (!cases.some(isReinstallDue)) return cases;
   return cases.map((instanceCase) => ({ ...instanceCase, mirrorWaitMs: 0 }));
@@ -339,12 +365,16 @@ function isReinstallDue({ diagnosis, policy }: InstanceRepairFacts): boolean {
   return diagnosis.kind === 'broken' && diagnosis.step === 'reinstall' && mayStartRepair(policy, diagnosis);
 }
 
-/** The most tag changes that are planned ahead of a step, such as a cleanup and then a new `pending` tag. */
+/**
+ * The most successive tag changes that the planner merges into the job of a repair step, such as a cleanup of
+ * old tags followed by a new `pending` tag.
+ */
 const MAX_TAG_ROUNDS = 4;
 
 /**
- * Makes a plan in which one job both writes an instance's tags and carries out its step, so that no instance
- * waits only for its tags. To find the step, it plans again as if the tag changes were already written.
+ * Makes a repair plan in which one job both writes an instance's tags and carries out its repair step, so
+ * that no repair waits for a separate tag job. To find the step, the function plans again as if the tag
+ * changes were already written.
  */
 export function planTagsAndSteps(facts: RepairFacts, newId: () => string): RepairPlan {
   const current = planPass(facts, newId);
@@ -377,7 +407,8 @@ function mergePlans(
   if (ahead === undefined) return current;
   if (ahead.action.kind !== 'repair') return findInterimChange(current) ? current : { ...ahead, subject };
 
-  // A reinstallation gives up the data, so it is never planned ahead. By the next pass, the node may be back.
+  // A reinstallation erases the data, so it is not merged into the job that writes its tags. It waits for the
+  // next repair pass, by which time the node with the data may be back.
   if (ahead.action.step === 'reinstall') return deferReinstallation(current, facts);
 
   const merged = { ...ahead, subject, state };
@@ -406,8 +437,9 @@ function collectTagChanges({ instances }: RepairPlan): ReadonlyMap<string, TagCh
 }
 
 /**
- * Returns the planned tag change, unless it ends a repair. What follows a result is planned once it is
- * written.
+ * Returns the planned tag change that the planner may treat as already written in order to find the next
+ * repair step. A change that ends a repair is not returned: its `result` tag must really be written before
+ * anything further is planned.
  */
 function findInterimChange({ action, ended }: InstancePlan): TagChange | undefined {
   return action.kind === 'tag' && ended === undefined ? action : undefined;

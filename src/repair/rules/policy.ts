@@ -1,4 +1,5 @@
-// What the tags allow for an instance, how important it is, and which tags have no effect.
+// Reads from the tags which repairs are allowed for an instance and what priority it has, and finds tags that
+// have no effect.
 
 import { findSettingOfTag } from '../../cluster/rules/setting-tags.ts';
 import { Reason } from '../../problems/codes.ts';
@@ -30,21 +31,22 @@ import {
   UNPROTECTED_TAG,
 } from '../tags.ts';
 
-/** Whether a permission covers the needed kind of repair. Each kind also allows those with less risk. */
+/** Whether the `allowed` repair type covers the `needed` one. Each type also covers the less risky types. */
 export function permitsRepairType(allowed: RepairType, needed: RepairType): boolean {
   return REPAIR_TYPES.indexOf(needed) <= REPAIR_TYPES.indexOf(allowed);
 }
 
 /**
- * Returns the repair type that the next step alone needs. A repair goes as far as its policy allows, because
- * even half a repair may save the data.
+ * Returns the repair type that the policy must allow for the next repair step. Later steps are not
+ * considered, because even a partial repair, such as a new mirror, may save the data.
  */
 export function getRepairTypeOfStep({ step, type }: BrokenDiagnosis): RepairType {
   return step === 'replace-secondary' || step === 'start' ? 'fix-storage' : type;
 }
 
 /**
- * Whether the policy is missing or too weak for a failover. A suspension or an unreadable tag does not count.
+ * Whether no repair policy is set, or the policy does not go as far as `failover`. The result is false for a
+ * suspension or an unreadable policy tag.
  */
 export function lacksFailoverPolicy(policy: RepairPolicy): boolean {
   return isTooWeak(policy, 'failover');
@@ -54,15 +56,19 @@ function isTooWeak(policy: RepairPolicy, needed: RepairType): boolean {
   return policy.kind === 'none' || (policy.kind === 'allowed' && !permitsRepairType(policy.type, needed));
 }
 
-/** Whether policy allows at least the first step, as far as that step is known. */
+/**
+ * Whether the policy allows the first step of the repair. If the diagnosis names no step, any policy that
+ * allows repairs is enough.
+ */
 export function mayStartRepair(policy: RepairPolicy, diagnosis: Diagnosis): boolean {
   if (policy.kind !== 'allowed') return false;
   return diagnosis.kind !== 'broken' || permitsRepairType(policy.type, getRepairTypeOfStep(diagnosis));
 }
 
 /**
- * Finds expired suspensions, even if the object has another one that is still valid. Ganeti's
- * doc/design-autorepair.rst wants their tags removed, but harep never did that.
+ * Finds the autorepair `suspend` tags that have expired, even on an object that has another one which is
+ * still valid. Ganeti's doc/design-autorepair.rst says that such tags are to be removed, although harep never
+ * did that.
  */
 export function findExpiredSuspensions(facts: TagFacts & Pick<RepairFacts, 'nowMs'>): RepairPlan['expired'] {
   const isExpired = (tag: string): boolean => {
@@ -78,7 +84,10 @@ export function findExpiredSuspensions(facts: TagFacts & Pick<RepairFacts, 'nowM
 /** The prefix of ganeti-ha's own repair tags, which harep does not know. */
 const OWN_PREFIX = 'ocf:repair:';
 
-/** The most warnings for one object, which may have 4,096 tags. */
+/**
+ * The most warnings about the tags of one Ganeti object. Without a limit, each of up to 4,096 tags could
+ * cause one.
+ */
 const MAX_WARNINGS = 20;
 
 /** Returns a problem for each tag that cannot be read or has no effect. */
@@ -106,7 +115,8 @@ function checkTags(
     const removal = formatTagRemoval(on, tag);
 
     if (parsed?.kind === 'unreadable-suspend' || (parsed?.kind === 'unclear' && parsed.about === 'policy')) {
-      // Merely removing the tag would allow the repairs that somebody wanted to forbid.
+      // Advise adding the correct tag first. Merely removing the malformed one would allow repairs that
+      // somebody wanted to forbid.
       const remedy = advise('Add the correct tag, then run', removal);
       warnings.push(describeBadTag(on, tag, `blocks repairs: ${parsed.because}`, remedy));
       continue;
@@ -134,10 +144,10 @@ function describeBadTag(on: PolicySource, tag: string, effect: string, remedy: R
 }
 
 /**
- * Returns why a priority tag has no effect, as the end of a sentence, or undefined if it counts.
+ * Returns why a priority tag has no effect, as the end of a sentence, or undefined if the tag is in effect.
  *
- * @param effective The priority that counts on the tag's object.
- * @param limit The priority of the cluster.
+ * @param effective The priority that is in effect for the object with the tag.
+ * @param limit The cluster's priority, which is the highest that an instance's tag may set.
  */
 function checkPriority(tag: string, effective = -1, limit?: number): string | undefined {
   const priority = readPriority(tag);
@@ -147,7 +157,8 @@ function checkPriority(tag: string, effective = -1, limit?: number): string | un
 }
 
 /**
- * Returns why a repair tag has no effect on this object, as the end of a sentence, or undefined if it has.
+ * Returns why a repair tag has no effect on this kind of Ganeti object, as the end of a sentence, or
+ * undefined if the tag is valid there.
  */
 function checkPlace({ object }: PolicySource, tag: string): string | undefined {
   const isRecord = ['unclear', 'pending', 'result'].includes(parseRepairTag(tag)?.kind ?? '');
@@ -159,7 +170,8 @@ function checkPlace({ object }: PolicySource, tag: string): string | undefined {
     isRecord || tag === UNPROTECTED_TAG || isDepartureTag(tag) || readStartTag(tag) !== undefined;
   if (isInstanceTag) return object === 'instance' ? undefined : misplaced;
 
-  // An unknown tag with our prefix is probably misspelled, and somebody relies on it.
+  // Warn about an unknown tag with our prefix too: it is probably misspelled, and its author expects it to
+  // work.
   return findSettingOfTag(tag) === undefined ? ': it is unknown' : misplaced;
 }
 
@@ -194,7 +206,8 @@ export function createPolicyLookup(
   return (instance) => {
     const policy = byTags(instance) ?? { kind: 'none' };
 
-    // A node that reports a fault must become empty, whatever the policies allow. A suspension still counts.
+    // A node that reports a fault must be evacuated, so a missing or weaker policy is raised to allow that.
+    // Suspended repairs stay suspended.
     for (const name of [instance.primary, instance.secondary ?? '']) {
       const evacuation = findEvacuationMode(facts.nodes.get(name)?.tags);
       if (evacuation === undefined) continue;
@@ -208,7 +221,8 @@ export function createPolicyLookup(
 
 /** Returns the policy that the tags of one object set, or `none`. The most restrictive tag wins. */
 export function readPolicy(tags: readonly string[], from: PolicySource, nowMs: number): RepairPolicy {
-  // Ganeti does not order tags. Sorting makes every pass name the same tag.
+  // Sort the tags, which Ganeti returns in no fixed order, so that every repair pass reports the same one of
+  // several equivalent tags.
   const parsed = tags
     .toSorted()
     .map(parseRepairTag)
@@ -247,10 +261,11 @@ export interface Importance {
 export const DEFAULT_PRIORITY = 50;
 
 /**
- * Returns a function that rates the importance of an instance.
+ * Returns a function that computes the key by which instances are sorted for repair.
  *
- * The priority tag of the nearest object counts: instance, group or cluster. An instance's tag above the
- * cluster's priority is ignored, because the owner of an instance may be able to tag it.
+ * The priority comes from the instance's tag, or else its group's, or else the cluster's. An instance's tag
+ * above the cluster's priority is ignored, so that users who can tag their own instances cannot jump the
+ * queue.
  */
 export function createImportanceLookup(
   facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,

@@ -11,7 +11,8 @@ import { createPolicyLookup, lacksFailoverPolicy } from './policy.ts';
 import { describeCause } from './problems.ts';
 
 /**
- * The reasons why an instance would not come back. The keys are labels of a metric, so they must not change.
+ * The reasons why an instance would stay down if its primary node failed. The keys are labels of a metric, so
+ * they must not change.
  */
 export const RISKS = {
   'local-disks': 'its disks are only on its node',
@@ -32,14 +33,17 @@ export const RISKS = {
 
 export type Risk = keyof typeof RISKS;
 
-/** Whether an instance with this risk may come back all the same. */
+/**
+ * Whether this risk only means that information is missing, so that the instance's failover may still
+ * succeed.
+ */
 export function isUncertainRisk(risk: string): boolean {
   return risk === 'unknown' || risk === 'undeclared-storage';
 }
 
 /**
- * What would happen to an instance that should run if its primary node failed. `broken` is a clause about the
- * soft placement rules that it would break on its new node, or an empty string.
+ * What would happen to an instance if its primary node failed: it fails over, or stays down. `broken`
+ * describes the soft placement rules that it would violate on its new node, and is empty if there are none.
  */
 export type InstancePrediction = {
   readonly instance: string;
@@ -49,7 +53,9 @@ export type InstancePrediction = {
   | { readonly kind: 'stays-down'; readonly risk: Risk; readonly because: string }
 );
 
-/** Returns the facts that the first pass would have after these nodes were fenced and marked offline. */
+/**
+ * Returns the repair planner's input as it would be just after these nodes were fenced and marked offline.
+ */
 export function assumeNodeFailure(facts: RepairFacts, failed: readonly string[]): RepairFacts {
   const toOffline = (node: RepairNode): RepairNode =>
     failed.includes(node.name) ? { ...node, state: 'dead' } : node;
@@ -58,9 +64,11 @@ export function assumeNodeFailure(facts: RepairFacts, failed: readonly string[])
     ...facts,
     nodes: new Map([...facts.nodes].map(([name, node]) => [name, toOffline(node)])),
     situation: { ...facts.situation, fenced: [...facts.situation.fenced, ...failed] },
-    // Stopped instances are included, because they fail over too and take up places.
+    // Stopped instances are included, because they fail over too and so affect where the others can be
+    // placed.
     instances: facts.instances.filter(({ primary }) => failed.includes(primary)).map(assumeGuestLost),
-    // Unfinished jobs count as ended, because they would only delay the repair.
+    // Pretend that unfinished jobs have succeeded, because they would only delay the failover and not prevent
+    // it.
     jobs: facts.jobs.map((job) => (job.status === 'unfinished' ? { ...job, status: 'success' } : job)),
   };
 }
@@ -115,7 +123,8 @@ function toPrediction(instance: RepairInstance, plan: InstancePlan, facts: Repai
   const hasTargetAnswered = facts.freeResources?.has(target) && facts.survey?.answers.has(target) !== false;
   if (!hasTargetAnswered) return staysDown('unknown');
 
-  // The planner still tries a node that cannot write its files, but a start fails there.
+  // Predict an outage if the target node has a full or read-only disk. The planner would still try that node,
+  // but the start would fail there.
   // Scenario: `a-full-disk-on-the-secondary-ends-the-protection`.
   if (facts.nodes.get(target)?.isSick) return staysDown('no-room', `${target} has a full or read-only disk`);
 
@@ -147,7 +156,10 @@ function findPlanRisk({ state, diagnosis, action, lack }: InstancePlan): Risk | 
   return action.kind === 'repair' && action.step === 'failover' ? undefined : 'blocked';
 }
 
-/** Returns a risk that the facts of any pass already show, without a plan or further queries. */
+/**
+ * Returns a reason why the instance could not fail over that is evident from its storage, repair policy or
+ * mirror, without making a plan or querying any node.
+ */
 function findEvidentRisk(
   instance: RepairInstance,
   policy: RepairPolicy,
@@ -169,7 +181,9 @@ function findEvidentRisk(
 }
 
 /**
- * Returns a function that says why an instance is evidently unprotected, without the queries of a full check.
+ * Returns a function that says why an instance could not fail over, as far as that is evident without
+ * querying the nodes. The function returns `accepted` instead if the instance is tagged as knowingly
+ * unprotected.
  */
 export function createRiskLookup(
   facts: RepairFacts,
@@ -185,8 +199,9 @@ export function createRiskLookup(
 }
 
 /**
- * Returns why the secondary node could not take over. The facts must be those from before the failure,
- * because a job that copies a mirror would die with the primary node.
+ * Returns why the secondary node could not take over. Pass the current facts rather than those from
+ * `assumeNodeFailure`, which treats unfinished jobs as successful: a job that copies a new mirror would
+ * really fail with the primary node.
  */
 function findSecondaryRisk(
   { name, secondary = '' }: RepairInstance,

@@ -11,7 +11,10 @@ import type { BlockReason, InstancePlan, RepairFacts, RepairInstance, WaitReason
 import { adviseOnInstance } from './advice.ts';
 import { isBlockedByGuestState } from './observed.ts';
 
-/** The reason code for each block or wait that is a problem. The others are intended, or end soon. */
+/**
+ * The reason code under which each cause of a blocked or waiting repair is reported. Causes that are
+ * intentional or short-lived have no code.
+ */
 export const CODE_BY_HOLDUP: Partial<Readonly<Record<BlockReason | WaitReason, ReasonCode>>> = {
   'node-unknown': Reason.repairNodeMayBeUp,
   'node-running': Reason.repairNodeMayBeUp,
@@ -55,7 +58,10 @@ export function describeCause({ diagnosis, because, state }: InstancePlan): stri
   return isComplete ? because : `${diagnosis.because}; ${because}`;
 }
 
-/** Returns the code for a fault that the nodes report. It is a problem even if no policy allows a repair. */
+/**
+ * Returns the reason code for a fault of the guest or its mirror, such as a crash. Such a fault is reported
+ * even if no policy allows a repair.
+ */
 export function findGuestFaultCode({ diagnosis }: InstancePlan): ReasonCode | undefined {
   if (diagnosis.kind === 'blocked' && isBlockedByGuestState(diagnosis)) return CODE_BY_HOLDUP[diagnosis.rule];
   return diagnosis.kind === 'broken' && diagnosis.step === 'start' ? Reason.instanceDown : undefined;
@@ -74,8 +80,8 @@ function findRepairCode(plan: InstancePlan): ReasonCode | undefined {
  * Returns the problems of one instance.
  * Scenario: `a-guest-that-waits-for-a-job-is-told`.
  *
- * @param overdueSinceMs The beginning of a wait that has lasted too long, which is a problem whatever its
- * cause.
+ * @param overdueSinceMs Since when the instance has been down or under repair, if that has lasted too long. A
+ * problem is then reported even if the cause is normally harmless.
  */
 export function listInstanceProblems(
   plan: InstancePlan,
@@ -93,7 +99,8 @@ export function listInstanceProblems(
     ...(isCausePublic(plan) && { isPublic: true as const }),
   };
 
-  // A code that names a specific cause replaces those that only say that the guest is absent.
+  // Prefer the reason codes that name a specific cause to those that only say that the guest is not seen
+  // running.
   const codes = listCodes(plan);
   const specificCodes = codes.filter((code) => !matchReason('absence')({ code }));
   if (specificCodes.length > 0) return specificCodes.map((code) => ({ ...common, code }));
@@ -104,7 +111,7 @@ export function listInstanceProblems(
 }
 
 function listCodes(plan: InstancePlan): readonly ReasonCode[] {
-  // An instance that was stopped on purpose has no outage. Only its move is held up.
+  // For an instance that was stopped on purpose, report a delayed repair rather than an outage.
   const isStopped = toShownState(plan.subject.observed.state) === 'stopped';
   const codes = [findRepairCode(plan), findGuestFaultCode(plan)]
     .filter((code) => code !== undefined)
@@ -122,7 +129,8 @@ function chooseOverdueCode(
 }
 
 /**
- * Whether the cause may be shown publicly, as it quotes no tag, no reason for a pause and no error message.
+ * Whether the text of the problem is safe to show publicly, because it quotes nothing that may be
+ * confidential: no tag, no reason for a pause and no error message.
  */
 function isCausePublic({ state, diagnosis }: InstancePlan): boolean {
   if (diagnosis.kind !== 'blocked') return state === 'not-allowed';
@@ -130,7 +138,8 @@ function isCausePublic({ state, diagnosis }: InstancePlan): boolean {
 }
 
 /**
- * The most entries in each list of the repair state. Every monitor on the master reads it, so it stays small.
+ * The most entries in each list of the stored repair state. The file must stay small, because every Pacemaker
+ * monitor operation on the master reads it.
  */
 export const MAX_LISTED_ENTRIES = 200;
 
@@ -142,11 +151,13 @@ function toInstanceCause(plan: InstancePlan, remedy: Remedy): string {
   const observed = subject.observed.state;
   const common = [toShownState(observed) === 'down', findHoldup(plan), remedy.map(({ text }) => text)];
 
-  // The problem of a blocked instance shows only its diagnosis, whatever its policy is.
+  // Leave the repair policy out of the grouping key of a blocked instance, because its message shows only the
+  // diagnosis.
   const isOnlyBlocked = diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear';
   if (isOnlyBlocked) return JSON.stringify([common, diagnosis.because]);
 
-  // The diagnosis of a busy instance may name its job, which differs for each instance.
+  // Group instances on which a job works by their primary node. Their diagnoses may contain different job
+  // IDs, and would then never match.
   const fault = observed.kind === 'busy' ? subject.primary : diagnosis.because;
   const badTag = state === 'unclear' ? plan.because : undefined;
   const suspension = policy.kind === 'suspended' ? [policy.from.object, policy.tag] : undefined;
@@ -167,7 +178,7 @@ export function groupByCause(problems: readonly Problem[]): readonly Problem[] {
 }
 
 function mergeInstanceProblems(problem: Problem, others: readonly Problem[]): Problem {
-  // The key is not needed after the merge, and would only enlarge the state file.
+  // Drop the grouping key `cause`, which is not needed after the merge and would only enlarge the state file.
   const { cause: _, ...first } = problem;
   const more = others.flatMap(({ instances = [] }) => instances);
   if (more.length === 0) return first;
@@ -175,7 +186,8 @@ function mergeInstanceProblems(problem: Problem, others: readonly Problem[]): Pr
   const instances = [...(first.instances ?? []), ...more].slice(0, MAX_LISTED_ENTRIES);
   const group = { ...first, instances, text: `${first.text}. Also affected: ${formatTruncatedList(more)}` };
 
-  // A command names only the first instance, but one that protects data must be run for all of them.
+  // The merged advice shows the commands for the first instance only. If the other instances need different
+  // commands, tell the administrator to repeat them for each, because they may protect data.
   const [step, ...rest] = first.remedy ?? [];
   const isForEach = others.some(({ remedy }) => JSON.stringify(remedy) !== JSON.stringify(first.remedy));
   if (step === undefined || !isForEach) return group;

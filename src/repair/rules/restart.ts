@@ -14,7 +14,7 @@ import type { RepairTagState } from '../tags.ts';
 import { permitsRepairType } from './policy.ts';
 
 /**
- * The number of starts that did not keep a guest running after which the guest counts as failing on its node.
+ * How many starts may fail, or be followed by a crash, before the guest is treated as failing persistently.
  */
 const MAX_STARTS = 3;
 
@@ -22,9 +22,9 @@ const MAX_STARTS = 3;
 const MIN_UPTIME_MS = 60_000;
 
 /**
- * Returns the ID of the repair that has just started this instance, and which continues if it is down again.
- * With a new repair each time, a guest that crashes at boot would be started every few seconds and never
- * move.
+ * Returns the ID of the repair that has started this instance within `MIN_UPTIME_MS`, if any. If the guest is
+ * down again, that repair is resumed, so that its attempts add up. With a new repair each time, a guest that
+ * crashes at boot would be started every few seconds and never move to another node.
  * Scenario: `a-guest-that-crashes-after-each-start-tries-each-node-once`.
  */
 export function findRecentStartRepairId({ success }: RepairTagState, nowMs: number): string | undefined {
@@ -32,7 +32,10 @@ export function findRecentStartRepairId({ success }: RepairTagState, nowMs: numb
   return isRecent ? success.id : undefined;
 }
 
-/** The time without a further job after which a successful job counts as having made the guest run. */
+/**
+ * If a successful repair job is followed by no other for this long, the guest is assumed to have run in
+ * between, and earlier failed attempts are forgotten.
+ */
 const QUIET_MS = 3_600_000;
 
 /**
@@ -47,8 +50,8 @@ export function listFailedAttempts(
   step: 'start' | 'failover',
   { nowMs, instance }: Pick<AttemptFacts, 'nowMs' | 'instance'>,
 ): readonly RepairJob[] {
-  // A repair may stay open for days, for example without a node for a new mirror. Its crashes must not add
-  // up.
+  // Ignore the attempts from before the guest last ran. A repair may stay open for days, for example without
+  // a node for a new mirror, and unrelated crashes in that time must not lengthen the backoff.
   const lastRunIndex = jobs.findLastIndex((job, index) => hasRunAfter(job, jobs[index + 1], nowMs));
 
   // Failures from before the death of the primary node must not delay the failover.
@@ -56,13 +59,15 @@ export function listFailedAttempts(
   const lastOnPrimaryIndex =
     step === 'failover' ? jobs.findLastIndex(({ node }) => node === instance.primary) : -1;
 
-  // A job that is gone from the queue has no known step, and counts as an attempt.
+  // Select the jobs that tried to bring the guest up. A job that is gone from Ganeti's queue is included,
+  // because nothing shows what it did.
   const countedSteps: readonly StepKind[] = step === 'start' ? ['start', 'failover', 'move'] : ['failover'];
   const attempts = jobs
     .slice(Math.max(lastRunIndex, lastOnPrimaryIndex) + 1)
     .filter((job) => job.step === undefined || countedSteps.includes(job.step));
 
-  // A successful job resets the count, unless the guest keeps going down after such jobs.
+  // Only the failures since the last successful job are returned, unless the guest has gone down again after
+  // `MAX_STARTS` successful jobs. In that case those jobs are failed attempts too.
   const futileSuccesses = attempts.filter((job) => job.status === 'success' && job.step === step);
   if (futileSuccesses.length >= MAX_STARTS) return attempts;
   return attempts.slice(attempts.findLastIndex(({ status }) => status === 'success') + 1);
@@ -77,7 +82,7 @@ function hasRunAfter(job: RepairJob, next: RepairJob | undefined, nowMs: number)
   return quietMs > QUIET_MS;
 }
 
-/** The input of the rules for the next attempt, apart from the earlier jobs. */
+/** What is needed, besides the earlier jobs, to decide when and where a repair is tried again. */
 export interface AttemptFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
   readonly instance: { readonly primary: string };
   readonly policy: RepairPolicy;
@@ -89,7 +94,7 @@ export interface AttemptFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
 export type NextAttempt =
   | {
       readonly kind: 'go';
-      /** The step to take in place of the diagnosed one. */
+      /** The repair step to take in place of the diagnosed one, such as a failover after a failed start. */
       readonly instead?: { readonly step: StepKind; readonly because: string };
       readonly retry?: RetryPlacement;
     }
@@ -120,7 +125,8 @@ export function decideRestart(
   const isGeneralFailure = findFailingNode(last, primary) === undefined && !isWithdrawn(failures);
   if (isGeneralFailure && hasEndedWithin(last, backoffMs, facts.nowMs)) return { kind: 'wait', ...wait };
 
-  // A failover has no fallback move. It tries another node, and waits if all of them are in their backoff.
+  // Without `diagnosis.escape`, the guest needs a failover rather than a start. The failover tries another
+  // target node, and waits if all nodes are still in their backoff after a failure.
   const retry = planRetry(failures, diagnosis.step, backoffMs, facts);
   const move = diagnosis.escape;
   if (move === undefined) {
@@ -150,11 +156,15 @@ function describeBackoff(last: RepairJob, backoffMs: number): RepairWait {
   };
 }
 
-/** The bounds of the backoff. It lasts as long as the attempts have been failing, so it roughly doubles. */
+/**
+ * The bounds of the delay before a node is tried again. The delay equals the time for which the attempts have
+ * been failing, so it roughly doubles with each attempt.
+ */
 const BACKOFF_MS = { min: 20_000, max: 240_000 } as const;
 
 /**
- * The time after which a guest gets only as many attempts as with one node. More would fill Ganeti's queue.
+ * How long attempts may keep failing before the backoff is multiplied by the number of nodes tried. Retrying
+ * every node at the normal rate for longer would fill Ganeti's job queue.
  */
 const PATIENCE_MS = 3_600_000;
 
@@ -188,8 +198,8 @@ function isStuck({ error = '' }: RepairJob): boolean {
 }
 
 /**
- * Whether the last failover has died with its master, or was cancelled before it began, for example to avoid
- * a locked node. The next attempt then follows at once, unless this keeps happening.
+ * Whether the last failover job was lost in a failure of the master, or was canceled before it began, for
+ * example to avoid a locked node. The next attempt then needs no backoff, unless this keeps happening.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
  */
 function isWithdrawn(failures: readonly RepairJob[]): boolean {
@@ -204,7 +214,8 @@ function isWithdrawn(failures: readonly RepairJob[]): boolean {
 }
 
 /**
- * Orders the nodes on which the guest has failed: first those whose backoff is over, the latest failure last.
+ * Orders the nodes on which the guest has failed, for its next attempt. Nodes whose backoff is over come
+ * before the others, and within each group the oldest failure comes first.
  */
 function planRetry(
   failures: readonly RepairJob[],
@@ -222,7 +233,8 @@ function planRetry(
   const resting: string[] = [];
   const oldestFirst = [...lastFailureByNode].sort(([, left], [, right]) => left.id - right.id);
   for (const [node, job] of oldestFirst) {
-    // A node on which the guest has booted and then crashed is not at fault, so moving back would not help.
+    // Do not move the guest back to a node on which it has booted and then crashed. The fault then lies with
+    // the guest, so another move would not help.
     const hasCrashedThere = job.status === 'success' && step === 'start' && node !== instance.primary;
     if (hasCrashedThere || hasEndedWithin(job, backoffMs, nowMs)) {
       resting.push(node);
@@ -236,8 +248,8 @@ function planRetry(
 }
 
 /**
- * Whether to copy local disks to another node. A copy may take hours, so it is made once, after several
- * starts.
+ * Whether to copy the local disks of a guest that does not start to another node. Copying may take hours, so
+ * it is done only after several failed starts, and not repeated once it has succeeded.
  */
 function isWorthCopying(failures: readonly RepairJob[], primary: string): boolean {
   const moves = failures.filter(({ step }) => step === 'move');
@@ -264,12 +276,15 @@ export function explainForbiddenMove(
   return move.kind === 'impossible' ? move.because : noMove;
 }
 
-/** How long attempts must fail before they are reported. A node may need this long to mount its storage. */
+/**
+ * How long starts must keep failing before they are reported. Shorter failures may be harmless, because a
+ * node can need this long to mount its storage.
+ */
 const REPORT_AFTER_MS = 120_000;
 
 /**
- * Returns a clause about failed attempts once they are worth reporting. A lack of resources is reported
- * apart.
+ * Describes the failed attempts to start a guest, or returns undefined while they are too few or too recent
+ * to report. Failures for lack of resources are left out, because they are reported as a separate problem.
  */
 export function describeFailedAttempts(
   failures: readonly RepairJob[],
@@ -300,7 +315,8 @@ export function describeJobOutcome({ id, status, error, noResources }: RepairJob
 }
 
 /**
- * Whether a job ended within this time of now. Its end may lie in the future if clocks differ or were set.
+ * Whether the end time of a job is less than `durationMs` away from now, in either direction. The end time
+ * can lie in the future if the nodes' clocks differ or a clock was set back.
  */
 export function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs: number): boolean {
   return endedMs !== undefined && Math.abs(nowMs - endedMs) < durationMs;

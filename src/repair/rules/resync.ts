@@ -1,5 +1,5 @@
-// The rules for DRBD resyncs, which may take hours: when a new mirror waits for its old node, and which jobs
-// that wait for a resync are ended.
+// The rules for DRBD resyncs, which may take hours: how long to wait for an offline secondary node before
+// replacing it, and which jobs that wait for a resync are killed.
 
 import { formatTimeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
@@ -10,8 +10,9 @@ import { isUrgentStep, readRepairId } from './jobs.ts';
 import { mayStartRepair } from './policy.ts';
 
 /**
- * Returns why the instance gets no new mirror yet. A node that comes back needs only the writes it has
- * missed.
+ * Returns why the instance's offline secondary node is not replaced yet, or undefined if it can be replaced
+ * now. Waiting often pays off: a node that comes back resyncs only the writes it has missed, while a new one
+ * needs a full copy.
  * Scenarios: `a-node-that-only-reboots-keeps-its-mirrors`, `a-new-mirror-is-made-when-its-node-stays-away`.
  */
 export function findMirrorWait(
@@ -25,7 +26,8 @@ export function findMirrorWait(
   // A drained primary node may be about to fail, so its instances need their second copy now.
   if (nodes.get(primary)?.state !== 'online') return undefined;
 
-  // A faulty node, or a copy whose writes were given up, is not worth waiting for.
+  // Do not wait for a secondary node that has reported a fault, or whose DRBD copy has diverged because its
+  // newer writes were abandoned.
   const isCopyUseless = findEvacuationMode(nodeTags) !== undefined || observed.givenUp !== undefined;
   if (isCopyUseless) return undefined;
 
@@ -38,9 +40,9 @@ export function findMirrorWait(
 }
 
 /**
- * Returns why a job that only waits for this instance's resync should be ended: one of its nodes is dead, or
- * the job keeps the guest down. Ganeti would poll a dead primary node for a minute while holding the job's
- * locks.
+ * Returns why a job that only waits for this instance's resync should be killed: one of the instance's nodes
+ * is dead, or the job keeps the guest from being started. If left alone, the job would poll a dead primary
+ * node for a minute while holding its locks.
  *
  * @param isDead Whether a node is proven to be down.
  */
@@ -58,8 +60,9 @@ export function explainBlockingResync(
 }
 
 /**
- * Returns other people's jobs that change disks on a dead primary node. If such a job waits for a resync, it
- * fails after a minute without cleaning up, so ending it now leaves the same state behind.
+ * Returns the jobs, other than our repairs, that change the disks of an instance whose primary node is dead.
+ * If such a job waits for a resync, killing it does no harm: it would fail after a minute anyway, also
+ * without cleaning up.
  */
 export function listDiskJobsOnDeadNodes(
   jobs: readonly InstanceJob[],

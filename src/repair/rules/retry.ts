@@ -28,19 +28,22 @@ type RetryDecision =
 const RETRY_AFTER_MS = [60_000, 300_000] as const;
 
 /**
- * The delays after Ganeti has found no free resources, which never ends a repair. The first retries come
- * soon, because the allocator refuses every instance while a DRBD secondary is offline (GlobalN1.hs), and
- * other repairs resolve that.
+ * The delays before a retry after Ganeti has found no free resources. A repair is never given up for that
+ * reason. The first retries come soon because the shortage is often temporary: the allocator refuses every
+ * instance while a DRBD secondary is offline (GlobalN1.hs), until other repairs have replaced that secondary.
  */
 const RESOURCES_RETRY_MS = { soon: 60_000, later: 300_000 } as const;
 
-/** The number of refusals in a row up to which a shortage counts as temporary, and retries come soon. */
+/**
+ * How many jobs in a row may fail for lack of resources before the retries change from the short delay to the
+ * long one.
+ */
 const MAX_SOON_RETRIES = 3;
 
 /**
- * How often in a row a step may succeed without making the instance healthy before its repair fails. This
- * keeps ineffective jobs from repeating forever. A real repair needs so many only if each new secondary fails
- * at once.
+ * How often in a row the same repair step may succeed without making the instance healthy before the repair
+ * is given up. The limit keeps ineffective jobs from repeating forever. Effective jobs reach it only if each
+ * new secondary node fails at once.
  */
 const MAX_SAME_STEPS = 4;
 
@@ -50,7 +53,8 @@ const MAX_SAME_STEPS = 4;
 const CONFIG_VISIBLE_AFTER_MS = 5_000;
 
 /**
- * Decides the next attempt of a step that brings back no guest. Such a step is given up after a few failures.
+ * Decides whether and when to retry a repair step such as a migration or a new mirror. Unlike a start or
+ * failover, such a step is given up after a few failures.
  */
 function decideRetry(
   jobs: readonly RepairJob[],
@@ -61,7 +65,7 @@ function decideRetry(
   const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };
 
-  // An administrator who cancels a reinstallation wants to keep the data.
+  // Never retry a canceled reinstallation, because the administrator who canceled it wants to keep the data.
   if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeJobOutcome(last));
   if (last.status !== 'success') return decideAfterFailure(jobs, last, type, nowMs);
 
@@ -84,7 +88,10 @@ function waitForResult({ id }: RepairJob): RetryDecision {
   return { kind: 'wait', wait: 'retry-later', because };
 }
 
-/** Whether a job may have done this step. A failover counts as a migration, as it moves stopped instances. */
+/**
+ * Whether a job may have carried out this repair step. Failover and migration are treated as the same step,
+ * because a stopped instance is migrated with the failover opcode.
+ */
 function isSameStep(job: RepairJob, step: StepKind): boolean {
   if (job.step === undefined || job.step === step) return true;
   return [job.step, step].every((kind) => kind === 'failover' || kind === 'migrate');
@@ -110,7 +117,8 @@ function decideAfterFailure(
 
   if (mayHaveEmptyDisks(last, type)) return giveUp(`${outcomeText}, and its disks may be empty`);
 
-  // A lack of free resources does not show whether the step itself works.
+  // Jobs that failed for lack of resources do not count towards giving up, because they do not show whether
+  // the repair itself would work.
   const attempts = jobs.filter(({ noResources }) => !noResources);
   const failures = countTrailingJobs(attempts, ({ status }) => status !== 'success');
   const retryMs = RETRY_AFTER_MS[failures - 1];
@@ -146,7 +154,8 @@ export function decideNextAttempt(
     return decideRestart(listFailedAttempts(jobs, step, facts), type, diagnosis, facts);
   }
 
-  // Failed starts say nothing about the next step.
+  // Consider only the jobs after the last start, so that failed starts do not use up the retries of a
+  // different repair step.
   const counted = jobs.slice(jobs.findLastIndex((job) => job.step === 'start') + 1);
   const next = decideRetry(counted, type, step, facts.nowMs);
   const tried = listTriedNodes(counted, facts.nodes);
@@ -175,13 +184,17 @@ function listTriedNodes(jobs: readonly RepairJob[], nodes: AttemptFacts['nodes']
 }
 
 /**
- * Whether a job may be a reinstallation. An unknown job is assumed to do the worst that its repair allows.
+ * Whether a job may be a reinstallation. If its opcodes are unknown, it is assumed to be one whenever the
+ * type of its repair is `reinstall`.
  */
 export function mayBeReinstallJob({ reinstalls }: RepairJob, type: RepairType): boolean {
   return reinstalls ?? type === 'reinstall';
 }
 
-/** Whether a job may have left empty disks, because it did not succeed. */
+/**
+ * Whether a job may have left the instance with empty disks, because it may be a reinstallation that began
+ * but did not succeed.
+ */
 export function mayHaveEmptyDisks(job: RepairJob, type: RepairType): boolean {
   return job.status !== 'success' && mayBeReinstallJob(job, type) && job.untouched !== true;
 }

@@ -15,8 +15,8 @@ export type StorageKind =
 export type TableNodeState = Exclude<RepairNodeState, 'not-vm-capable'>;
 
 /**
- * Maps a node state to its row or column. A node that is not vm_capable counts as drained: it runs and its
- * copies are good, but no instance may stay.
+ * Maps a node state to its row or column in the repair decision table. A node that is not vm_capable is
+ * treated as drained, because it too is up and has valid disks, but must be emptied.
  */
 export function toTableState(state: RepairNodeState): TableNodeState {
   return state === 'not-vm-capable' ? 'drained' : state;
