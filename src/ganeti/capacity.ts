@@ -1,4 +1,4 @@
-// Queries what nodes can hold, what the node groups allow, and how large instances are.
+// Queries the free resources of nodes, the instance policies of node groups, and the sizes of instances.
 
 import * as v from 'valibot';
 import { parseAs } from './json.ts';
@@ -10,13 +10,13 @@ export interface NodeResources {
   /** The memory that is currently free. */
   readonly memory: number;
   /**
-   * The free space in the volume group. It is infinite if the node has no volume group, because an instance
-   * that needs none must not wait for space.
+   * The free space in the volume group. A node without a volume group gets Infinity, so that the disk space
+   * check never blocks an instance that does not use LVM.
    */
   readonly disk: number;
   /**
-   * The node's total memory and processors, if the hypervisor reports them all. Failovers do not depend on
-   * it.
+   * The node's total memory and processor counts, or undefined if the hypervisor omits any of these values. A
+   * failover can be planned without them.
    */
   readonly size?: v.InferOutput<typeof NODE_SIZE> | undefined;
 }
@@ -34,7 +34,7 @@ export async function queryNodeResources(
   call: LuxiCall,
   nodes: readonly string[],
 ): Promise<ReadonlyMap<string, NodeResources>> {
-  // Without a filter luxid would ask every node.
+  // Return early, because an empty list would give no filter, and luxid would then contact every node.
   if (nodes.length === 0) return new Map();
 
   const fields = ['name', 'mfree', 'dfree', ...Object.keys(NODE_SIZE.entries)];

@@ -1,4 +1,4 @@
-// Opcodes that run only while a condition holds. Our hook for instances checks it under Ganeti's locks.
+// Builds opcodes with a precondition, which our Ganeti pre-hook checks once the job holds its locks.
 
 import type { Files } from '../env/env.ts';
 import { HOOKS_DIR } from '../env/paths.ts';
@@ -14,23 +14,35 @@ import {
   withReasonElement,
 } from './opcodes.ts';
 
-/** The conditions that a job can carry in its reason trail. The instance hook looks for these texts, too. */
+/**
+ * The preconditions that a job can carry as texts in its reason trail. Our Ganeti pre-hook reads them, and
+ * fails the job if one is no longer true.
+ */
 const JOB_CONDITIONS = {
   isUp: 'only-if:instance-up',
   isPrimaryOffline: 'only-if:primary-offline',
-  /** The instance is still on the primary node that a further element names: see `formatPrimary`. */
+  /**
+   * The instance is still on the expected primary node, which a `primary:NODE` entry in the reason trail
+   * names.
+   */
   isUnmoved: 'only-if:unmoved',
 } as const;
 
 /** The hooks below `/etc/ganeti/hooks` that check the conditions of `failOverInSteps`. */
 const CONDITION_HOOKS = ['instance-start-pre', 'instance-modify-pre'] as const;
 
-/** The hooks that run the gate (src/instances/gate.ts): one before each operation that can start a guest. */
+/**
+ * The Ganeti pre-hooks of all operations that can start a guest. Each runs our check that the start is safe
+ * (src/instances/gate.ts).
+ */
 export const GATE_HOOKS = ['export', 'failover', 'migrate', 'modify', 'move', 'reboot', 'start'].map(
   (operation) => `instance-${operation}-pre`,
 );
 
-/** The `--reason` with which an administrator makes a Ganeti command bypass the gate. */
+/**
+ * The `--reason` with which an administrator makes a Ganeti command bypass our pre-hook's check that starting
+ * or moving an instance is safe.
+ */
 export const FORCE_REASON = 'ha-force';
 
 /**
@@ -40,14 +52,14 @@ export const FORCE_REASON = 'ha-force';
 export const MAINTD_JOB_MARK = 'gnt:daemon:maintd';
 
 /**
- * The reason text that marks our migration of a guest that was already paused. All our other migrations move
- * a running guest.
+ * The reason trail text that ganeti-ha adds when it migrates a guest that was already paused. Without this
+ * text, the guest is expected to be running after a migration by ganeti-ha.
  */
 export const PAUSED_REASON = 'was-paused';
 
 /**
- * Whether an administrator has forced the opcode. A portal may pass on any text of its users, so RAPI forces
- * nothing.
+ * Whether an administrator has passed `--reason ha-force` to bypass our safety checks. That reason is ignored
+ * in jobs from RAPI, because a web portal may forward any text of its users as the reason.
  * Scenario: `a-caller-of-rapi-cannot-force-a-failover`.
  */
 export function isForced(op: Opcode): boolean {
@@ -80,8 +92,8 @@ function formatPrimary(node: string): string {
  * Builds a failover that runs only if `primary` is still the instance's primary node. Throws
  * OpcodeRefusedError.
  *
- * A waiting migration of `gnt-node evacuate` becomes a failover when that node dies. If it ran first, an
- * unconditional failover would stop the guest again.
+ * The precondition is needed because a queued migration of `gnt-node evacuate` becomes a failover when the
+ * primary node dies. If that job ran first, an unconditional failover would stop the recovered guest again.
  * Scenario: `a-guest-that-an-evacuation-has-failed-over-is-not-stopped-again`.
  */
 export function failOverIfUnmoved(
@@ -108,17 +120,18 @@ export function failOverIfUnmoved(
  */
 export function failOverInSteps(instance: string, target: string, why: JobReason): readonly Opcode[] {
   return [
-    // Without the condition, Ganeti would also take the instance from an online node that does not answer,
-    // although the instance may run there.
+    // Require the primary node to be still offline. Ganeti itself would also take the instance from an online
+    // node that does not answer, although the instance may run there.
     setPrimaryNode(instance, target, { ...why, condition: JOB_CONDITIONS.isPrimaryOffline }),
     startIfUp(instance, why),
   ];
 }
 
 /**
- * Builds the opcodes that move a stopped instance away from an online node which cannot open its disks.
- * Ganeti's failover would try to close them there, and fail. Ganeti and the gate both make sure that the
- * guest has no process. Throws OpcodeRefusedError.
+ * Builds the opcodes that move a stopped instance away from an online node which cannot open its disks. They
+ * change the primary node directly, because Ganeti's failover would fail when it tries to close the disks on
+ * the old node. Ganeti and our pre-hook both make sure that the guest has no process. Throws
+ * OpcodeRefusedError.
  * Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
  */
 export function reassignIfUnmoved(
@@ -162,8 +175,9 @@ export function findBrokenCondition(op: Opcode, instance: LockedInstance): strin
 }
 
 /**
- * Whether `failOverInSteps` is safe on this master. The steps need our hooks, and would bypass the site's
- * failover hooks, which may prepare the storage or the network.
+ * Whether this master can safely replace Ganeti's failover by a change of the primary node and a start
+ * (`failOverInSteps`). Our hooks must be installed to check the preconditions. The site must have no failover
+ * hooks, because those would be skipped and may be needed to prepare the storage or the network.
  */
 export function canFailOverInSteps(files: Pick<Files, 'list'>): boolean {
   return (

@@ -17,7 +17,7 @@ export function extractFailureCause(output: string): string {
   const head = lines.findLastIndex((line) => ERROR_HEAD.test(line) && line.endsWith(':'));
   const quoted = (head < 0 ? lines.slice(-1) : lines.slice(head + 1)).join(' ');
 
-  // Following Ganeti's advice to skip the vote could create a second master.
+  // Remove Ganeti's advice to use `--no-voting`, because following it could create a second master.
   const message = quoted.replace(/[.;] [^.;]*\buse\b[^.;]*--no-voting.*/i, '');
 
   // If the message is about a program that failed, that program's own error is the root cause.

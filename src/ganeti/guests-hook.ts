@@ -1,5 +1,5 @@
-// The requests that the master sends to the guests hook of a node, and their answers.
-// src/instances/node-hook.ts answers them.
+// The requests with which the master inspects or changes the guests and DRBD copies of a node. They go to the
+// node's `maintd-guests` hook, which src/instances/node-hook.ts implements.
 
 import * as v from 'valibot';
 import type { Result } from '../env/attempt.ts';
@@ -16,21 +16,27 @@ export const DRBD_COPIES_SCHEMA = v.pipe(
   v.filterItems(({ metaVolume }) => /^\w[\w.+-]*\/\w[\w.+-]*$/.test(metaVolume)),
 );
 
-/** The name of the guests hook below `/etc/ganeti/hooks`. */
+/**
+ * The name of the hook below `/etc/ganeti/hooks` through which the master inspects and controls a node's
+ * guests.
+ */
 export const GUESTS_HOOK = 'maintd-guests';
 
 /** The schema of the requests that the guests hook accepts. */
 export const GUESTS_REQUEST = v.variant('kind', [
-  // Asks each QEMU for its state. noded only knows that a process exists.
+  // Asks each QEMU on the node for its run state, which noded cannot report: noded only sees that a process
+  // exists.
   v.object({ kind: v.literal('report-guests') }),
-  // Tries to reach another node.
+  // Checks whether the given node answers over the network, as seen from the node that runs the hook.
   v.object({ kind: v.literal('probe-node'), node: v.string() }),
-  // Reads the metadata of DRBD copies. The next two change the metadata first: see src/drbd/metadata.ts.
+  // Reads the metadata of DRBD copies. `accept-outdated` and `mark-outdated` first clear or set the Outdated
+  // state in that metadata: see src/drbd/metadata.ts.
   v.object({ kind: v.literal('inspect-copies'), copies: DRBD_COPIES_SCHEMA }),
   v.object({ kind: v.literal('accept-outdated'), copies: DRBD_COPIES_SCHEMA }),
   v.object({ kind: v.literal('mark-outdated'), copies: DRBD_COPIES_SCHEMA }),
-  // Closes the connections of migrations to dead nodes. `migrate_cancel` would end any transfer, and at its
-  // very end the guest could then go on running on both nodes.
+  // Closes the TCP connections of migrations to dead nodes. QMP's `migrate_cancel` is not used, because it
+  // would also cancel a migration to a live node. Cancelling one that is just completing could leave the
+  // guest running on both nodes.
   v.object({
     kind: v.literal('close-transfers'),
     addresses: v.array(v.string()),
@@ -51,12 +57,15 @@ type GuestsQuestion = Extract<
   { kind: 'report-guests' | 'probe-node' | 'inspect-copies' | 'report-master' }
 >;
 
-/** The requests that change something on the node. They need a permission: see `sendGuestsHookOrder`. */
+/**
+ * The requests that change something on the node. Send them with `sendGuestsHookOrder`, which first checks
+ * that ganeti-ha is allowed to make the change.
+ */
 export type GuestsChangeRequest = Exclude<GuestsRequest, GuestsQuestion>;
 
 /**
- * The requests that the hook's shell script answers by itself, as lines of text, because they are sent in
- * every pass.
+ * The requests that the hook's shell script answers by itself, as lines of text. The master sends them each
+ * time that it polls the nodes, so they avoid the cost of starting Node.js.
  */
 export type HookScriptRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
 
@@ -72,7 +81,10 @@ const GUESTS_ANSWERS = {
     userDown: v.array(v.string()),
     /** Instances that have switched themselves off, for whatever reason. */
     poweredOff: v.array(v.string()),
-    /** The instances in `poweredOff` whose QEMU exits in the same way when the guest reboots. */
+    /**
+     * The instances in `poweredOff` that may only have rebooted, because their QEMU exits at a guest reboot
+     * just as at a power-off.
+     */
     exitsAtReboot: v.optional(v.array(v.string())),
   }),
   /** The evidence that the probed node is on, or null if nothing answers. */
@@ -93,7 +105,10 @@ export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeo
 
 export type GuestsHookResult<K extends GuestsRequest['kind']> = Result<GuestsAnswer<K>>;
 
-/** Sends a request to the guests hook of a node, and returns the answer of that kind. */
+/**
+ * Sends a request to the `maintd-guests` hook of a node, and returns the answer, validated against the schema
+ * for the request's kind.
+ */
 export function runGuestsHook<R extends GuestsRequest>(
   noded: Noded,
   request: R,
@@ -106,7 +121,7 @@ export function runGuestsHook<R extends GuestsRequest>(
   );
 }
 
-/** Sends the guests hook of a node a request that changes nothing, and so needs no permission. */
+/** Sends a read-only request to the `maintd-guests` hook of a node. */
 export function askGuestsHook<Question extends GuestsQuestion>(
   noded: Noded,
   question: Question,

@@ -9,8 +9,8 @@ import { parseAs, parseJson, toAsciiJson } from './json.ts';
 import { callNodedFunction, type Noded, type RpcFailure } from './noded.ts';
 
 /**
- * The remedy for a hook that is missing or does not answer. Running setup also reveals a node that lacks the
- * right package.
+ * The advice for a hook that is missing or does not answer. `gnt-ha setup` restores the hooks, and also
+ * reports a node that lacks the right ganeti-ha package.
  */
 export const RESTORE_HOOKS_REMEDY = advise(
   `A configuration tool may have purged ${HOOKS_DIR}. To restore the hooks, run`,
@@ -20,8 +20,8 @@ export const RESTORE_HOOKS_REMEDY = advise(
 
 /**
  * Returns the hooks of the package that Ganeti would not run on this host, such as
- * `node-add-pre.d/ganeti-ha`. A copy in place of the link counts as present while it is executable and has
- * the same text.
+ * `node-add-pre.d/ganeti-ha`. A hook is normally a symbolic link to the packaged script, but an executable
+ * copy with the same content is accepted too.
  */
 export function listMissingHooks(files: Files): string[] {
   const isPresent = (hook: string): boolean => {
@@ -94,7 +94,7 @@ export function toHookVars(request: object): Readonly<Record<string, string>> {
 
 /**
  * Parses the request that `toHookVars` has encoded. Returns undefined if it does not match the schema, as may
- * happen with a newer version.
+ * happen if the master runs a newer version of ganeti-ha.
  */
 export function readHookRequest<T>(vars: Env['vars'], schema: v.GenericSchema<unknown, T>): T | undefined {
   return parseAs(schema, parseJson(vars.GANETI_MAINTD_REQUEST));

@@ -1,4 +1,4 @@
-// Waits for jobs to end. The module is meant for commands, because an agent must never wait for a job.
+// Waits for Ganeti jobs to end, for `gnt-ha` commands. A resource agent must never wait for a job.
 
 import type { Clock } from '../env/env.ts';
 import type { JobOutcome } from './jobs.ts';

@@ -10,8 +10,9 @@ export function parseJson(text = ''): unknown {
 }
 
 /**
- * Returns a value as validated by a schema, or undefined if it does not match. The Standard Schema interface
- * spares a monitor from loading valibot.
+ * Returns a value as validated by a schema, or undefined if it does not match. The schema is called through
+ * the Standard Schema interface, so that this module does not import valibot, whose loading would slow down
+ * every `monitor`.
  */
 export function parseAs<S extends GenericSchema>(schema: S, value: unknown): InferOutput<S> | undefined {
   const result = schema['~standard'].validate(value);

@@ -16,8 +16,8 @@ interface LeftoverVolumes {
  * Finds the volumes that remain on a node from instances that were moved away while it was down. Nothing is
  * removed.
  *
- * A new DRBD mirror needs volumes with the same names, so any later OP_INSTANCE_REPLACE_DISKS to this node
- * would fail with "already exists in volume group".
+ * Such volumes matter because a new DRBD mirror needs volumes with the same names, so any later
+ * OP_INSTANCE_REPLACE_DISKS to this node would fail with "already exists in volume group".
  */
 export async function findLeftoverVolumes(
   env: Env,

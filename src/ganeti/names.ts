@@ -3,9 +3,9 @@
 import { advise, type Remedy, THE_MASTER } from '../problems/remedy.ts';
 
 /**
- * Whether two names mean the same node. Use it to compare names from different sources. Pacemaker ignores
- * case and keeps what was typed, so `pcs stonith confirm H3` fences h3. Ganeti writes lower case
- * (netutils.Hostname).
+ * Whether two names mean the same node, ignoring case. Use it to compare names from different sources: Ganeti
+ * writes lower case (netutils.Hostname), while Pacemaker accepts any case and records the name as typed, as
+ * in `pcs stonith confirm H3` for the node h3.
  */
 export function isSameNode(name: string, otherName: string): boolean {
   return name !== '' && name.length === otherName.length && name.toLowerCase() === otherName.toLowerCase();
@@ -21,7 +21,8 @@ export function toListedSpelling(listed: readonly string[], name: string): strin
 
 /**
  * Resolves a name as a user typed it: returns the listed name that equals it, or else the only one with that
- * short name. Ganeti's jobs also keep the typed name until they start (observed with Ganeti 3.0.2).
+ * short name. Names in Ganeti's jobs need the same resolution, because a job keeps the typed name until it
+ * starts (observed with Ganeti 3.0.2).
  */
 export function resolveName(typed: string, names: readonly string[]): string | undefined {
   const exact = names.find((name) => isSameNode(name, typed));
@@ -77,13 +78,14 @@ export function mapGanetiToPacemakerNames(
   const candidates = new Map(wanted.map((name) => [name, findExactName(usable, name)]));
   const listMatched = (): NamedNode[] => [...candidates.values()].flatMap((candidate) => candidate.nodes);
 
-  // Short names and attributes apply only to what the exact names have left over on both sides.
+  // Match by short name or attribute only those Ganeti and Pacemaker nodes that have no exact match.
   const exactNames = new Set(listMatched().map(({ name }) => name));
   const free = usable.filter((node) => !exactNames.has(node.name));
   const unresolved = wanted.filter((name) => candidates.get(name)?.nodes.length === 0);
   for (const name of unresolved) candidates.set(name, findShortName(free, name, unresolved));
 
-  // An exact match becomes ambiguous if an unmatched entry could be the same host.
+  // An exact match becomes ambiguous if an unmatched Pacemaker node has the same short name, because both
+  // entries could be the same host.
   const matched = new Set(listMatched());
   const unmatched = usable.filter((node) => !matched.has(node));
   for (const [name, { how, nodes: found }] of candidates) {
@@ -104,16 +106,17 @@ function findExactName(nodes: readonly NamedNode[], name: string): NameCandidate
 }
 
 /**
- * Returns entries that also fit by their short name. If h3.example.com was renamed to h3, its old entry stays
- * in Pacemaker, offline forever. If that entry were used, a live node would count as gone.
+ * Returns the unmatched Pacemaker nodes that fit a Ganeti name by short name, which indicates a renamed host.
+ * If h3.example.com was renamed to h3, its old entry stays in Pacemaker, offline forever. Trusting the exact
+ * match with that entry would make a live node look dead.
  */
 function findOldEntries(unmatched: readonly NamedNode[], name: string): readonly NamedNode[] {
   return unmatched.filter((node) => ganetiNameAttributeOf(node) === '' && isShortNameOf(node.name, name));
 }
 
 /**
- * Returns the `free` nodes that match a Ganeti name by short name or by attribute. If a short name fits
- * several Ganeti nodes, the attribute decides.
+ * Returns the still unmatched Pacemaker nodes (`free`) that fit a Ganeti name by short name or by their
+ * `ganeti-name` attribute. If a short name fits several Ganeti nodes, the attribute selects among them.
  */
 function findShortName(
   free: readonly NamedNode[],
@@ -178,8 +181,8 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
 }
 
 /**
- * The remedy for duplicate node entries. An attribute cannot distinguish two with the same name, because
- * Pacemaker's tools set it for both.
+ * The advice for a node with duplicate entries in Pacemaker: remove the old one. Setting the `ganeti-name`
+ * attribute would not help, because Pacemaker's tools set it for both entries of the same name.
  */
 const REMOVE_OLD_ENTRY = advise('Remove the old entry', 'gnt-ha resume');
 

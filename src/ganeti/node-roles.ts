@@ -1,4 +1,4 @@
-// The roles of nodes in Ganeti: our ownership tags, and the rule for the candidate pool.
+// The tags that record that ganeti-ha set a node offline or online, and Ganeti's candidate pool rule.
 
 type TagKind = 'offlined' | 'readmitted';
 
@@ -19,13 +19,13 @@ export interface OwnershipTags {
   readonly offlinedSerial: number | undefined;
   /** When the node was last set online again, in milliseconds since the epoch. */
   readonly readmittedMs: number | undefined;
-  /** All ownership tags of the node. */
+  /** The full text of all the node's `offlined` and `readmitted` tags. */
   readonly tags: readonly string[];
 }
 
 /**
- * Parses the ownership tags of a node. Of several tags of one kind, the one with the highest number is the
- * newest.
+ * Parses the node tags that record that ganeti-ha marked the node offline or set it online again. If there
+ * are several tags of one kind, the newest is used, which is the one with the highest serial or timestamp.
  */
 export function readOwnershipTags(tags: readonly string[]): OwnershipTags {
   const readNewest = (kind: TagKind): number | undefined => {
@@ -44,8 +44,9 @@ export function readOwnershipTags(tags: readonly string[]): OwnershipTags {
 }
 
 /**
- * Returns the tag for a node that a job marks offline. `serial` is the node's serial before the job. The
- * tag contains the serial after the job, which includes the change of the tags.
+ * Returns the tag which records that ganeti-ha has marked a node offline. `serial` is the node's current
+ * serial number. The tag contains the serial that the node will have once the job has set both the offline
+ * flag and this tag, so that any later change to the node can be detected.
  */
 export function formatOfflinedTag(serial: number): string {
   return `${TAG_PREFIX}offlined:${serial + SERIAL_STEPS_OF_ROLE_CHANGE + SERIAL_STEPS_OF_TAG_CHANGE}`;

@@ -17,7 +17,10 @@ export interface JobReason {
    * time (doc/design-optables.rst, "Ad-Hoc Rate Limiting").
    */
   readonly limits?: Readonly<Record<string, number>>;
-  /** The condition under which the opcode may run: one of `JOB_CONDITIONS` in conditions.ts. */
+  /**
+   * A precondition, such as `only-if:instance-up`, that our Ganeti pre-hook checks before the opcode runs. It
+   * is one of `JOB_CONDITIONS`.
+   */
   readonly condition?: string;
 }
 
@@ -62,7 +65,8 @@ function opcode(
     priority,
     depends: null,
     comment: null,
-    // A double cannot store nanoseconds exactly. The error is below a microsecond.
+    // Ganeti wants the timestamp in nanoseconds. A double cannot store that exactly, but the error is below a
+    // microsecond.
     reason: texts.map((text) => [why.source, toAscii(text), Math.round(why.nowMs) * 1_000_000]),
   };
 }
@@ -96,8 +100,8 @@ function checkNames(opId: string, parameters: OpcodeParameters): void {
 
 /**
  * Builds the opcode that marks a node offline. Set `autoPromote` only if `needsAutoPromote` returns true,
- * because the job then locks all nodes (lib/cmdlib/node.py:533). Ganeti refuses this for the master. For a
- * node that is already offline it changes nothing.
+ * because the job then locks all nodes (lib/cmdlib/node.py:533). Ganeti refuses to mark the master offline,
+ * and changes nothing for a node that is already offline.
  */
 export function offlineNode(node: string, { autoPromote }: { autoPromote: boolean }, why: JobReason): Opcode {
   const parameters = { node_name: node, force: false, offline: true, auto_promote: autoPromote };
@@ -109,16 +113,19 @@ interface NodeFlagChanges {
   readonly offline?: false;
   readonly drained?: boolean;
   readonly master_candidate?: false;
-  /** The power state that Ganeti remembers. Ganeti refuses this for a node without an out-of-band program. */
+  /**
+   * The power state that Ganeti remembers. Ganeti refuses to set it for a node without an out-of-band
+   * program.
+   */
   readonly powered?: true;
   readonly auto_promote?: boolean;
 }
 
 /**
- * Builds the opcode that drains or undrains a node, or sets it online again. The node can then become a
- * master candidate, even if it is not master capable (Ganeti issue 1682). To drain a candidate, set
- * `auto_promote` by the same rule as for `offlineNode`. Ganeti does not set a node online if its noded does
- * not answer (lib/cmdlib/node.py:712).
+ * Builds the opcode that drains or undrains a node, or sets it online again. Ganeti may promote a node that
+ * returns to service to master candidate, even if it is not master capable (Ganeti issue 1682). To drain a
+ * candidate, set `auto_promote` by the same rule as for `offlineNode`. Ganeti does not set a node online if
+ * its noded does not answer (lib/cmdlib/node.py:712).
  */
 export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReason): Opcode {
   return opcode('OP_NODE_SET_PARAMS', { node_name: node, force: false, auto_promote: false, ...change }, why);
@@ -128,8 +135,8 @@ export function setNodeFlags(node: string, change: NodeFlagChanges, why: JobReas
  * Builds the opcode that runs a node's out-of-band program with `power-off`.
  *
  * Ganeti refuses it for the master, and for a node that is not offline (`ignore_status` is false,
- * lib/cmdlib/misc.py:117), so use `withSuccessDependency` with the job that marks the node offline. The job succeeds even
- * if the power-off failed, so check `parseOobResults`.
+ * lib/cmdlib/misc.py:117), so use `withSuccessDependency` with the job that marks the node offline. The job
+ * succeeds even if the power-off failed, so check its result with `parseOobResults`.
  */
 export function powerOffNode(node: string, why: JobReason): Opcode {
   const command = { command: 'power-off', timeout: 60, ignore_status: false, power_delay: 2.0 };
@@ -150,8 +157,8 @@ export function activateMasterIpAddress(why: JobReason): Opcode {
 }
 
 /**
- * Returns the opcode with a dependency: it runs only after the job has succeeded. If the job fails, the
- * opcode fails too.
+ * Returns a copy of the opcode that runs only after the job `jobId` has succeeded, and fails if that job
+ * fails.
  */
 export function withSuccessDependency(op: Opcode, jobId: number): Opcode {
   return { ...op, depends: [[jobId, ['success']]] };
@@ -183,7 +190,8 @@ export function withDependencies(
 }
 
 /**
- * Removes the dependencies from a job's opcodes, so that it can be resubmitted after those jobs were ended.
+ * Removes the dependencies from a job's opcodes, so that the job can be resubmitted after the jobs on which
+ * it depended were aborted.
  */
 export function withoutDependencies(ops: readonly Opcode[]): readonly Opcode[] {
   return ops.map((op) => ({ ...op, depends: null }));
@@ -203,22 +211,25 @@ export type TagTarget =
   | { readonly kind: 'node' | 'instance' | 'nodegroup'; readonly name: string }
   | { readonly kind: 'cluster' };
 
-/** Builds the opcode that adds tags. An existing tag is no error. The serial of a node rises by one. */
+/**
+ * Builds the opcode that adds tags. Adding a tag that exists already is not an error. If the target is a
+ * node, the opcode raises the node's serial number by one.
+ */
 export function setTags(target: TagTarget, tags: readonly string[], why: JobReason): Opcode {
   return opcode('OP_TAGS_SET', { kind: target.kind, ...nameOf(target), tags }, why);
 }
 
 /**
  * Builds the opcode that removes tags. If one of them does not exist, Ganeti removes none
- * (lib/cmdlib/tags.py:213). The serial of a node rises by one.
+ * (lib/cmdlib/tags.py:213). If the target is a node, the opcode raises the node's serial number by one.
  */
 export function removeTags(target: TagTarget, tags: readonly string[], why: JobReason): Opcode {
   return opcode('OP_TAGS_DEL', { kind: target.kind, ...nameOf(target), tags }, why);
 }
 
 /**
- * Builds the opcodes that first set some tags and then remove others, so that no state is lost if the job
- * ends in between.
+ * Builds the opcodes that first set some tags and then remove others. With this order, a job that is
+ * interrupted in between leaves both the old and the new tags, instead of neither.
  */
 export function changeTags(
   target: TagTarget,
@@ -297,9 +308,9 @@ export function migrate(
  * Builds the opcode that cleans up an interrupted migration: the node that runs the guest becomes its
  * primary, and DRBD gets a single primary again.
  *
- * Only one node may have a process of the instance. With two, Ganeti kills the target and resumes the source
- * (instance_migration.py, _ExecCleanup). The priority is high, because ganeti-watcher would start the
- * instance on its old primary node.
+ * The caller must make sure that only one node has a process of the instance. If both have one, Ganeti kills
+ * the process on the target and resumes the one on the source (instance_migration.py, _ExecCleanup). The
+ * priority is high, because ganeti-watcher would otherwise start the instance on its old primary node.
  */
 export function cleanUpMigration(instance: string, to: MoveDestination, why: JobReason): Opcode {
   return { ...migrate(instance, to, { allowFailover: false }, why), cleanup: true, priority: PRIORITY.high };
@@ -382,9 +393,9 @@ export function reinstall(
 
   const ops: Opcode[] = [];
   if (isUp) {
-    // The node can be set online again while this job waits for its locks. The dry run then fails before
-    // anything has changed, because Ganeti accepts it only for an offline node and with enough space
-    // (instance_storage.py:983; observed with Ganeti 3.0.2).
+    // Begin with a dry run, in case the lost node is set online again while this job waits for its locks. The
+    // job then fails before the shutdown, because Ganeti recreates the disks of an instance that is up only
+    // if its node is offline and there is enough space (instance_storage.py:983; observed with Ganeti 3.0.2).
     ops.push({ ...recreate, dry_run: true });
     // Marking the instance as down keeps it from being started with empty disks. The reinstallation requires
     // that too (instance_operation.py:359).
@@ -397,8 +408,8 @@ export function reinstall(
 }
 
 /**
- * Builds the opcode that stops an instance and marks it as down. Ganeti does not contact an offline node for
- * it.
+ * Builds the opcode that stops an instance and marks it as down. If the primary node is offline, Ganeti only
+ * changes the admin state.
  */
 export function shutdown(instance: string, why: JobReason): Opcode {
   return instanceOpcode('OP_INSTANCE_SHUTDOWN', instance, why, {
@@ -411,7 +422,7 @@ export function shutdown(instance: string, why: JobReason): Opcode {
 
 /**
  * Builds the opcode that marks an instance as shut down by its user, as ganeti-watcher does. Ganeti refuses
- * it unless the user really has.
+ * the opcode unless the guest really was shut down from inside.
  */
 export function recordUserShutdown(instance: string, why: JobReason): Opcode {
   return { ...shutdown(instance, why), ignore_offline_nodes: false, admin_state_source: 'user' };
@@ -444,8 +455,8 @@ export function startup(instance: string, why: JobReason): Opcode {
 }
 
 /**
- * Builds an opcode that sleeps, and so delays the rest of its job. It uses no locks, because it would
- * otherwise lock the master node (cmdlib/test.py:126).
+ * Builds an opcode that sleeps, and so delays the rest of its job. The opcode sets `no_locks`, because it
+ * would otherwise lock the master node (cmdlib/test.py:126).
  */
 export function delay(seconds: number, why: JobReason): Opcode {
   return opcode(

@@ -17,7 +17,7 @@ export const QEMU_STATE = v.object({
   migration: v.optional(v.string()),
   /** How long a migration has been sending the guest's memory. */
   transferMs: v.optional(v.number()),
-  /** Whether Ganeti has its runtime file on this node. */
+  /** Whether Ganeti's KVM runtime file for the instance exists on this node. */
   hasRuntime: v.boolean(),
   /** The process ID from the pid file. A changed ID means that the guest was restarted. */
   pid: v.optional(v.number()),
@@ -26,13 +26,14 @@ export const QEMU_STATE = v.object({
 export type QemuState = v.InferOutput<typeof QEMU_STATE>;
 
 /**
- * The timeout for a QMP session. QEMU serves one client at a time, but Ganeti's own calls take only
- * milliseconds.
+ * The timeout for a QMP session. It can be short although QEMU serves one client at a time, because Ganeti's
+ * own calls occupy the socket for only milliseconds.
  */
 const QMP_TIMEOUT_MS = 3_000;
 
 /**
- * The size limit for QEMU's answers. A guest that has compromised its QEMU can write anything to the socket.
+ * The size limit for QEMU's answers. A limit is needed, because a guest that has compromised its QEMU can
+ * write anything to the socket.
  */
 const MAX_QMP_LENGTH = 100_000;
 
@@ -57,7 +58,8 @@ export function readQemuPid(env: Env, name: string): number | undefined {
  */
 export async function queryQemuState(env: Env, name: string): Promise<QemuState | undefined> {
   const pid = readQemuPid(env, name);
-  // A stopped process cannot answer. Each pass, and so each recovery on any node, would wait for its timeout.
+  // Do not query a QEMU that is suspended by a signal. It cannot answer, and waiting for the timeout would
+  // delay every poll of the guests, and with it the recovery of guests on any node.
   const isSuspended = /\) [Tt] [^)]*$/.test(readText(env, `/proc/${pid ?? 0}/stat`));
   if (isSuspended) return undefined;
 

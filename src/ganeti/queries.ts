@@ -32,7 +32,8 @@ export interface ClusterInfo {
   /** The enabled hypervisors, of which the first is the default, and their parameters. */
   readonly hypervisors: Hypervisors;
   /**
-   * How many jobs run at once. Jobs that wait for a lock also use a slot, and a high priority does not help.
+   * The maximum number of jobs that Ganeti runs at once. Jobs that wait for a lock also use a slot, and even
+   * a high-priority job must wait for a free one.
    */
   readonly maxRunningJobs: number;
   /** How many master candidates Ganeti wants to have. */
@@ -40,7 +41,10 @@ export interface ClusterInfo {
   readonly masterNetwork: MasterNetwork;
 }
 
-/** Returns what `gnt-cluster info` shows. luxid asks no node for it. Throws LuxiError. */
+/**
+ * Returns what `gnt-cluster info` shows. luxid answers from the configuration, without contacting any node.
+ * Throws LuxiError.
+ */
 export async function queryClusterInfo(call: LuxiCall): Promise<ClusterInfo> {
   const info = parseAnswer('QueryClusterInfo', CLUSTER_INFO, await call('QueryClusterInfo', []));
 
@@ -85,11 +89,11 @@ const FILTER = v.object({
 });
 
 /**
- * Returns the filter that keeps a job from running, which neither the job nor `gnt-job info` shows.
- * Throws LuxiError.
+ * Returns the filter that keeps a job from running. The filter rules are evaluated here, because neither the
+ * job nor `gnt-job info` names the responsible filter. Throws LuxiError.
  *
  * @param inDoubt How to treat a filter whose condition we cannot evaluate. By default it is ignored, so that
- *   no administrator deletes the wrong filter.
+ *   an administrator is never advised to delete a filter that may be unrelated.
  */
 export async function findBlockingFilter(
   call: LuxiCall,
@@ -113,7 +117,7 @@ export async function findBlockingFilter(
       return (fields && isConditionTrue(condition, fields, watermark)) ?? isTrueInDoubt;
     });
 
-    // The first filter that matches decides. Only CONTINUE passes the job to the next filter.
+    // As in Ganeti, the action of the first matching filter applies, unless that action is CONTINUE.
     if (!isMatch || action === 'CONTINUE') continue;
     if (action === 'ACCEPT') return undefined;
     return { uuid, action: String(asList(action)[0] ?? action), why: String(asList(trail[0])[1] ?? '') };
@@ -222,10 +226,7 @@ export interface GanetiNode extends CandidatePoolNode {
   readonly tags: readonly string[];
 }
 
-/**
- * Returns every node of the cluster. The answer does not depend on which node is the master.
- * Throws LuxiError.
- */
+/** Returns every node in the cluster's configuration, without contacting the nodes. Throws LuxiError. */
 export async function queryNodes(call: LuxiCall): Promise<GanetiNode[]> {
   const rows = await queryRows(call, 'node', NODE_ROW);
 
@@ -260,7 +261,7 @@ export async function queryConfigValues(call: LuxiCall): Promise<ConfigValues> {
 /** A lock of wconfd. The lock of a node has the node's UUID in its name: `node/4837a0b6-…`. */
 export interface GanetiLock {
   readonly name: string;
-  /** The jobs that hold the lock. Other owners are left out. */
+  /** The jobs that hold the lock. Lock owners that are not jobs are left out. */
   readonly owners: readonly number[];
   /** The jobs that wait for the lock. */
   readonly waiting: readonly number[];

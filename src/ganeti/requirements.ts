@@ -1,5 +1,4 @@
-// What a node must have for the master role and for each instance, and how a node is asked whether it has
-// that.
+// Checks that nodes have the files, network devices and storage that the master role and instances require.
 
 import * as v from 'valibot';
 import type { Result } from '../env/attempt.ts';
@@ -14,20 +13,24 @@ import { callNodedFunction, type Noded } from './noded.ts';
 /**
  * What a node must have in order to be the master, and to run each instance.
  *
- * A need is a path, or a text that begins with one of `STORAGE_PREFIXES`. A network device is given as its
- * directory in `/sys/class/net`.
+ * Each requirement is a path, or a text that begins with one of `STORAGE_PREFIXES`. A network device is given
+ * as its directory in `/sys/class/net`.
  */
 export interface NodeRequirements extends Pick<GanetiConfig, 'serial' | 'notAscii'> {
   readonly ofMaster: readonly string[];
-  /** The needs of each instance, by instance name. */
+  /** The paths and the storage that each instance requires on its node, by instance name. */
   readonly ofInstances: ReadonlyMap<string, readonly string[]>;
   /**
-   * The instances with a `mem_path`. QEMU takes their whole `maxmem` at the start (hv_kvm, `-mem-prealloc`).
+   * The instances with a `mem_path`, for which QEMU allocates the whole `maxmem` at startup (hv_kvm,
+   * `-mem-prealloc`).
    */
   readonly preallocating: ReadonlySet<string>;
 }
 
-/** The parameters of KVM and Xen that name a file or a folder for the start of an instance. */
+/**
+ * The KVM and Xen hypervisor parameters that name a file or a directory which must exist for an instance to
+ * start.
+ */
 const FILE_PARAMETERS = [
   'kvm_path',
   'kernel_path',
@@ -42,7 +45,10 @@ const NETWORK_DEVICES = '/sys/class/net';
 
 const EXTERNAL_MASTER_IP_SCRIPT = '/etc/ganeti/scripts/master-ip-setup';
 
-/** Derives the needs of the master role and of all instances from config.data. */
+/**
+ * Derives from config.data which paths and storage a node must have to be the master, and to run each
+ * instance.
+ */
 export function readNodeRequirements(env: Pick<Env, 'files'>): Result<NodeRequirements> {
   const config = readConfig(env);
   return config.kind === 'ok' ? { kind: 'ok', value: listNeeds(config.value) } : config;
@@ -76,7 +82,10 @@ function isPath(value: unknown): value is string {
   return typeof value === 'string' && value.startsWith('/');
 }
 
-/** The prefixes of the needs that are not paths. Only noded can say whether its node meets such a need. */
+/**
+ * The text prefixes that mark a node requirement as storage instead of a plain path. Storage requirements are
+ * checked with calls to noded.
+ */
 const STORAGE_PREFIXES = {
   folder: 'the storage folder ',
   provider: 'the storage provider ',
@@ -87,7 +96,8 @@ function listDiskNeeds(disk: StoredDisk | undefined): readonly string[] {
   const [driver, path] = disk?.logical_id ?? [];
   switch (disk?.dev_type) {
     case 'sharedfile':
-      // A disk is FOLDER/INSTANCE/FILE. Only the file itself shows that a node has mounted the folder.
+      // A disk's path is FOLDER/INSTANCE/FILE. Require both the folder and the file, because the folder can
+      // exist as an empty mount point while the shared storage is not mounted.
       return [STORAGE_PREFIXES.folder + String(path).replace(/(?:\/[^/]*){2}$/, ''), String(path)];
     case 'blockdev':
       return [String(path)];
@@ -107,8 +117,9 @@ function listDiskNeeds(disk: StoredDisk | undefined): readonly string[] {
 }
 
 /**
- * Returns the kinds of storage of an instance that no node can prove to be shared: the name of each `ext`
- * provider, and `blockdev` for a device whose path does not identify one disk.
+ * Returns the kinds of storage of an instance for which it cannot be verified that all nodes see the same
+ * data: the name of each `ext` provider, and `blockdev` for a device whose path is not a unique ID such as
+ * those in /dev/disk/by-id.
  */
 export function listUnverifiableStorage({ instance, source }: GuestConfig, name: string): readonly string[] {
   const providers: string[] = [];
@@ -125,7 +136,10 @@ export function listUnverifiableStorage({ instance, source }: GuestConfig, name:
   return providers;
 }
 
-/** The name of the check hook below `/etc/ganeti/hooks`. src/check/node-hook.ts answers its requests. */
+/**
+ * The name of the hook below `/etc/ganeti/hooks` through which the master checks a node's setup.
+ * src/check/node-hook.ts answers its requests.
+ */
 export const CHECK_HOOK = 'maintd-check';
 
 /** The schema of the request that asks a node which of the given paths it lacks. */
@@ -135,13 +149,13 @@ export const REQUIREMENTS_REQUEST = v.object({
 });
 
 const EQUIPMENT = v.object({
-  /** The needs of the request that the node does not meet. */
+  /** The requested paths and storage that the node lacks. */
   missing: v.array(v.string()),
   /** The free huge pages in MiB, if one of the requested paths is in a `hugetlbfs`. */
   hugeMemory: v.optional(v.number()),
 });
 
-/** A node's answer about a list of needs: which of them it lacks, and its free huge pages. */
+/** A node's report of which required paths and storage it lacks, and of its free huge pages. */
 export type RequirementsReport = v.InferOutput<typeof EQUIPMENT>;
 
 /**
@@ -168,7 +182,10 @@ export function checkLocalRequirements(
 /** How many paths go into one request, which must fit into an environment variable of 128 KiB. */
 const PATHS_PER_REQUEST = 500;
 
-/** Asks a node which of these needs it meets. Fails unless the node has looked at all of them. */
+/**
+ * Asks a node which of the required paths and storage it lacks. Returns a failure, and no partial report, if
+ * any call to the node fails.
+ */
 export async function checkRequirementsOn(
   noded: Noded,
   needs: readonly string[],
@@ -209,7 +226,10 @@ const PROVIDERS = v.array(v.looseTuple([v.string(), v.string(), v.boolean()]));
 /** The schema of noded's volume group sizes by name (lib/backend.py, ListVolumeGroups). */
 const VOLUME_GROUPS = v.record(v.string(), v.unknown());
 
-/** Returns the storage needs that a node does not meet, asking noded as `gnt-cluster verify` does. */
+/**
+ * Returns the required storage folders, providers and volume groups that a node lacks, asking noded as
+ * `gnt-cluster verify` does.
+ */
 async function askForStorage(noded: Noded, needs: readonly string[]): Promise<Result<readonly string[]>> {
   const named = (prefix: string): readonly string[] => needs.filter((need) => need.startsWith(prefix));
   const present: string[] = [];
@@ -238,28 +258,32 @@ async function askForStorage(noded: Noded, needs: readonly string[]): Promise<Re
 }
 
 /**
- * What the nodes have answered about the needs of instances. Repairs, maintenances, balancing and `check` all
- * use it.
+ * The paths and storage that instances require, and which of them each node lacks. Repairs, node maintenance,
+ * balancing and `gnt-ha check` use it to tell which nodes can run an instance.
  */
 export interface RequirementsSurvey {
   readonly needs: Pick<NodeRequirements, 'ofInstances' | 'preallocating'>;
   /** The answer of each node that has answered, by node name. */
   readonly answers: ReadonlyMap<string, RequirementsReport>;
-  /** Whether the site has hooks that run before a guest starts, and may provide what a node lacks now. */
+  /**
+   * Whether the site has hooks that run before a guest starts, and may set up a bridge, a file or storage
+   * that a node currently lacks.
+   */
   readonly mayBePrepared?: boolean;
 }
 
 /**
- * The terms of `computeSurveyTimeoutMs`. They are short, because guests are down meanwhile, and an idle node answers
+ * The time that nodes get to report their unmet requirements: for the first instance, for each further one,
+ * and at most. The times are short, because failed guests stay down during the wait, and an idle node answers
  * within tenths of a second.
  */
 const ANSWER_MS = { first: 3_000, eachFurther: 400, max: 20_000 } as const;
 
 /**
- * Returns how long to wait for the nodes' answers when planning for this many instances. Without the answers
- * each instance gets a plain failover, one after the other, and Ganeti's allocator asks all nodes again for
- * each. A longer wait is therefore worth it for more instances. A master that marks a node offline may need
- * over 3 s (`npm run bench -- size`).
+ * Returns how long to wait for the nodes to report whether they can run this many instances. The timeout
+ * grows with the number of instances, because so does the cost of missing reports: the instances are then
+ * failed over one at a time, and Ganeti's allocator queries all nodes for each. A master that is busy marking
+ * a node offline may need over 3 s to report (`npm run bench -- size`).
  * Scenario: `many-failovers-wait-for-the-answers-of-busy-nodes`.
  */
 export function computeSurveyTimeoutMs(instances: number): number {
@@ -267,8 +291,8 @@ export function computeSurveyTimeoutMs(instances: number): number {
 }
 
 /**
- * Asks the given nodes in parallel whether they meet the needs of the given instances. Returns undefined
- * without a configuration.
+ * Asks the given nodes in parallel whether they have the paths and storage that the given instances require.
+ * Returns undefined if `config` is undefined.
  */
 export async function surveyNodes(
   env: Env,
@@ -302,11 +326,11 @@ export async function surveyNodes(
 }
 
 /**
- * Returns a clause that names something which the instance needs and the node lacks, or undefined if nothing
+ * Returns a message that names something which the instance needs and the node lacks, or undefined if nothing
  * is known to be missing.
  *
- * @param getsDisks Whether the node is to get new disks. A volume group counts only then, because DRBD knows
- *   better whether an existing mirror works.
+ * @param getsDisks Whether the node is to get new disks. A missing volume group is reported only then,
+ *   because for an existing mirror DRBD's own state shows better whether the disk works.
  */
 export function findUnmetRequirement(
   survey: RequirementsSurvey | undefined,

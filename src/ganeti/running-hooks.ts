@@ -15,14 +15,17 @@ export interface RunningHook {
   readonly opId: string;
   /** The full name of the node or instance on which the opcode acts. */
   readonly target: string;
-  /** How long all hooks of this folder have taken so far, in milliseconds. */
+  /**
+   * How long noded has been running the scripts of this hook's directory, including earlier ones, in
+   * milliseconds.
+   */
   readonly ageMs: number;
 }
 
 /**
  * Returns the hooks that are running for jobs on this host. noded forks a process for each request, which
- * starts the scripts of a folder, one after the other (lib/backend.py, HooksRunner). Only these processes are
- * read, so no user can add to the list.
+ * starts the scripts of a folder, one after the other (lib/backend.py, HooksRunner). Only these descendants
+ * of noded are examined, so that another user's process cannot pose as a hook.
  */
 export function listRunningHooks(env: Env): readonly RunningHook[] {
   const noded = readDaemonState(env, 'ganeti-noded');
@@ -59,8 +62,9 @@ function readHook(env: Env, pid: number, ageMs: number): RunningHook | undefined
 }
 
 /**
- * Returns the hook for which this running opcode waits. Only one opcode can have the lock of a node or an
- * instance. The hook of a killed job may still run, so the newest one counts.
+ * Returns the hook for which a running opcode waits, matched by opcode ID and target. Ganeti's locks allow
+ * only one running opcode for each node or instance. If several hooks match, the newest is returned, because
+ * the older ones are left over from killed jobs.
  */
 export function findHookOfOpcode(
   hooks: readonly RunningHook[],

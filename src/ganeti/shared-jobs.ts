@@ -1,22 +1,24 @@
 // Splits a job that moves several instances into one part for each instance.
 //
-// Each job is a new Python process on the master, so a large recovery lets instances share a job. The rest of
-// the code still sees one job for each instance, and those parts have the same ID.
+// A large recovery batches several instances into one job, because each job costs a new Python process on the
+// master. After the split, the rest of the code still sees one job for each instance, all with the same ID.
 
 import { findOpcodeSource, type Job, parseTimestampMs } from './job.ts';
 import { isOwnOpcode } from './jobs.ts';
 
-/** The opcodes of a shared job that belong to one instance, presented as a job of their own. */
+/** The opcodes of a multi-instance job that belong to one instance, presented as a job of their own. */
 export interface JobPart extends Job {
   /**
-   * Since when this part has been held up by an opcode for another instance, in milliseconds since the epoch.
+   * When the running opcode began, if it belongs to another instance of the same job and this instance's
+   * opcodes wait behind it. The time is in milliseconds since the epoch.
    */
   readonly heldSinceMs?: number | undefined;
 }
 
 /**
- * Returns one part for each instance of a shared job, and any other job as it is. Ganeti runs the opcodes of
- * a job in their order, and none after one that has failed. A part that was not reached counts as cancelled.
+ * Splits a job in which ganeti-ha has batched several instances into one part for each instance. Any other
+ * job is returned as it is. The parts after a failed opcode are reported as canceled, because Ganeti never
+ * runs them.
  * Scenario: `a-start-that-fails-in-a-shared-job-costs-the-others-no-attempt`.
  */
 export function splitSharedJob(job: Job): readonly JobPart[] {
@@ -40,8 +42,8 @@ function cutPart(job: Job, start: number, end: number): JobPart {
     source: findOpcodeSource(ops[0] ?? {}),
   };
 
-  // luxid marks all opcodes of a job that has lost its process as failed. Only their times tell how far it
-  // came.
+  // An opcode is also taken as successful if the next one has a start time. The status alone is not enough,
+  // because luxid marks all opcodes as failed when a job loses its process.
   const isDone = (last: number): boolean =>
     job.opstatus[last] === 'success' || parseTimestampMs(job.opexec[last + 1]) !== undefined;
   const endedMs = parseTimestampMs(job.opexec[end]) ?? job.endedMs;
@@ -57,15 +59,16 @@ function cutPart(job: Job, start: number, end: number): JobPart {
 }
 
 /**
- * How long a part may be held up before it counts as stalled. A start takes seconds, but Ganeti waits 15
- * minutes for one that hangs (lib/rpc_defs.py, instance_start).
+ * How long an instance's opcodes may wait behind one opcode of another instance in the same job before they
+ * are considered stalled. Starting an instance takes seconds, but Ganeti waits 15 minutes for a start that
+ * hangs (lib/rpc_defs.py, instance_start).
  */
 const MAX_HELD_MS = 60_000;
 
 /**
- * Whether a part of a shared job waits behind an opcode that hangs. The part is then ignored, and its
- * instance gets another job. Whichever of the two runs later finds its condition broken: see
- * `failOverInSteps`.
+ * Whether an instance's part of a multi-instance job waits behind an opcode that hangs. The part is then
+ * ignored, and the instance gets a new job. The instance cannot be moved twice, because whichever job runs
+ * second fails its precondition that the primary node is offline: see `failOverInSteps`.
  * Scenario: `a-start-that-hangs-in-a-shared-job-keeps-no-other-guest-down`.
  */
 export function isJobPartStalled({ heldSinceMs }: Pick<JobPart, 'heldSinceMs'>, nowMs: number): boolean {

@@ -9,7 +9,7 @@ import { NODED_PORT } from '../noded.ts';
 export type CloseResult =
   /** The call has closed `count` connections. */
   | { readonly kind: 'ended'; readonly count: number }
-  /** ss is not installed or not permitted. Jobs that hang on a dead node keep hanging. */
+  /** The `ss` command is not installed or not permitted, so jobs that wait for a dead node keep hanging. */
   | { readonly kind: 'failed'; readonly message: string };
 
 const SS_TIMEOUT_MS = 3_000;
@@ -30,7 +30,7 @@ export async function closeConnections(
   let count = 0;
 
   for (const address of addresses) {
-    // Without an address, ss would close all connections of this host.
+    // Skip invalid and local addresses. With an empty address, ss would close all connections of this host.
     if (addressFamily(address) === undefined || localAddresses.has(address)) continue;
 
     const outcome = await env.run({

@@ -16,7 +16,10 @@ import {
 
 const POLL_MS = 50;
 
-/** How often to ask systemd about a starting daemon. Each query starts a process. */
+/**
+ * How often to ask systemd about a starting daemon. The interval is long, because each query runs
+ * `systemctl`.
+ */
 const SYSTEMD_POLL_MS = 1000;
 
 /**
@@ -35,8 +38,8 @@ async function awaitDaemon(env: Env, daemon: Daemon, budgetMs: number): Promise<
     if (env.clock.monotonic() >= nextSystemdPollMs) {
       const args = ['is-active', `${daemon}.service`];
       const asked = await env.run({ program: 'systemctl', args, timeoutMs: SYSTEMD_POLL_MS });
-      // `activating` is no reason to give up: systemd will start the daemon again, and it may then win the
-      // vote.
+      // Give up only on `inactive` or `failed`. In the state `activating`, systemd will start the daemon
+      // again, and Ganeti's master vote may succeed on that attempt.
       if (asked.kind === 'exited' && /^(inactive|failed)$/m.test(asked.stdout)) return state;
       nextSystemdPollMs = env.clock.monotonic() + SYSTEMD_POLL_MS;
     }
@@ -46,8 +49,8 @@ async function awaitDaemon(env: Env, daemon: Daemon, budgetMs: number): Promise<
 }
 
 /**
- * How long to wait for a normal stop, which usually takes 200 ms. Ganeti's own 30 s are too long for an
- * agent.
+ * How long to wait for `daemon-util stop`, which usually takes 200 ms. daemon-util itself would wait 30 s for
+ * a hung daemon, which is too long for a resource agent's action.
  */
 const NORMAL_STOP_TIMEOUT_MS = 4000;
 
@@ -83,7 +86,8 @@ async function stopProcess(env: Env, daemon: Daemon, budgetMs: number): Promise<
   const endMs = env.clock.monotonic() + budgetMs;
   const before = readDaemonState(env, daemon);
   const usesSystemd = isManagedBySystemd(env);
-  // systemd may be about to restart a crashed daemon. Only a stop through systemd prevents this.
+  // Under systemd, even a daemon without a process must be stopped, because systemd may be about to restart
+  // it after a crash.
   if (before.kind === 'stopped' && !usesSystemd) return { kind: 'done', how: '' };
 
   const pid = before.kind === 'running' ? before.pid : undefined;
@@ -128,8 +132,8 @@ async function killProcess(
 }
 
 /**
- * Starts one daemon. `args` are used for this start only. The result depends on whether the process runs
- * afterwards.
+ * Starts one daemon. `args` are used for this start only. The start succeeds if the daemon's process runs
+ * afterwards, whatever the exit code of daemon-util.
  */
 export async function startDaemon(
   env: Env,
@@ -139,7 +143,8 @@ export async function startDaemon(
 ): Promise<DaemonResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const before = readDaemonState(env, daemon);
-  // If the daemon already runs as another user, Debian's start-stop-daemon fails with exit code 2.
+  // Do not call daemon-util for a running daemon: Debian's start-stop-daemon fails with exit code 2 if the
+  // daemon runs as another user.
   if (before.kind === 'running') return { kind: 'done', how: '' };
 
   removeStalePidFile(env, daemon);

@@ -22,7 +22,10 @@ export async function runDrbdsetup(
   return failure(message);
 }
 
-/** Runs `drbdmeta`. The caller reads the metadata afterwards to learn the result. */
+/**
+ * Runs `drbdmeta`, and ignores its exit code. To learn whether it worked, the caller must read the metadata
+ * again.
+ */
 export async function runDrbdmeta(env: Env, args: readonly string[]): Promise<void> {
   await runTool(env, ['drbdmeta', ...args], METADATA_TIMEOUT_MS);
 }

@@ -20,8 +20,8 @@ import { delay, type Opcode } from '../opcodes.ts';
 const JOB_ID = v.pipe(v.number(), v.integer(), v.minValue(0));
 
 /**
- * Sends one job to luxid, and returns its ID. Code outside `permissions/` uses `submitJob`, which checks the
- * permissions table first. Throws LuxiError.
+ * Sends one job to luxid, and returns its ID. Code outside `permissions/` must use `submitJob` instead, which
+ * first checks that ganeti-ha is allowed to make the change. Throws LuxiError.
  */
 export async function sendJob(call: LuxiCall, ops: readonly Opcode[]): Promise<number> {
   return parseAnswer('SubmitJob', JOB_ID, await call('SubmitJob', [ops]));
@@ -90,7 +90,8 @@ export async function killIfWaiting(
 
   const pid = readWaitingPid();
   if (pid === undefined) return false;
-  // The job file may come from another master, or the PID may have been reused.
+  // Verify that the PID belongs to this job. The job file may come from another master, or the PID may have
+  // been reused.
   if (!isProcessOfJob(files, pid, id)) return false;
 
   // A job writes `running` into its file before an opcode does anything. Suspending the process while the
@@ -109,10 +110,10 @@ function isProcessOfJob(files: Files, pid: number, id: number): boolean {
 }
 
 /**
- * Kills the job processes of this host, and removes the files by which the new master would take them for
- * alive. A job outlives luxid and SIGTERM, and the new master knows none of its locks. An export would later
- * start its guest on the old node, without a hook, although the guest may run elsewhere by then
- * (lib/cmdlib/backup.py).
+ * Kills the job processes of this host, and removes their livelock files, so that the new master sees the
+ * jobs as dead. A job survives both the end of luxid and SIGTERM, while the new master knows none of its
+ * locks. A surviving export, for example, would restart its guest on the old node without running a hook,
+ * although the guest may run elsewhere by then (lib/cmdlib/backup.py).
  */
 export function killLocalJobs({ files, host }: Pick<Env, 'files' | 'host'>): void {
   for (const id of listStartedJobs(files)) {
@@ -130,9 +131,9 @@ export function killLocalJobs({ files, host }: Pick<Env, 'files' | 'host'>): voi
 }
 
 /**
- * Kills the process of a job, or lets luxid notice that it is dead. luxid shows such a job as running for up
- * to 307 s (luxidJobqueuePollInterval), and its locks stay as long. luxid checks sooner only when asked to
- * kill the job (JQueue.hs, cancelJob). A job that runs may leave its work half done. Throws LuxiError.
+ * Asks luxid to kill a job, which may leave the job's work half done. The call also clears a job whose
+ * process is already dead: unless asked to kill it (JQueue.hs, cancelJob), luxid shows that job as running
+ * and keeps its locks for up to 307 s (luxidJobqueuePollInterval). Throws LuxiError.
  */
 export async function killJob(call: LuxiCall, id: number): Promise<void> {
   await call('CancelJob', [id, true]);
@@ -147,7 +148,7 @@ export async function setQueueDrained(call: LuxiCall, isDrained: boolean): Promi
   await call('SetDrainFlag', [isDrained]);
 }
 
-/** How long the trial job sleeps. Ganeti refuses a duration of 0. */
+/** How long the no-op job that tests the queue sleeps. The value is not 0, because Ganeti refuses that. */
 const TRIAL_SECONDS = 0.001;
 
 /**
@@ -166,7 +167,8 @@ export async function runTrialJob(call: LuxiCall, env: Env, timeoutMs: number): 
     if (outcome.kind === 'unfinished') await cancelJob(call, env, id);
     await call('ArchiveJob', [id]);
   } catch (error) {
-    // A broken queue may refuse both requests, and its refusal must not hide the outcome.
+    // Only log a failure to cancel or archive the test job. A broken queue may refuse both, and the caller
+    // still needs the job's outcome.
     env.log('warning', `job ${id} stays in the queue: ${errorMessageOf(error)}`);
   }
 

@@ -84,7 +84,7 @@ interface IpAssignment {
   readonly prefix: number;
 }
 
-/** Returns the interfaces that have an address, from the output of `ip -json address show`. */
+/** Returns the interfaces to which `ip` is assigned, from the output of `ip -json address show`. */
 function readIpAssignments(text: string, ip: string): readonly IpAssignment[] {
   const assignments: IpAssignment[] = [];
 
@@ -140,7 +140,8 @@ export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<Da
 }
 
 /**
- * Stops luxid, rapi, wconfd and the local jobs, but leaves the master IP. `how` is empty if nothing was done.
+ * Stops luxid, rapi, wconfd and the local jobs, but keeps the master IP. The result's description (`how`) is
+ * empty if no daemon was running.
  */
 export async function stopLeftoverMasterDaemons(env: Env, budgetMs = 16_000): Promise<DaemonResult> {
   const results: DaemonResult[] = [];
@@ -148,19 +149,24 @@ export async function stopLeftoverMasterDaemons(env: Env, budgetMs = 16_000): Pr
     results.push(await stopDaemon(env, daemon, budgetMs / MASTER_DAEMONS.length));
   }
 
-  // Most stops of the role leave the daemons running, and must not pay for loading this module.
+  // The import is lazy, because most stops of the master role leave the daemons running and never need
+  // jobs.ts.
   const { killLocalJobs } = await import('./jobs.ts');
   killLocalJobs(env);
   return combineDaemonResults(results);
 }
 
-/** Returns the remaining time in milliseconds. It is at least 1 s, so that the last step is always tried. */
+/**
+ * Returns the milliseconds until the monotonic time `endMs`, for use as a timeout. The result is at least 1
+ * s, so that a command is still attempted when the time has run out.
+ */
 export function remainingMs(env: Env, endMs: number): number {
   return Math.max(1000, endMs - env.clock.monotonic());
 }
 
 /**
- * Merges the results of several steps: into their failures if there are any, or else into all that was done.
+ * Merges the results of several daemon starts or stops. Returns a failure with all error messages if any has
+ * failed, and otherwise a success that lists everything that was done.
  */
 export function combineDaemonResults(results: readonly DaemonResult[]): DaemonResult {
   const failures = results.filter((result) => result.kind === 'failed').map(({ message }) => message);
@@ -181,7 +187,7 @@ const START_ARGUMENT = /\0(?:start|restart|force-reload)\0/;
 
 /**
  * Stops luxid and wconfd if they are still starting, so that they do not come up later. Daemons that already
- * run are not stopped. `how` is empty if none was starting.
+ * run are not stopped. The result's description (`how`) is empty if none was starting.
  * Scenario: `an-old-master-in-standby-that-boots-during-a-failover-starts-no-luxid`.
  */
 export async function stopStartingDaemons(env: Env, budgetMs: number): Promise<DaemonResult> {
@@ -219,7 +225,8 @@ interface VotingProcess {
 }
 
 /**
- * Tells each process to stop, and adds it to `stopRequested`. Without systemd, a second request is a SIGKILL.
+ * Asks each starting luxid or wconfd process to stop, and adds it to `stopRequested`. Without systemd, a
+ * process gets SIGTERM the first time, and SIGKILL if it is already in that map.
  */
 async function requestStops(
   env: Env,
@@ -227,7 +234,7 @@ async function requestStops(
   stopRequested: Map<number, VotingDaemon>,
 ): Promise<void> {
   for (const { daemon, pid } of voters) {
-    // systemd would restart a daemon that is ended by a signal.
+    // Under systemd, stop the daemon through daemon-util, because systemd would restart it after a signal.
     if (isManagedBySystemd(env)) {
       await runDaemonUtil(env, ['stop', daemon], SYSTEMD_STOP_TIMEOUT_MS);
     } else {

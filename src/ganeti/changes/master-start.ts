@@ -35,7 +35,8 @@ const HUNG_STOP_TIMEOUT_MS = 6000;
 
 /**
  * Starts all master daemons, and waits for the master IP that luxid activates. Daemons that still run are
- * stopped first. If one of them runs, Debian's `start-master` fails at this daemon and never starts luxid.
+ * stopped first, because Debian's `start-master` fails at a daemon that is already running, and then never
+ * starts luxid.
  */
 export async function startMasterDaemons(
   env: Env,
@@ -59,8 +60,8 @@ export async function startMasterDaemons(
 }
 
 /**
- * Completes the master role on this host: stops hung daemons, starts missing ones, and activates the master
- * IP. `how` describes what was done. It is empty if nothing was missing.
+ * Restores whatever the master role lacks on this host: stops hung daemons, starts missing ones, and
+ * activates the master IP. The result's `how` describes what was done, and is empty if nothing was missing.
  */
 export async function startMissingMasterDaemons(
   env: Env,
@@ -116,12 +117,12 @@ async function startDaemons(
     const args = noVoting && VOTING_DAEMONS.some((voting) => voting === daemon) ? NO_VOTING_ARGS : [];
     const result = await startDaemon(env, daemon, args, remainingMs(env, endMs));
 
-    // If the start fails, daemon-util does not delete its file of one-time arguments (daemon-util.in, start:
-    // `set -e` before the `rm`). If systemd restarts the daemon later, it would then start without Ganeti's
-    // vote and without permission.
+    // Delete daemon-util's file of one-time arguments, which it leaves behind after a failed start
+    // (daemon-util.in, start: `set -e` before the `rm`). A later restart by systemd would otherwise reuse
+    // `--no-voting`, although skipping the vote may no longer be safe.
     if (args.length > 0) env.files.remove(`${GANETI_DATA_DIR}/${daemon}.onetime.conf`);
 
-    // Ganeti works without rapi. luxid may be the next daemon in the list, and it must start.
+    // Ignore a failed start of rapi: Ganeti works without it, and giving up here could leave luxid unstarted.
     if (result.kind === 'failed' && daemon === 'ganeti-rapi') continue;
     results.push(result);
     if (result.kind === 'failed') break;
@@ -137,8 +138,8 @@ async function startDaemons(
 type DaemonHealth = 'missing' | 'hung' | 'there';
 
 /**
- * The timeout for probing a daemon before a start. It is longer than a monitor's, because a daemon that
- * misses it is killed.
+ * The timeout for checking whether a running master daemon answers. It is longer than the timeout in
+ * `monitor`, because here a daemon that does not answer in time is killed and restarted.
  */
 const HUNG_PROBE_TIMEOUT_MS = 4000;
 
@@ -151,8 +152,8 @@ async function probeMasterDaemon(env: Env, daemon: MasterDaemon): Promise<Daemon
   if (isProcessSuspended(env, found.pid)) return 'hung';
 
   const result = await probes[daemon](env, HUNG_PROBE_TIMEOUT_MS);
-  // A daemon without a socket is still starting, or waits for Ganeti's vote. This can take a minute, so it
-  // must not be killed.
+  // A daemon that has a process but no socket yet is not treated as hung. It is still starting or waiting for
+  // Ganeti's master vote, which can take a minute.
   return result.kind === 'hung' || result.kind === 'refusing' ? 'hung' : 'there';
 }
 
@@ -198,7 +199,8 @@ export async function masterFailover(env: Pick<Env, 'run'>, options: FailoverOpt
 }
 
 /**
- * Puts both outputs on one line. If the text is too long, only its end is kept, because the reason is there.
+ * Joins standard output and standard error into one quoted line. A text that is too long is cut at its
+ * beginning, because the error message is at the end.
  */
 function quoteOutput({ stdout, stderr }: CommandOutput): string {
   const lines = `${stdout}\n${stderr}`.split('\n').map((line) => line.replace(/[\0-\x1f\x7f]/g, ' ').trim());

@@ -42,8 +42,9 @@ async function callProcedure(noded: Noded, name: string, args: readonly unknown[
  * Asks noded to reboot its host without a shutdown, as `gnt-node powercycle` does (lib/cmdlib/node.py,
  * LUNodePowercycle).
  *
- * noded answers at once and reboots five seconds later, so success proves nothing. Ganeti's job is not used,
- * because it needs a master and could wait in the queue until the node is back.
+ * noded answers at once and reboots five seconds later, so a successful call does not prove that the host has
+ * rebooted. Ganeti's job is not used, because it needs a master and could wait in the queue until the node is
+ * back.
  */
 export function powerCycleHost(noded: Noded, { enabled, parameters }: Hypervisors): Promise<Attempt> {
   const [name = ''] = enabled;
@@ -60,8 +61,9 @@ export async function killGuestOn(noded: Noded, { object }: GuestInstance): Prom
 }
 
 /**
- * Gives the target of a finished migration the runtime file of the source, and its routes. Without that file
- * luxid lists the running guest as ERROR_down, and it cannot migrate again (observed with Ganeti 3.0.2).
+ * Finalizes a finished migration on its target node, which receives the KVM runtime file from the source node
+ * and sets up the guest's routes. Without that file luxid lists the running guest as ERROR_down, and the
+ * guest cannot migrate again (observed with Ganeti 3.0.2).
  */
 export async function finalizeMigrationTarget(
   source: Noded,

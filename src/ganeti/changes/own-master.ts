@@ -1,4 +1,4 @@
-// Changes which master this node names and accepts. Ganeti itself sends no such update to an offline node.
+// Updates this node's ssconf and SSH keys for a new master, because Ganeti does not update offline nodes.
 
 import { type Attempt, DONE, type Result } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
@@ -14,8 +14,8 @@ function writeSsconf({ files }: Env, key: string, lines: readonly string[]): Att
 }
 
 /**
- * Writes the master's name into this node's ssconf. noded votes with that name, and each master daemon checks
- * it when it starts.
+ * Writes the master's name into this node's ssconf. noded reports that name in Ganeti's master vote, and each
+ * master daemon checks it when it starts.
  */
 export function writeMasterName(env: Env, master: string): Attempt {
   return writeSsconf(env, 'master_node', [master]);
@@ -67,9 +67,10 @@ export function demoteSelf(
 const AUTHORIZED_KEYS = '/root/.ssh/authorized_keys';
 
 /**
- * Lets the master candidates log in again. Ganeti removes the SSH key of a node that it marks offline, and
- * the master would need that very login to restore it (observed with Ganeti 3.0.2). The keys are still in
- * `ganeti_pub_keys`, as lines of the form `UUID KEY`. A cluster that manages its own SSH keys has none there.
+ * Adds the SSH keys of the master candidates to root's authorized_keys on this node. Ganeti removes the key
+ * of a node that it marks offline, and a master whose key was removed here cannot log in to restore it
+ * (observed with Ganeti 3.0.2). The keys are taken from the `UUID KEY` lines of `ganeti_pub_keys`, which has
+ * none if the site manages SSH keys itself.
  */
 function authorizeCandidates(env: Env, certificates: readonly string[]): Attempt {
   const candidates = certificates.map((line) => line.split('=')[0]);
