@@ -21,12 +21,12 @@ export interface Env {
    */
   sendLog(): Promise<void>;
   readonly host: Host;
-  /** A text that each Ganeti job of this program gets in its reason trail, whichever module submits it. */
+  /** A text that is appended to the reason trail of every Ganeti job submitted through this `Env`. */
   readonly jobMark?: string;
   /** The socket of luxid, if it is not the usual one. */
   readonly luxiSocket?: string;
   /**
-   * Runs a command until it ends or times out. Every failure is returned as an `CommandOutcome`, nothing is thrown.
+   * Runs a command until it ends or times out. Never throws: every failure is returned as a `CommandOutcome`.
    */
   run(command: Command): Promise<CommandOutcome>;
 }
@@ -250,6 +250,9 @@ export interface CommandIo {
   confirm(question: string, unattended?: boolean): Promise<boolean>;
   /** Replaces the text that was shown before. Without a terminal, the new text follows the old one. */
   redraw(text: string, colour?: (text: string) => string): void;
-  /** Returns a promise that the first Ctrl-C resolves. Only a second Ctrl-C then ends the program. */
+  /**
+   * Returns a promise that resolves at the first Ctrl-C. After this call, it takes a second Ctrl-C to end the
+   * program.
+   */
   interrupted(): Promise<void>;
 }

@@ -8,8 +8,8 @@ export function hashText(text: string): string {
 }
 
 /**
- * Hashes a text without its surrounding whitespace. Setup then does not rewrite a file from a configuration
- * management tool only because of a final line break.
+ * Hashes a text without its surrounding whitespace. The trimming keeps `gnt-ha setup` from rewriting a file
+ * that a configuration management tool has written, if only the final line break differs.
  */
 export function hashTrimmedText(text: string): string {
   return hashText(text.trim());

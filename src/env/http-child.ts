@@ -4,13 +4,22 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import type { Log } from './env.ts';
 import type { HttpAnswer, ListenAddress } from './http-server.ts';
 
-/** The delay before a failed server is restarted. Its address may come up later than the daemon. */
+/**
+ * The delay before a failed HTTP server is restarted. A retry can succeed, because the IP address on which
+ * the server listens may be assigned only after the daemon has started.
+ */
 const RETRY_MS = 5_000;
 
-/** The minimum interval between two reads from the server process, however often it writes. */
+/**
+ * The minimum interval between two reads from the HTTP server process, so that a compromised server cannot
+ * keep the daemon busy by flooding it with requests.
+ */
 const READ_EVERY_MS = 100;
 
-/** The minimum interval between two answers for one path. A well-behaved server asks only once a second. */
+/**
+ * The minimum interval between two responses that the daemon builds for one URL path. The limit affects only
+ * a misbehaving server process, because a correct one caches each response for a second.
+ */
 const ANSWER_EVERY_MS = 500;
 
 /** The backlog of unread bytes above which the server process gets no further answers. */
@@ -64,7 +73,8 @@ export class HttpServerProcess {
     this.#child = child;
 
     let why = 'its server has ended';
-    // Without free file descriptors there are no pipes, and only the events `error` and `close` follow.
+    // If file descriptors have run out, `spawn` creates no pipes and only emits `error` and `close`. The
+    // child's streams may therefore be undefined below.
     child.on('error', ({ message }) => {
       why = message;
     });

@@ -19,7 +19,7 @@ export interface ListenAddress {
   readonly port: number;
 }
 
-/** The maximum lifetime of a connection. Prometheus gives up after the same time. */
+/** The maximum lifetime of a connection. It equals Prometheus's default scrape timeout. */
 const TIMEOUT_MS = 10_000;
 
 const MAX_CONNECTIONS = 100;
@@ -115,7 +115,8 @@ function createRateLimiter(): (address: string) => boolean {
 }
 
 /**
- * Reads the head of one request, and nothing after it. `node:http` would parse every request that follows.
+ * Reads the headers of one HTTP request, and calls `use` with the request line. `node:http` is avoided,
+ * because it would also parse any number of pipelined requests on the same connection.
  */
 function readRequestLine(socket: Socket, use: (line: string) => void): void {
   let head = '';
@@ -157,7 +158,8 @@ function encodeText(status: number, text: string): Encoded {
 type AnswerFor = (path: string) => Encoded | Promise<Encoded>;
 
 async function respond(socket: Socket, line: string, answerFor: AnswerFor): Promise<void> {
-  // No character may fit two parts of this pattern: a long line would cost quadratic time.
+  // Keep the parts of this pattern from overlapping, or backtracking over a long line would take quadratic
+  // time.
   const [, method, path = ''] = /^(\S+) ([^\s?]*)(?:\?\S*)? HTTP\/1\.[01]\r?$/.exec(line) ?? [];
   const refusal =
     method === undefined
@@ -170,7 +172,10 @@ async function respond(socket: Socket, line: string, answerFor: AnswerFor): Prom
   socket.destroySoon();
 }
 
-/** How long to wait for the daemon before answering 503. Serving an old answer would hide a stuck daemon. */
+/**
+ * How long to wait for the daemon before answering 503. An expired response is not served instead, because
+ * that would hide a stuck daemon.
+ */
 const DAEMON_TIMEOUT_MS = 8_000;
 
 /** Returns a function that fetches the answer for a path from the daemon, and caches it for `FRESH_MS`. */

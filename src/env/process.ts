@@ -6,15 +6,16 @@ import { type Attempt, DONE, failure, tryOrUndefined } from './attempt.ts';
 import type { Command, CommandOutcome, Env, UdpQuestion } from './env.ts';
 
 /**
- * Returns `PID START` for a process, by default this one. In a file, it lets others check whether it still
- * runs.
+ * Returns the PID and the start time of a process, by default this one, as a line of text. Stored in a file,
+ * the line lets other processes check with `isSameProcessRunning` whether the process still runs.
  */
 export function formatProcessIdentity({ host }: Env, pid = host.pid): string {
   return `${pid} ${host.processStart(pid)}\n`;
 }
 
 /**
- * Whether the process that an `formatProcessIdentity` identifies still runs. The check does not rely on the wall clock.
+ * Whether the process that a line from `formatProcessIdentity` identifies still runs. The check does not rely
+ * on the wall clock.
  */
 export function isSameProcessRunning({ host }: Env, line: string): boolean {
   const [pid, start] = line.trim().split(' ');
@@ -54,8 +55,8 @@ export function readUptimeMs(env: Pick<Env, 'files'>): number | undefined {
 /**
  * Checks that root can safely run a file, or the files in a directory.
  *
- * Only root may be able to change the path or any directory that leads to it. noded makes no such check for a
- * hook. The owning group does not matter, because it may not have write permission.
+ * The check fails if anybody but root can change the path or a directory that leads to it. noded makes no
+ * such check for a hook. Any owning group is accepted, since group write permission is always rejected.
  */
 export function checkSafeToRun(env: Env, path: string, kind: 'file' | 'directory'): Attempt {
   const found = env.files.stat(path);
@@ -121,7 +122,8 @@ const FENCED_HOST_TIMEOUT_MS = 200;
  * Returns an `Env` that waits only briefly for UDP replies from the given addresses, which belong to hosts
  * that were just fenced.
  *
- * The hosts are still asked, and their answers count. Waiting longer would delay marking a dead node offline.
+ * A fenced host is still asked, and a reply that comes in time is used. Waiting for the full timeout would
+ * only delay marking the dead node offline.
  */
 export function withShortUdpTimeoutFor(env: Env, addresses: readonly string[]): Env {
   if (addresses.length === 0) return env;
@@ -201,8 +203,8 @@ function childrenOf(pid: number): readonly number[] {
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 
 /**
- * How long to read output after a program has ended. A daemon that it started may keep the pipes open
- * forever.
+ * How long to read output after a program has ended. A limit is needed, because a daemon that the program
+ * started may keep the pipes open forever.
  */
 const OUTPUT_GRACE_MS = 500;
 
@@ -212,7 +214,7 @@ const KILL_GRACE_MS = 1_000;
 /**
  * Runs a command below the test root (empty in production), without a shell and with a minimal environment.
  * Standard input is closed, unless `input` is given. After `timeoutMs` the command and its children are
- * killed. Every failure is returned as an `CommandOutcome`, nothing is thrown.
+ * killed. Never throws: every failure is returned as a `CommandOutcome`.
  */
 export async function runCommand(root: string, command: Command): Promise<CommandOutcome> {
   const { directory } = command;
@@ -310,8 +312,8 @@ function childEnvironment(root: string, extra: Command['env']): Record<string, s
 }
 
 /**
- * Returns `user@host` for messages, with the user who called `sudo`. The name can be forged and proves
- * nothing.
+ * Returns the administrator who runs this command as `user@host`, preferring the user who called `sudo`. Use
+ * it only in messages: it comes from environment variables and can be forged.
  */
 export function formatOperatorName({ vars, host }: Env): string {
   const user = vars.SUDO_USER || vars.LOGNAME || vars.USER || (host.uid === 0 ? 'root' : `uid${host.uid}`);

@@ -129,7 +129,8 @@ function classifyFile(stats: fs.Stats): 'file' | 'directory' | 'other' {
 const O_TMPFILE = 0o20000000 | fs.constants.O_DIRECTORY;
 
 /**
- * The free space below which a file system counts as full. One write might still succeed, but not the next.
+ * The free space below which a file system counts as full. The margin is there because a nearly full file
+ * system might accept a test write, but not the real write after it.
  */
 const MIN_FREE_BYTES = 256 * 1024;
 
@@ -182,8 +183,8 @@ function replaceFile(path: string, text: string, mode?: number): void {
 }
 
 /**
- * Creates a file atomically with its complete text, unless it exists. A lock file that was briefly empty
- * would look abandoned, and another process would delete it.
+ * Creates a file atomically with its complete text, unless it exists. Atomicity matters for lock files: one
+ * that was briefly empty would look abandoned, and another process would delete it.
  */
 function createFile(path: string, text: string): Attempt | { readonly kind: 'exists' } {
   const temporary = `${path}.${process.pid}.new`;
