@@ -10,7 +10,7 @@ import type { Clock, Env, Net, NetResult, SocketStream } from '../env/env.ts';
 export interface Deadline {
   /** Returns the milliseconds that are left, or 0 after the deadline. */
   remainingMs(): number;
-  /** Returns the smaller of `ms` and the time left, as the timeout of one step. */
+  /** Returns the smaller of `ms` and the time left, as the timeout of one command or network call. */
   cap(ms: number): number;
 }
 
@@ -70,7 +70,8 @@ function boundedStream(stream: SocketStream, deadline: Deadline): SocketStream {
   return {
     write: (text) => stream.write(text),
     close: () => stream.close(),
-    // Data that has already arrived is always read. If luxid has accepted a job, the event log must get its id.
+    // Allow 1 ms even after the deadline, so that data that has already arrived is still read. That data may
+    // be the ID of a job that luxid has accepted, which must reach the event log.
     read: (timeoutMs) => stream.read(Math.max(1, deadline.cap(timeoutMs))),
   };
 }

@@ -10,11 +10,17 @@ interface BufferedLine {
 
 const PRIORITY = { error: 'err', warning: 'warning', info: 'info', debug: 'debug' } as const;
 
-/** The time that syslog gets for all lines together. A syslog that does not answer must not delay `stop`. */
+/**
+ * The total time allowed for sending all buffered lines to syslog. It is short, so that a hung syslog cannot
+ * delay the agent's `stop`.
+ */
 const LOGGER_BUDGET_MS = 500;
 
 interface StandardError {
-  /** Whether standard error is a terminal. Call this only when needed: Node loads 3 ms of code to answer. */
+  /**
+   * Whether standard error is a terminal. Call this only when needed: Node.js spends 3 ms loading modules for
+   * the check.
+   */
   isTerminal(): boolean;
   write(text: string): void;
 }
@@ -53,7 +59,10 @@ export function createBufferedLog(stderr: StandardError): BufferedLog {
   };
 }
 
-/** Logs a warning, beginning with `prefix`, if a step has failed that the caller can do without. */
+/**
+ * Logs the message of a failed result as a warning that begins with `prefix`. Use it where the caller
+ * continues despite the failure.
+ */
 export function warnIfFailed({ log }: Pick<Env, 'log'>, result: Attempt, prefix = ''): void {
   if (result.kind === 'failed') log('warning', prefix + result.message);
 }

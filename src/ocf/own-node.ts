@@ -1,4 +1,4 @@
-// The problems with a node's own files, which any action of an agent may find.
+// Builds the errors that any OCF action reports if this node's ssconf or state files are unusable.
 
 import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { Reason } from '../problems/codes.ts';

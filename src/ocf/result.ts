@@ -17,11 +17,11 @@ export const ExitCode = {
   installed: 5,
   /** Fatal error: a parameter is wrong on every node, so Pacemaker stops the resource everywhere. */
   configured: 6,
-  /** This node certainly does not have the role. Only `monitor` returns this code. */
+  /** The resource is certainly not running on this node. Only `monitor` returns this code. */
   notRunning: 7,
   /** This node has the promoted role. Only `monitor` of a promotable resource returns this code. */
   runningPromoted: 8,
-  /** This node has the role, but the role does not work. */
+  /** The resource is promoted on this node, but has failed. */
   failedPromoted: 9,
   /** The resource works, but an administrator should check something. Pacemaker shows this and does nothing. */
   degraded: 190,
@@ -49,7 +49,10 @@ export function notRunning(reason: Problem): ActionResult {
   return { code: ExitCode.notRunning, reason };
 }
 
-/** Returns a failed result. Pass an exit code only if Pacemaker must recover differently than from `generic`. */
+/**
+ * Returns a failed result. The exit code defaults to OCF_ERR_GENERIC; pass another only if Pacemaker must
+ * recover in a different way.
+ */
 export function actionFailure(
   code: ReasonCode,
   text: string,
@@ -76,7 +79,10 @@ const NON_FAILURE_CODES: readonly ExitCode[] = [
   ExitCode.degradedPromoted,
 ];
 
-/** Whether the result is an error. "Not running" does not count, because the resource may be meant to be stopped. */
+/**
+ * Whether the result is an error. "Not running" is not an error, because the resource may be meant to be
+ * stopped.
+ */
 export function isFailure(
   result: ActionResult,
 ): result is Extract<ActionResult, { readonly reason: Problem }> {
@@ -97,13 +103,17 @@ export function formatExitReason(reason: Problem): string {
   return `ocf-exit-reason:${text}`;
 }
 
-/** The room that a shortened exit reason must leave for the code and the description of the problem. */
+/**
+ * The minimum number of bytes that a shortened exit reason keeps for the reason code and the problem's
+ * description.
+ */
 const MIN_SHOWN_BYTES = 20;
 
 /**
  * Fits a problem into an exit reason by truncating its description. A remedy that does not fit is replaced by
- * a pointer to `gnt-ha`, because half a command is worse than none. The further codes take precedence over
- * the remedy: one of them may be the only sign in Pacemaker that a recovery is stuck.
+ * a pointer to `gnt-ha`, because half a command is worse than none. The codes of the monitor's other problems
+ * are kept in preference to the remedy, because one of them may be the only sign in Pacemaker that a recovery
+ * is stuck.
  */
 function shortenReason(reason: Problem): string {
   const { furtherCodes = [], ...problem } = reason;

@@ -35,7 +35,10 @@ export interface Agent {
   readonly actions: Readonly<Record<string, () => Promise<ActionHandler>>>;
   /** Loads the fallback for a `stop` handler that throws. The fallback only records that the role is stopped. */
   readonly giveUp: () => Promise<(env: Env) => Attempt>;
-  /** Publishes all problems that an action has found, since Pacemaker keeps only one line. */
+  /**
+   * Stores all problems that an action has found, for the cluster status. Pacemaker itself keeps only a
+   * one-line exit reason.
+   */
   readonly publish?: (env: Env, call: OcfCall, result: ActionResult) => void;
 }
 
@@ -47,8 +50,8 @@ export interface AgentOutput {
 }
 
 /**
- * Runs one action of an agent. An internal error becomes GNH011, so that Pacemaker can show a reason. In `stop` an
- * internal error is only logged.
+ * Runs one action of an agent. An unexpected exception becomes a failure with the exit reason GNH011
+ * (internal error). In `stop` the exception is only logged, because a failed `stop` gets the node fenced.
  */
 export async function runAgent(agent: Agent, env: Env, args: readonly string[]): Promise<AgentOutput> {
   const call = readCall(agent.name, args, env.vars);
@@ -105,7 +108,10 @@ function refuseUnknownAction(agent: Agent, { action }: OcfCall): ActionResult {
   return { code: ExitCode.unimplemented, reason: { code: Reason.unknownAction, text, remedy } };
 }
 
-/** Runs a handler, and marks its failure as simulated if the handler has met a simulated condition. */
+/**
+ * Runs an action's handler. If the handler fails after it has encountered a fault that an administrator
+ * simulates, the failure is marked as simulated.
+ */
 async function runWithSimulations(handler: ActionHandler, context: ActionContext): Promise<ActionResult> {
   let isMet = false;
   const active: Simulations['active'] = (condition) => {
@@ -129,7 +135,8 @@ async function stopAfterError(
   const { env, call } = context;
 
   try {
-    // Try again, because without quorum the master daemons may still have to be stopped.
+    // Run the `stop` handler once more before giving up, because a node without quorum may still have to stop
+    // its master daemons.
     const stop = await load();
     return await stop({ ...context, simulations: NO_SIMULATIONS });
   } catch (error) {

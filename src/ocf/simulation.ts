@@ -5,8 +5,8 @@ import { formatIsoSeconds } from '../env/format.ts';
 import { SIMULATED_FAULTS_DIR } from '../env/paths.ts';
 
 /**
- * The faults that can be simulated. Proof that a node is dead is deliberately missing, because the agents
- * would then act on a running node.
+ * The faults that can be simulated. It is deliberately impossible to simulate proof that a node is dead,
+ * because the agents would then treat a running node as dead.
  */
 export const SIMULATED_CONDITIONS = [
   'monitor-fails',
@@ -22,11 +22,19 @@ export const SIMULATED_CONDITIONS = [
 
 type SimulatedCondition = (typeof SIMULATED_CONDITIONS)[number];
 
-/** The simulation files that are active for one agent on this host. */
+/**
+ * The faults that an administrator currently simulates for one agent on this host, with files in simulate.d.
+ */
 export interface Simulations {
-  /** Returns a sentence that names the file which simulates the condition, or undefined if there is none. */
+  /**
+   * Returns a message that names the file which simulates the given fault, or undefined if that fault is not
+   * being simulated.
+   */
   active(condition: SimulatedCondition): string | undefined;
-  /** A message for each file that was refused and has no effect. */
+  /**
+   * A message for each file in simulate.d that has no effect because it is invalid, for example by its name
+   * or owner.
+   */
   readonly refused: readonly string[];
 }
 
@@ -85,7 +93,7 @@ function refuse(message: string): SimulationFile {
 }
 
 function readSimulationFile(env: Env, agentName: string, name: string, folder: StatResult): SimulationFile {
-  // Editors leave hidden files behind.
+  // Ignore hidden files without a warning, because editors leave swap files behind.
   if (name.startsWith('.')) return IGNORED;
 
   const path = `${SIMULATED_FAULTS_DIR}/${name}`;
