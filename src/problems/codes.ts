@@ -1,6 +1,9 @@
 // The names by which the program refers to its reason codes.
 
-/** The reason codes by name. Administrators see the code, and `meanings/` says what each one means. */
+/**
+ * The reason codes, which identify each kind of problem, by their names in the program. Administrators see
+ * only the `GNH` number. The tables in `meanings/` give each code's title and severity.
+ */
 export const Reason = {
   unknownAction: 'GNH001',
   invalidParameter: 'GNH002',

@@ -5,36 +5,55 @@ import { DEFAULT_REMEDIES } from './remedies.ts';
 import { formatRemedy, formatWithRemedy, mapRemedy, type Remedy } from './remedy.ts';
 
 /**
- * Something that is wrong in the cluster. Logic tests the code, the cause and the subject, never the wording.
- * A problem without a subject concerns the whole cluster, or the node whose agent has found it.
+ * Something that is wrong in the cluster. The program must recognize a problem by its `code`, its `cause` and
+ * the affected object (`node`, `instances`, `job` or `topic`), never by its `text`. A problem that names no
+ * object concerns the whole cluster, or the node whose agent has found it.
  */
 export interface Problem {
   readonly code: ReasonCode;
   /** A one-line description of what is wrong. */
   readonly text: string;
-  /** What to do, if that differs from the default of the code. Read the remedy with `getRemedy`. */
+  /**
+   * What the administrator should do, if that differs from the default advice for the reason code. Read it
+   * with `getRemedy`, which falls back to that default.
+   */
   readonly remedy?: Remedy | undefined;
   /** A key for what has caused the problem. Problems with the same code and cause are shown as one. */
   readonly cause?: string | undefined;
-  /** The codes of other problems that the same monitor has found. Pacemaker shows only one problem. */
+  /**
+   * The codes of other problems that the same monitor has found. They are appended to this problem's message,
+   * because Pacemaker shows only one exit reason.
+   */
   readonly furtherCodes?: readonly ReasonCode[];
   /** Ganeti's name of the affected node. */
   readonly node?: string | undefined;
-  /** The affected instances, of which the text may name only the first. */
+  /** All affected instances, even if `text` mentions only the first of them. */
   readonly instances?: readonly string[] | undefined;
   /** The ID of the affected Ganeti job. */
   readonly job?: number | undefined;
-  /** A subject that is no node, instance or job, such as a tag, a notification receiver or a check's ID. */
+  /**
+   * What the problem concerns if that is not a node, an instance or a job: for example a tag, a notification
+   * receiver or a check's ID.
+   */
   readonly topic?: string | undefined;
-  /** When the problem was first seen, in ms since the epoch. Problems derived from one snapshot have no time. */
+  /**
+   * When the problem was first seen, in ms since the epoch. It is undefined for problems that are not stored,
+   * but computed from the current cluster state.
+   */
   readonly sinceMs?: number | undefined;
-  /** Whether the text and the remedy may be shown without a login, because they quote no user and no script. */
+  /**
+   * Whether the text and the remedy may be shown without authentication, because they contain no user input
+   * and no script output.
+   */
   readonly isPublic?: true;
-  /** Whether a simulation file has caused the problem. */
+  /** Whether the problem comes from a fault that an administrator simulates with a file in simulate.d. */
   readonly isSimulated?: true | undefined;
 }
 
-/** Returns the problem's own remedy, or else the default of its code with the subjects filled in. */
+/**
+ * Returns the problem's own remedy, or else the default remedy for its reason code, with the affected node,
+ * instance and job filled in.
+ */
 export function getRemedy({
   code,
   remedy,

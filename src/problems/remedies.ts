@@ -3,7 +3,10 @@
 import type { ReasonCode } from './codes.ts';
 import { advise, type Remedy, THE_MASTER } from './remedy.ts';
 
-/** The default remedy of each code. `getRemedy` replaces NODE, INSTANCE and JOB with the problem's subject. */
+/**
+ * The default advice for each reason code. `getRemedy` replaces the placeholders NODE, INSTANCE and JOB with
+ * the node, instance and job that a problem affects.
+ */
 export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH001: advise('Remove this operation from the resource in Pacemaker.'),
   GNH002: advise('Fix the parameter, then run', 'gnt-ha resume'),

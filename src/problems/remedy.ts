@@ -1,8 +1,11 @@
-// What an administrator should do about a problem, as data, and its two forms in plain text.
+// Remedies, which tell an administrator what to do about a problem, and their formatting as text.
 
 /** One thing that an administrator can do. */
 export interface RemedyStep {
-  /** A sentence or, if there is a command, the words that lead up to it, without a colon. */
+  /**
+   * The advice as a sentence or, if the step has a command, the words that introduce the command, such as
+   * `Boot it, then run`. The formatter adds the colon.
+   */
   readonly text: string;
   /** A shell command. Words in capitals, such as `NODE`, are placeholders. */
   readonly command?: string | undefined;

@@ -1,8 +1,14 @@
 // The properties that every reason code has.
 
-/** The way in which a problem reaches the cluster's health, and thus status, metrics and notifications. */
+/**
+ * Which component reports a problem, and for how long it then appears in the status, the metrics and
+ * notifications.
+ */
 export type ReasonOrigin =
-  /** The problem is derived from a fresh snapshot. Monitors do not publish it, because their copy is older. */
+  /**
+   * The problem is computed from the current cluster state whenever the status is built. Monitors do not
+   * publish it, because their finding would be older.
+   */
   | 'view'
   /** A node's monitor publishes the problem for as long as it lasts. */
   | 'monitor'
@@ -15,27 +21,51 @@ export type ReasonOrigin =
   /** The problem is only printed in reply to a command, and is never published. */
   | 'command';
 
-/** A property of a reason code that rules test in place of a list of codes. */
+/**
+ * A category of reason codes. The program tests for a category, so that it needs no lists of individual
+ * codes.
+ */
 export type ReasonTrait =
   /** No instance is repaired while the problem lasts. */
   | 'stops-repairs'
-  /** The daemon's passes do not finish, or cannot submit jobs. The next complete pass replaces the problem. */
+  /**
+   * The maintenance daemon cannot finish a repair pass, or cannot submit its jobs. The problem is cleared by
+   * the next repair pass that completes.
+   */
   | 'of-passes'
-  /** Work that ganeti-ha has begun is stuck, so the health does not report work in progress. */
+  /**
+   * Work that ganeti-ha has begun, such as a recovery, is stuck. The cluster status then stops describing
+   * that work as in progress.
+   */
   | 'stalls'
-  /** The nodes have reported the problem about an instance. The health shows it at once, ignoring `afterMs`. */
+  /**
+   * The problem concerns an instance, and was found by querying the nodes. The cluster status shows it at
+   * once, without the delay in `afterMs`.
+   */
   | 'of-guests'
-  /** The problem is one stage in the outage of a node or an instance. Only one of the stages is announced. */
+  /**
+   * The problem is one of several that follow each other during the outage of a node or an instance. A
+   * notification is sent for only one of them.
+   */
   | 'absence'
   /** The problem is planned work that an administrator has begun. */
   | 'planned'
-  /** The problem is an expected side effect of planned work. */
+  /**
+   * The problem is an expected side effect of planned work, such as a node that is down during its
+   * maintenance.
+   */
   | 'follows-plan'
-  /** An administrator has deliberately lowered the protection. */
+  /** An administrator has deliberately reduced high availability, for example by switching repairs off. */
   | 'chosen'
-  /** The problem also makes `gnt-ha check` fail, whose findings are then not shown as a second problem. */
+  /**
+   * The problem also makes `gnt-ha check` fail. While it lasts, the status does not list the failed check as
+   * an additional problem.
+   */
   | 'fails-check'
-  /** The problem blocks neither a rehearsal nor a rolling maintenance, like those with the origin `event`. */
+  /**
+   * The problem is too minor to block `gnt-ha rehearse` or a rolling maintenance. One-time problems (origin
+   * `event`) do not block them either.
+   */
   | 'harmless';
 
 /**
@@ -45,7 +75,10 @@ export type ReasonTrait =
  */
 export type Severity = 'warning' | 'critical';
 
-/** What a reason code means to administrators and to the rest of the program. */
+/**
+ * The definition of a reason code: its severity, its title, the component that reports it, and its
+ * categories.
+ */
 export interface ReasonMeaning {
   readonly severity: Severity;
   readonly title: string;

@@ -1,4 +1,4 @@
-// The reason codes about failed and returning nodes, and the protection of the cluster.
+// The reason codes about failed and returning nodes, and about the cluster's ability to survive a failure.
 
 import { Reason } from '../codes.ts';
 import type { ReasonMeaning } from './meaning.ts';
