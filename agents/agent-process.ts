@@ -27,7 +27,8 @@ export async function runAgentProcess(agent: Agent, args: readonly string[]): Pr
     if (answer.stdout !== '') process.stdout.write(answer.stdout);
     await flushLog();
 
-    // Print the exit reason after the log, because Pacemaker uses the last line that starts with its prefix.
+    // Print the exit reason after the log, because Pacemaker uses the last line that starts with
+    // `ocf-exit-reason:`.
     if (answer.stderr !== '') writeError(answer.stderr);
   } catch (error) {
     process.exitCode ??= ExitCode.generic;

@@ -1,9 +1,12 @@
-// The entry point of `ganeti-fence-wait`, which makes the decision for the fence agent `fence_ganeti_wait`.
+// The entry point of `ganeti-fence-wait`, which decides whether to delay, refuse or allow a node's fencing.
 
 import { holdFencing } from '../src/cluster/hold-fencing.ts';
 import { createRealEnv } from '../src/env/real.ts';
 
-/** The exit code that refuses fencing (EX_TEMPFAIL). Any other code, even from a crash, lets it proceed. */
+/**
+ * The exit code that refuses fencing (EX_TEMPFAIL). Any other code, even from a crash, lets the fencing
+ * proceed.
+ */
 const EXIT_REFUSED = 75;
 
 /** Delays, refuses or allows the fencing of the node that the first argument names. */

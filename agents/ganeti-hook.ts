@@ -10,7 +10,10 @@ import { decideHook } from '../src/instances/rules/instance-hook.ts';
 /** The exit code that tells the scripts in agents/hooks to fail the hook. Node.js itself never uses it. */
 const EXIT_MESSAGE = 65;
 
-/** Runs the hook that Ganeti's variables describe. With `master-stopped`, kills the jobs on this node. */
+/**
+ * Runs the hook that Ganeti's environment variables describe. With the argument `master-stopped`, it instead
+ * kills the Ganeti jobs that have outlived the master daemons on this node.
+ */
 export async function main([argument]: readonly string[]): Promise<void> {
   const env = createRealEnv(process.env, () => {});
   const instance = env.vars.GANETI_INSTANCE_NAME;
@@ -40,7 +43,10 @@ async function runInstanceHook(env: Env, instance: string): Promise<void> {
   if (answer.kind === 'refusal') failHook(answer.text);
 }
 
-/** Fails the hook with a refusal or advice. Ganeti shows the output of a hook only if the hook fails. */
+/**
+ * Prints a message for the administrator, and fails the hook. Even mere advice must fail the hook, because
+ * Ganeti shows the output of a hook only if the hook fails.
+ */
 function failHook(message: string): void {
   process.stdout.write(message);
   process.exitCode = EXIT_MESSAGE;

@@ -62,7 +62,8 @@ async function runInForeground(options: MaintdOptions): Promise<number> {
   const publish = (view: MaintdView): void => {
     lastView = view;
 
-    // Treating unreadable tags as absent would open a port that a tag has closed.
+    // Leave the HTTP server as it is while ssconf is unreadable. A cluster tag may have disabled the server,
+    // and falling back to the defaults would open its port again.
     const ssconf = readSsconf(env.files).value;
     if (ssconf === undefined) return;
 
@@ -98,13 +99,22 @@ function createLog({ debug, log: file }: MaintdOptions): Log {
   };
 }
 
-/** The time for which HTTP requests share one cluster status. It limits the load that anybody can cause. */
+/**
+ * How long a cached cluster status is reused for HTTP requests, so that frequent requests cannot overload the
+ * master with queries.
+ */
 const HTTP_STATUS_AGE_MS = 5_000;
 
-/** The lifetime of a problem with the HTTP server. It spans two attempts to start, so no gap appears. */
+/**
+ * How long a failure of the HTTP server stays published. The time spans two attempts to restart the server,
+ * so that the next failed attempt renews the problem before it expires.
+ */
 const HTTP_PROBLEM_MS = 15_000;
 
-/** Creates the supervisor of the HTTP server, and connects each path to the state of the daemon. */
+/**
+ * Creates the supervisor of the HTTP server, and gives it a function that builds the response for each URL
+ * path.
+ */
 function createHttp(
   env: Env,
   sharedStatus: StatusCache,
@@ -172,7 +182,10 @@ function openOutput(file: string): number | 'ignore' {
 /** The time to wait for the daemon, including this process's own start-up (seconds on an overloaded node). */
 const START_TIMEOUT_MS = 4_000;
 
-/** The time to wait if the daemon holds a vote. It covers all six rounds, so the caller learns of a defeat. */
+/**
+ * How long to wait for the daemon's start if it first has the nodes vote on whether this node is the master.
+ * The time covers all six voting rounds, so that a lost vote shows in this command's exit code.
+ */
 const VOTE_TIMEOUT_MS = 120_000;
 
 const POLL_MS = 50;

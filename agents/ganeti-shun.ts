@@ -1,4 +1,4 @@
-// The entry point of `ganeti-shun`, an out-of-band helper for Ganeti.
+// The entry point of `ganeti-shun`, a Ganeti out-of-band program that makes nodes drop a node's traffic.
 
 import { createRealEnv } from '../src/env/real.ts';
 import { runShun } from '../src/shunning/program.ts';

@@ -50,7 +50,7 @@ export async function confirm(question: string, unattendedAnswer = false): Promi
     const answer = await terminal.question(`${question} [y/N] `);
     return /^y(es)?$/i.test(answer.trim());
   } catch {
-    // Ctrl-C and Ctrl-D mean no, and leave the cursor behind the prompt.
+    // Ctrl-C and Ctrl-D are taken as "no". They leave the cursor on the prompt's line, so end that line.
     process.stderr.write('\n');
     return false;
   } finally {
