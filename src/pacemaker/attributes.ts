@@ -9,8 +9,9 @@ import { runTool } from '../env/tools.ts';
 export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 
 /**
- * The attribute by which a node says that it follows the named master and runs no guest. The master cannot
- * ask a node whose noded rejects it.
+ * The node attribute by which a node reports that it has accepted the master named in the value, and runs no
+ * instance. The report goes through Pacemaker, because the node's noded still rejects RPC calls from that
+ * master.
  */
 export const YIELDED_TO_MASTER_ATTRIBUTE = 'ganeti-given-way-to';
 

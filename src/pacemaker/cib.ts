@@ -9,10 +9,10 @@ import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.
 export const CIB_FILE = '/var/lib/pacemaker/cib/cib.xml';
 
 /**
- * Whether Pacemaker manages Ganeti, that is, whether one of our agents is configured.
+ * Whether Pacemaker manages Ganeti, that is, whether the CIB on disk contains one of our resource agents.
  *
- * Pacemaker need not be running, and an unreadable CIB counts as yes. The one-node cluster that Debian starts
- * when the package is installed does not count.
+ * Pacemaker need not be running. The result is true if the CIB exists but is unreadable, and false for the
+ * empty one-node cluster that Debian starts when Pacemaker is installed.
  */
 export function isGanetiManagedByPacemaker(env: Pick<Env, 'files'>): boolean {
   const read = env.files.read(CIB_FILE);
@@ -67,7 +67,7 @@ export interface ResourcePlacement {
   readonly brokenDevices: readonly string[];
 }
 
-/** An instance of one of our agents, in its current state. */
+/** The current state of a Pacemaker resource, or clone instance, that uses one of our resource agents. */
 export interface AgentInstance {
   readonly id: string;
   /** The agent's name: `ganeti-node`, `ganeti-master` or `ganeti-master-promotable`. */
@@ -97,8 +97,8 @@ export interface ResourceBan {
   /** The ID of the constraint or rule that bans the resource, unless the ban is due to a failure. */
   readonly constraint?: string | undefined;
   /**
-   * The reason for messages: `banned by CONSTRAINT-ID`, or `failed there` with the number of failures if
-   * known.
+   * The reason for the ban, as shown in messages: `banned by CONSTRAINT-ID`, or `failed there` with the
+   * number of failures if known.
    */
   readonly why: string;
 }
@@ -174,7 +174,8 @@ function addExitReason(ban: ResourceBan, failures: readonly XmlElement[]): Resou
   const reason = failedAction?.attributes.exitreason?.replaceAll('&apos;', "'").replaceAll('&quot;', '"');
   if (!reason) return ban;
 
-  // The agent's remedy follows "..." in the exit reason. It is cut off, because the caller gives its own.
+  // Our resource agents append advice for the administrator after "..." in their exit reason. Remove that
+  // advice, because the caller prints its own.
   const withoutRemedy = reason.replace(/\.\.\. .*/, '...');
   return { ...ban, why: `${ban.why}: ${withoutRemedy}` };
 }
@@ -272,7 +273,10 @@ export function listConfiguredAgents(configuration: XmlElement | undefined): rea
   );
 }
 
-/** The description of a connection that `gnt-ha setup` made. Only such a connection is removed later. */
+/**
+ * The `description` that marks an `ocf:pacemaker:remote` resource as created by `gnt-ha setup`. Setup never
+ * removes a remote resource without this description.
+ */
 export const SETUP_CONNECTION_DESCRIPTION = 'Made by gnt-ha setup';
 
 /** Finds the connections to Pacemaker Remote nodes. Each has the name of its node. */
@@ -318,22 +322,25 @@ function applyTemplate(primitive: XmlElement, templates: readonly XmlElement[]):
 }
 
 /**
- * Whether Pacemaker manages the master role, in either form. If not, our agents must not stop the master
- * daemons. Reads the file on disk, because an isolated host has no time to ask Pacemaker and may get no
- * answer.
+ * Whether the CIB has a `ganeti-master` or `ganeti-master-promotable` resource. Without one, our agents must
+ * not stop Ganeti's master daemons. The CIB is read from disk, because a host that is cut off from the
+ * cluster must decide quickly, and Pacemaker may not answer there.
  */
 export async function isMasterConfigured(env: Env): Promise<boolean> {
   return listConfiguredAgents(await readStoredConfiguration(env)).some(({ type }) => isMasterAgent(type));
 }
 
 /**
- * The ID of our own set of cluster properties; SAPHanaSR has one too. The set is available on every node, and
- * survives a power failure of all hosts. Pacemaker (2.1.5) ignores the unknown names, and a change starts no
- * actions.
+ * The ID of the `cluster_property_set` in which ganeti-ha stores its own state, as the SAPHanaSR agents do.
+ * The set is available on every node, and survives a power failure of all hosts. Pacemaker (2.1.5) ignores
+ * property names that it does not know, so changing them starts no resource actions.
  */
 export const PROPERTY_SET_ID = 'ganeti-ha-orders';
 
-/** The prefix of all our property names. Pacemaker does not keep the names of different sets apart. */
+/**
+ * The prefix of all our cluster properties. It prevents name clashes, because all property sets share one
+ * namespace in Pacemaker.
+ */
 export const PROPERTY_PREFIX = 'ganeti-ha-';
 
 /**
@@ -364,8 +371,8 @@ export interface AgentConfiguration {
 }
 
 /**
- * Reads from the CIB on disk how our agents are configured. If several resources use one agent, the active
- * one counts.
+ * Reads from the CIB on disk how our agents are configured. If several resources use the same agent, the
+ * settings of the running resource are returned.
  *
  * @returns Undefined if there is no CIB, or no `ganeti-node` in it.
  */

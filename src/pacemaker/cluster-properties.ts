@@ -15,8 +15,8 @@ export const NEW_PROPERTY_NAMES: ReadonlyMap<string, string> = new Map(
 );
 
 /**
- * Whether the Pacemaker version in a text knows `NEW_PROPERTY_NAMES`. Returns undefined if the text has no
- * version.
+ * Whether the Pacemaker version named in a text is 3.0.2 or later, and so accepts `fencing-*` as names of the
+ * `stonith-*` properties. Returns undefined if the text contains no version.
  */
 export function knowsNewPropertyNames(text = ''): boolean | undefined {
   const [version] = /\d+\.\d+\.\d+/.exec(text) ?? [];
@@ -26,7 +26,10 @@ export function knowsNewPropertyNames(text = ''): boolean | undefined {
   return major > 3 || (major === 3 && (minor > 0 || patch >= 2));
 }
 
-/** Returns the cluster properties. The old name of a renamed property has the value that Pacemaker obeys. */
+/**
+ * Returns the cluster properties. If a `fencing-*` property is in effect (Pacemaker 3.0.2 and later), its
+ * value is also returned under the old `stonith-*` name, so that callers need only the old name.
+ */
 export function readClusterProperties(
   configuration: XmlElement | undefined,
 ): Readonly<Record<string, string>> {
@@ -41,10 +44,11 @@ export function readClusterProperties(
 }
 
 /**
- * Returns how many seconds Pacemaker waits before it assumes that a lost node has reset itself.
+ * Returns `stonith-watchdog-timeout`: how many seconds Pacemaker waits before it assumes that the watchdog
+ * has reset a lost node.
  *
- * @returns Undefined if Pacemaker never assumes that, and 0 if the setting gives no time: a negative value
- *   lets each node compute it.
+ * @returns Undefined if watchdog fencing is off. 0 if the property is not a plain duration, such as a
+ *   negative value, with which each node computes the timeout itself.
  */
 export function readWatchdogSeconds(configuration: XmlElement | undefined): number | undefined {
   const text = readClusterProperties(configuration)['stonith-watchdog-timeout'] ?? '0';

@@ -12,7 +12,10 @@ import {
 
 export const COROSYNC_CONF_FILE = '/etc/corosync/corosync.conf';
 
-/** The first line of a corosync.conf that `gnt-ha setup` wrote. Only such a file is changed later. */
+/**
+ * The first line of a corosync.conf that `gnt-ha setup` wrote. Later runs of setup edit the file only if it
+ * begins with this line.
+ */
 export const SETUP_HEADER =
   '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
 
@@ -67,7 +70,8 @@ export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAns
   const others: string[] = OTHER_SETTINGS.filter((name) =>
     settings.some(([path, value]) => path === name && value !== '0'),
   );
-  // `two_node` enables `wait_for_all` by itself, so only a disabled `wait_for_all` is listed.
+  // Report `wait_for_all` only if it is explicitly disabled. An enabled one is normal, because `two_node`
+  // implies it.
   for (const [path, value] of settings) {
     if (path === WAIT_FOR_ALL && value === '0') others.push(path);
   }
@@ -103,8 +107,8 @@ export function parseCorosyncNodes(conf: string): readonly CorosyncNode[] {
 }
 
 /**
- * The start of the comment in a `node` section that lists the addresses which setup copied from Ganeti.
- * Nothing else distinguishes those links from an administrator's.
+ * The prefix of the comment in which `gnt-ha setup` lists the link addresses that it copied from Ganeti into
+ * a `node` section. The comment is the only way to tell those links from ones that an administrator added.
  */
 const COPIED = '# Addresses in Ganeti at the last gnt-ha setup: ';
 

@@ -28,8 +28,8 @@ export interface ClusterState {
 /** A node as `crm_mon` reports it. */
 export interface PacemakerNode {
   /**
-   * The node's name in Pacemaker. It can differ from the Ganeti name, so compare them only with
-   * ganeti/names.ts.
+   * The node's name in Pacemaker. It can differ from the Ganeti name, so match the two names only with the
+   * helpers in ganeti/names.ts.
    */
   readonly name: string;
   readonly id: string;
@@ -70,7 +70,7 @@ export interface FenceEvent extends FencingAttempt {
    * version.
    */
   readonly id: string;
-  /** The fenced node, spelled as in `nodes`. */
+  /** The name of the fenced node, spelled exactly as in Pacemaker's node list (`ClusterState.nodes`). */
   readonly target: string;
   /** The requested action: `off`, `reboot`, `on`, or another action of the fence agent. */
   readonly action: string;
@@ -115,10 +115,10 @@ function readFenceEvent(element: XmlElement): FenceEvent | undefined {
 }
 
 /**
- * Returns the part of an event's ID that stands for its completion time.
+ * Returns the part of a fencing event's ID that stands for its completion time.
  *
- * The part has whole seconds, because Pacemaker 3.0 prints fractions and 2.1.5 does not. A fencer that got
- * the event from another host may not know them either.
+ * The time is rounded down to whole seconds to keep the ID stable: Pacemaker 3.0 prints fractions of a second
+ * and 2.1.5 does not, and a fencer that got the event from another host may lack the fraction too.
  */
 function identityOfTime(completed: string | undefined, completedMs: number | undefined): string {
   if (completed === undefined) return 'pending';
@@ -182,7 +182,7 @@ function applyHolds(env: Env, events: readonly FenceEvent[]): readonly FenceEven
 
 /**
  * Whether the cluster has Pacemaker Remote nodes. They join and leave without a new Corosync ring, so an
- * unchanged ring then proves nothing.
+ * unchanged ring does not prove that the same nodes are still up.
  */
 export function hasRemoteNodes(answer: ClusterStateAnswer | undefined): boolean {
   return answer?.kind === 'ok' && answer.value.nodes.some(({ type }) => type === 'remote');
@@ -191,9 +191,11 @@ export function hasRemoteNodes(answer: ClusterStateAnswer | undefined): boolean 
 const STATUS_ARGS = ['--query', '--xpath', '/cib/status/node_state', '--no-children'] as const;
 
 /**
- * Adds what only the status section knows about remote nodes. A fencing sets `node_fenced` to its time, and
- * each new connection sets it to 0 (controld_remote_ra.c, remote_node_up). `in_ccm` is needed because crm_mon
- * shows a dead node as online while a member tries to connect.
+ * Adds to each remote node whether it is connected or was fenced, from the CIB's status section.
+ *
+ * A fencing sets `node_fenced` to its time, and each new connection resets it to 0 (controld_remote_ra.c,
+ * remote_node_up). The connection state comes from `in_ccm`, because crm_mon shows a dead remote node as
+ * online while a member tries to reconnect.
  */
 async function addRemoteStatus(
   env: Env,
@@ -211,8 +213,9 @@ async function addRemoteStatus(
     if (node.type !== 'remote') return node;
 
     const { in_ccm: connected, node_fenced: fenced } = entries.get(node.name) ?? {};
-    // Since Pacemaker 2.1.7 `in_ccm` is a time. But 3.0.0 leaves it 0 for a connected node, so `node_fenced`
-    // decides.
+    // `in_ccm` is `true` for a connected node, or a timestamp since Pacemaker 2.1.7. Pacemaker 3.0.0 leaves
+    // it at 0 even for a connected node; in that case, `node_fenced` being 0 shows that the node is
+    // connected.
     const isConnected = connected === '0' ? fenced === '0' : connected === 'true' || Number(connected) > 0;
     const online = node.online && isConnected;
     return { ...node, online, pending: node.pending && online, fencedSinceConnected: Number(fenced) > 0 };
@@ -311,7 +314,8 @@ function readNode(
   return {
     name,
     id: id ?? '',
-    // crm_mon also calls virtual machines and containers remote. No fence device switches them off.
+    // crm_mon also gives the type `remote` to guest nodes (virtual machines and containers). They get their
+    // own type here, because unlike real remote nodes they are not fenced by a fence device.
     type: node.attributes.id_as_resource === undefined ? (type ?? '') : 'guest',
     online: flags.online === 'true',
     pending: flags.pending === 'true',

@@ -1,14 +1,17 @@
-// The record of a fence device that is known to be wrong.
+// Reads and describes the bans of faulty fence devices, such as one that reports a running node as off.
 //
-// The record is a location constraint that bans the device from all members. Pacemaker itself then skips the
-// device, whoever asks for the fencing and whichever node is the master, so no reader of the fencing history
-// needs to know of it.
+// A ban is a location constraint that excludes the device from all cluster members. Pacemaker then never uses
+// the device, whoever requests the fencing and whichever node is the master. Code that reads the fencing
+// history therefore need not filter out the results of banned devices.
 
 import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
 import { CIB_FILE } from './cib.ts';
 
-/** What can be wrong with a device. Each text stands between the name of the device and that of the node. */
+/**
+ * The faults for which a fence device is banned. Each text completes the message "the fence device DEVICE ...
+ * NODE".
+ */
 const FAULT_TEXTS = {
   'says-off': 'has reported "off" for the running node',
   'no-power-cut': 'does not cut the power of',
@@ -19,19 +22,20 @@ const FAULT_TEXTS = {
 
 export type DeviceFault = keyof typeof FAULT_TEXTS;
 
-/** The record that a fence device is wrong about a node, and must not be used. */
+/** The ban of a fence device that cannot be relied on to fence a node, with the fault that was found. */
 export interface DistrustedDevice {
   readonly fault: DeviceFault;
-  /** Pacemaker's name of the node about which the device is wrong. */
+  /** The Pacemaker name of the node that the device would not fence correctly. */
   readonly node: string;
-  /** The id of the device. With the fault `no-reset`, this is the watchdog. */
+  /** The ID of the banned fence device. With the fault `no-reset`, the device is the node's watchdog. */
   readonly device: string;
 }
 
 const PREFIX = 'ganeti-ha-distrust-';
 
 /**
- * Returns the id of the constraint, which holds the whole record. No host name contains two dots in a row.
+ * Returns the ID of the location constraint that bans a fence device. The ID encodes the fault, the node and
+ * the device. `..` is a safe separator, because no host name contains two dots in a row.
  */
 export function formatDistrustConstraintId({ fault, node, device }: DistrustedDevice): string {
   return `${PREFIX}${fault}-${node}..${device}`;
@@ -43,15 +47,15 @@ const STORED_ID = new RegExp(
 );
 
 /**
- * Returns the distrusted devices from the CIB on disk. The file is searched as text, because parsing XML is
- * too slow for a monitor.
+ * Returns the bans of faulty fence devices from the CIB on disk. The file is searched as text, because
+ * parsing XML is too slow for a resource agent's monitor action.
  */
 export function readDistrustedDevices(env: Pick<Env, 'files'>): readonly DistrustedDevice[] {
   const matches = [...readText(env, CIB_FILE).matchAll(STORED_ID)];
   return matches.map(([, fault, node = '', device = '']) => ({ fault: fault as DeviceFault, node, device }));
 }
 
-/** Describes the fault of a distrusted device, as a clause for the administrator. */
+/** Describes why a fence device is banned, as a clause for messages to the administrator. */
 export function describeDistrust({ fault, node, device }: DistrustedDevice): string {
   return `the fence device ${device} ${FAULT_TEXTS[fault]} ${node}`;
 }

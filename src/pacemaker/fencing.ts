@@ -54,8 +54,9 @@ export async function listUsableDevices(
 }
 
 /**
- * Why ganeti-ha asks for a fencing or confirms one: a rehearsal, a node that stays away or reports a fault,
- * `gnt-ha fence`, `gnt-ha recover`, or a power cycle through noded.
+ * The reasons for which ganeti-ha requests or confirms a fencing, in this order: `gnt-ha rehearse`, a node
+ * that stays out of the cluster, a node that reports a fault, `gnt-ha fence`, `gnt-ha recover`, and a power
+ * cycle through noded.
  */
 const REQUESTERS = ['rehearsal', 'missing', 'fault', 'person', 'recover', 'powercycle'] as const;
 
@@ -83,8 +84,8 @@ export function findLastFencing(fencings: readonly FenceEvent[]): FenceEvent | u
 }
 
 /**
- * Returns the remedy for a node that could not be fenced. It insists on cutting the power first, because a
- * false confirmation lets instances run twice.
+ * Returns the advice for the administrator when a node could not be fenced. The advice insists on cutting the
+ * power before `gnt-ha recover`, because declaring a running node off lets its instances run twice.
  */
 export function adviseFencingByHand(name: string): Remedy {
   return advise('Fix its fence device. Or cut its power, and only then run', `gnt-ha recover ${name}`);

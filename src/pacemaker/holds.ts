@@ -1,10 +1,12 @@
-// The record of a fencing that ganeti-ha holds back. Pacemaker's history shows such a fencing only as failed.
+// Reads and formats the records of fencing delays. ganeti-ha delays a fencing by making Pacemaker's attempts
+// fail on purpose. Without these records, the fencing history would not tell such attempts from real
+// failures.
 
 import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';
 import { CIB_FILE } from './cib.ts';
 
-/** The reasons for holding a fencing back, each worded to follow "held back" in a message. */
+/** The reasons why ganeti-ha delays a fencing. Each text follows the words "held back" in a message. */
 export const HOLD_REASON_TEXTS = {
   pause: 'by a pause',
   answers: 'for a node that still answered',
@@ -15,48 +17,56 @@ export type HoldReason = keyof typeof HOLD_REASON_TEXTS;
 
 /**
  * The record of a delayed fencing. It is stored as a cluster property, because another member may run the
- * next attempt.
+ * next fencing attempt and must know how long the delay has lasted.
  */
 export interface FencingHold {
   /**
-   * Whether the fencing is still `held`, the node has `returned`, or the hold is `over` and fencing went
-   * ahead.
+   * The state of the fencing delay: `held` while it lasts, `returned` if the node has rejoined the cluster,
+   * and `over` if the delay has ended and the fencing went ahead.
    */
   readonly state: 'held' | 'returned' | 'over';
   readonly reason: HoldReason;
   readonly writtenMs: number;
-  /** How long the cluster had waited for the node when the record was written. */
+  /** How long the fencing had already been delayed when this record was written. */
   readonly waitedMs: number;
-  /** Corosync's ring sequence number. */
+  /** Corosync's ring sequence number when this record was written. */
   readonly ring: number;
-  /** When fencing the node last failed for a reason other than the hold, or 0 if it never has. */
+  /**
+   * When a fencing of the node last really failed, or 0 if none has. Attempts that ganeti-ha fails on
+   * purpose, to delay the fencing, are excluded.
+   */
   readonly failedMs: number;
 }
 
 /**
- * How long one fencing attempt is held before it is refused, whereupon Pacemaker retries at once. A single
- * long attempt would not do: if the member that runs it dies, Pacemaker waits for its whole timeout.
+ * How long ganeti-ha delays one fencing attempt before it makes the attempt fail, whereupon Pacemaker retries
+ * at once. A long delay is split into short attempts, because Pacemaker waits for an attempt's whole timeout
+ * if the member that runs it dies.
  */
 export const HOLD_PER_ATTEMPT_MS = 30_000;
 
 /**
- * For each state of a hold, how long after its record was written a failed attempt counts as our own refusal.
+ * How long after the record of a fencing delay was written a failed fencing attempt is attributed to that
+ * delay rather than to the fence device, by the state of the delay.
  */
 const REFUSES_MS = { held: HOLD_PER_ATTEMPT_MS + 15_000, returned: 5_000, over: 0 } as const;
 
 const PREFIX = 'ganeti-ha-hold-';
 
-/** Returns the name of the cluster property that stores the hold for a node, given by its Pacemaker name. */
+/**
+ * Returns the name of the cluster property that stores the fencing delay for a node, given by its Pacemaker
+ * name.
+ */
 export function formatHoldPropertyName(node: string): string {
   return PREFIX + node;
 }
 
-/** Formats a hold as the value of its cluster property. */
+/** Formats the record of a fencing delay as the value of its cluster property. */
 export function formatHold({ state, reason, writtenMs, waitedMs, ring, failedMs }: FencingHold): string {
   return [state, reason, ...[writtenMs, waitedMs, ring, failedMs].map(Math.round)].join(' ');
 }
 
-/** Parses the value that `formatHold` writes, or returns undefined for any other text. */
+/** Parses the cluster property that records a fencing delay. Returns undefined if the value is malformed. */
 export function parseHold(value = ''): FencingHold | undefined {
   if (!/^(held|returned|over) (pause|answers|restart)( \d+){4}$/.test(value)) return undefined;
 
@@ -65,14 +75,17 @@ export function parseHold(value = ''): FencingHold | undefined {
   return { state, reason, writtenMs, waitedMs, ring, failedMs };
 }
 
-/** Whether a record says that fencing is being held, and is recent enough to be believed. */
+/**
+ * Whether ganeti-ha is delaying a node's fencing now. A record of a delay that was not renewed recently is
+ * ignored.
+ */
 export function isHeldNow(hold: FencingHold | undefined, nowMs: number): boolean {
   return hold?.state === 'held' && Math.abs(nowMs - hold.writtenMs) <= REFUSES_MS.held;
 }
 
 /**
- * Returns the holds in the CIB on disk, by Pacemaker node name. The file is searched as text, because parsing
- * XML is too slow for a monitor.
+ * Returns the records of fencing delays in the CIB on disk, by Pacemaker node name. The file is searched as
+ * text, because parsing XML is too slow for a resource agent's monitor action.
  */
 export function readStoredHolds(env: Env): ReadonlyMap<string, FencingHold | undefined> {
   const pairs = readText(env, CIB_FILE).matchAll(new RegExp(` name="${PREFIX}(.*?)" value="(.*?)"`, 'g'));
@@ -85,21 +98,28 @@ export interface FencingAttempt {
   readonly client: string;
   /** When the attempt ended, in milliseconds since the epoch, by the clock of the host that ran it. */
   readonly completedMs?: number;
-  /** Why ganeti-ha holds this fencing back, or has done so. */
+  /** The reason why ganeti-ha is delaying this fencing, or has delayed it. */
   readonly heldFor?: HoldReason;
 }
 
-/** Pacemaker's default timeout for the real fence device, which runs after a hold. */
+/**
+ * Pacemaker's default `stonith-timeout`: how long the fence device may take once ganeti-ha stops delaying the
+ * fencing.
+ */
 export const DEFAULT_DEVICE_TIMEOUT_MS = 60_000;
 
-/** How long a fencing still counts as held after our refusal, until Pacemaker's next attempt appears. */
+/**
+ * How long a fencing attempt that ganeti-ha has failed on purpose, to delay the fencing, is still shown as
+ * pending. This bridges the gap until Pacemaker's retry appears in the fencing history.
+ */
 const RETRY_MS = 3_000;
 
 /**
- * Corrects an entry of the fencing history for the effects of our hold.
+ * Corrects an entry of the fencing history for a fencing delay, during which ganeti-ha makes Pacemaker's
+ * attempts fail on purpose.
  *
- * @returns Nothing for an attempt that we refused, because it says nothing about the device. Any other
- *   attempt is returned, with `heldFor` if we are holding it or have held it.
+ * @returns An empty list for such a deliberate failure, because it says nothing about the fence device. Any
+ *   other attempt is returned, with the reason in `heldFor` if it is or was delayed.
  */
 export function adjustAttemptForHold<T extends FencingAttempt>(
   attempt: T,
@@ -125,7 +145,7 @@ export function adjustAttemptForHold<T extends FencingAttempt>(
 }
 
 /**
- * The limit on fencing attempts that holds require. Each refusal counts as a failed attempt, so with its
- * default of 10, Pacemaker would not fence when a pause ends.
+ * The value of `stonith-max-attempts` that ganeti-ha needs. It delays a fencing, for example during `gnt-ha
+ * pause`, by making the attempts fail. With the default of 10, Pacemaker would give up before the delay ends.
  */
 export const MAX_ATTEMPTS_SETTING = { property: 'stonith-max-attempts', value: 1_000_000 } as const;

@@ -1,4 +1,4 @@
-// Finds the monitors that Pacemaker believes to run, but has cancelled.
+// Finds the recurring monitor operations that Pacemaker has cancelled, but still believes to be running.
 
 import type { Env } from '../env/env.ts';
 import { childrenOf, parseXml, type XmlElement } from './xml.ts';
@@ -12,16 +12,19 @@ const NO_SUCH_OBJECT = 105;
  * The `crm-debug-origin` of the operation records that Pacemaker rewrites for the DC when a node joins.
  *
  * The rewrite leaves out the record of a degraded monitor, although that monitor still runs (observed with
- * Pacemaker 3.0.0). Rebuilt records therefore say nothing about lost monitors, and ganeti-maintd also
- * restarts all monitors after each maintenance mode (daemon/cleanup-task.ts).
+ * Pacemaker 3.0.0). Rewritten records therefore cannot show whether a monitor was cancelled. To be safe,
+ * ganeti-maintd restarts all monitors after each maintenance mode (daemon/cleanup-task.ts).
  */
 const REBUILT = 'build_active_RAs';
 
-/** Pacemaker's records of the monitors of our agents. */
+/** What the CIB's operation history says about the recurring monitors of our resource agents. */
 export interface MonitorHistory {
-  /** Monitors that may no longer run, as "RESOURCE on NODE". */
+  /** The recurring monitors that Pacemaker may have cancelled and never restarted, as "RESOURCE on NODE". */
   readonly lost: readonly string[];
-  /** Whether a rebuilt record may hide another lost monitor. */
+  /**
+   * Whether the list of cancelled monitors may be incomplete, because Pacemaker rewrote the operation history
+   * when a node joined.
+   */
   readonly isDoubtful: boolean;
   /**
    * The transition keys of each running monitor and of the start or probe before it, by "RESOURCE on NODE".
@@ -30,10 +33,12 @@ export interface MonitorHistory {
 }
 
 /**
- * Returns which monitors of our agents are running or lost, or undefined if Pacemaker does not answer.
+ * Returns which recurring monitors of our agents are running and which were cancelled, or undefined if
+ * Pacemaker does not answer.
  *
- * Maintenance mode cancels a monitor and deletes its record, but keeps the record of a degraded result. The
- * scheduler takes that for a running monitor, and never starts a new one.
+ * Maintenance mode cancels a monitor and deletes its entry in the operation history, but keeps the entry for
+ * an OCF_DEGRADED result. The scheduler mistakes that entry for a running monitor, and never starts a new
+ * one.
  */
 export async function queryMonitorHistory(env: Env, timeoutMs: number): Promise<MonitorHistory | undefined> {
   const outcome = await env.run({ program: 'cibadmin', args: HISTORY_ARGS, timeoutMs });
@@ -46,7 +51,8 @@ export async function queryMonitorHistory(env: Env, timeoutMs: number): Promise<
 }
 
 /**
- * Whether a monitor has begun again although its resource has not. The end of a maintenance mode does that.
+ * Whether any recurring monitor was restarted without a restart of its resource, compared with the earlier
+ * operation history `before`. Such a restart is a sign that maintenance mode has ended in between.
  */
 export function hasRestartedMonitor(before: MonitorHistory['running'], { running }: MonitorHistory): boolean {
   return [...running].some(([name, { start, monitor }]) => {
@@ -84,7 +90,8 @@ function readHistory(elements: readonly XmlElement[]): MonitorHistory {
 }
 
 /**
- * Returns the record of a degraded monitor, unless another record shows that the monitor runs or is outdated.
+ * Returns the operation history entry of a recurring monitor that reported OCF_DEGRADED. Returns undefined if
+ * another entry shows that the monitor is still scheduled, or that a later operation has run.
  */
 function findLastDegraded(records: readonly OperationRecord[]): OperationRecord | undefined {
   // The exit codes 190 and 191 are OCF_DEGRADED and OCF_DEGRADED_PROMOTED.

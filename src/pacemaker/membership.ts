@@ -12,8 +12,8 @@ const COROSYNC_STATE_DIR = '/var/lib/corosync';
  * Returns a text that changes with every change of Corosync's membership, or undefined if Corosync has stored
  * no ring.
  *
- * Compare the text only for equality. No process is started, because Corosync writes `ringid_<nodeid>` for
- * each new ring (exec/main.c, corosync_ring_id_store).
+ * Compare the text only for equality. The call is cheap: it only reads the file `ringid_<nodeid>`, which
+ * Corosync writes for each new ring (exec/main.c, corosync_ring_id_store).
  */
 export function readRingFingerprint(env: Env): string | undefined {
   const parts = ringFiles(env).map(({ name, base64, mtimeMs }) => `${name}:${base64}:${mtimeMs}`);
@@ -40,8 +40,8 @@ export function readRingSequence(env: Env): number | undefined {
   const [file, next] = ringFiles(env).toSorted((first, second) => second.mtimeMs - first.mtimeMs);
   if (file === undefined) return undefined;
 
-  // Corosync writes the newest file. Older files are from before a change of the node ids. The newest file is
-  // unclear if two have the same time, or if the clock was set back.
+  // The current ring is in the newest `ringid_*` file; the others are left over from earlier node IDs. The
+  // newest file cannot be identified if two have the same modification time, or if the clock was set back.
   const isNewestUnclear =
     next !== undefined && (next.mtimeMs === file.mtimeMs || file.mtimeMs > env.clock.now());
   if (isNewestUnclear) return undefined;

@@ -1,5 +1,5 @@
-// The record of a power cycle that ganeti-ha has requested. It is a cluster property, so the next master has
-// it, too.
+// Records which nodes ganeti-ha has asked to power-cycle. The records are cluster properties, so that they
+// survive a master failover.
 
 import type { Env } from '../env/env.ts';
 import { readText } from '../env/process.ts';

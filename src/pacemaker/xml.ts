@@ -12,7 +12,10 @@ export interface XmlElement {
   readonly children: readonly XmlElement[];
 }
 
-/** A cache of recently parsed texts. In the simulator, many hosts parse the same few texts. */
+/**
+ * A cache of recently parsed XML texts. It speeds up the test simulator, in which many hosts parse the same
+ * few texts.
+ */
 const parsedTexts = new Map<string, XmlElement | undefined>();
 
 /**
@@ -41,7 +44,7 @@ async function parseUncached(text: string): Promise<XmlElement | undefined> {
     const root: ParsedElement | null = await parser.parseStringPromise(text);
     return root === null ? undefined : elementOf(root);
   } catch {
-    // The error contains only a position, so the caller reports the problem.
+    // Drop the parser's error, which gives only a position in the text. The caller reports the invalid XML.
     return undefined;
   }
 }

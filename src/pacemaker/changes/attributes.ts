@@ -7,7 +7,10 @@ import { CRM_TIMEOUT_MS, type HANDOVER_ATTRIBUTE, type SICK_ATTRIBUTE } from '..
 
 const ATTRD_TIMEOUT_MS = 5_000;
 
-/** Sets a mark, which is an attribute with the value `SECONDS:WORD`. No rule of Pacemaker reads it. */
+/**
+ * Sets a transient node attribute to a timestamped value of the form `SECONDS:WORD`. Only ganeti-ha reads
+ * these attributes; no Pacemaker rule depends on them.
+ */
 export function setTimestampedAttribute(
   env: Env,
   node: string,
@@ -31,8 +34,9 @@ export async function setAttributeOf(env: Env, node: string, name: string, value
 }
 
 /**
- * Sets a transient attribute of a member or a remote node, given by its Pacemaker name. `attrd_updater`
- * cannot flag a node as remote, and Pacemaker 3.0.0 then never writes the value: "node's UUID is unknown".
+ * Sets a transient attribute of a member or a remote node, given by its Pacemaker name. This uses
+ * `crm_attribute`, because `attrd_updater` cannot flag a node as remote. Without that flag, Pacemaker 3.0.0
+ * never writes the value and logs "node's UUID is unknown".
  */
 export async function setMemberOrRemoteAttribute(
   env: Env,
@@ -52,8 +56,8 @@ export function setTransientStandby(env: Env, node: string): Promise<Attempt> {
 }
 
 /**
- * Refuses all but our own attributes and promotion scores. Others, such as `terminate`, can have a node
- * fenced.
+ * Returns a failure unless the name is that of a ganeti-ha node attribute or a promotion score. Writing other
+ * attributes is dangerous: `terminate`, for example, makes Pacemaker fence the node.
  */
 function refuseForeignAttribute(name: string): Attempt | undefined {
   if (/^(ganeti|master)-/.test(name)) return undefined;
@@ -79,8 +83,10 @@ async function updateAttribute(env: Env, name: string, args: string[]): Promise<
 }
 
 /**
- * Runs a command that changes `subject`, unless an argument is empty. Without a node name, crm_attribute
- * would change a cluster-wide option.
+ * Runs a Pacemaker command that changes a setting, but fails if any argument is empty: given an empty node
+ * name, crm_attribute would change a cluster-wide option instead.
+ *
+ * @param subject The name of the setting, for error messages.
  */
 async function change(
   env: Env,

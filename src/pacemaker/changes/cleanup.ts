@@ -17,7 +17,8 @@ async function outputOf(env: Env, ...words: CommandLine): Promise<string | undef
  * Runs `crm_resource --cleanup` for each resource, and returns whether all cleanups succeeded.
  *
  * Pacemaker then probes the resources again where they have failed, and restarts none that is running.
- * Nothing is done unless Pacemaker is idle: `forgetFailedStarts` explains the danger.
+ * Nothing is done unless Pacemaker is idle, because a cleanup that races with a start can crash
+ * pacemaker-controld (see `forgetFailedStarts`).
  */
 export async function cleanUpResources(env: Env, ids: readonly string[], node?: string): Promise<boolean> {
   const isIdle = await isPacemakerIdle(env);

@@ -1,4 +1,4 @@
-// Stores and deletes the record of a fence device that is known to be wrong.
+// Creates and deletes the location constraints that ban a faulty fence device.
 
 import { type Attempt, toAttempt } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
@@ -13,9 +13,10 @@ const TIMEOUT_MS = 10_000;
 export async function storeDistrust(env: Env, record: DistrustedDevice): Promise<Attempt> {
   const id = escapeXml(formatDistrustConstraintId(record));
 
-  // A pattern, unlike a reference, does not prevent the deletion of the device. Pacemaker's wait for a
-  // watchdog cannot be banned, and a ban of a resource `watchdog` would extend that wait to all nodes. See
-  // `distrustWatchdog` instead.
+  // The constraint uses `rsc-pattern`, because a reference by `rsc` would prevent the deletion of the device.
+  // For a faulty watchdog (`no-reset`), the pattern matches nothing and the constraint only records the
+  // fault: banning the resource `watchdog` would make Pacemaker rely on the watchdogs of all nodes.
+  // `distrustWatchdog` keeps ganeti-ha from relying on such a watchdog.
   const pattern = record.fault === 'no-reset' ? '^$' : `^${record.device.replaceAll('.', '[.]')}$`;
   const everywhere = `<expression id="expression-${id}" attribute="#uname" operation="defined"/>`;
   const rule = `<rule id="rule-${id}" score="-INFINITY">${everywhere}</rule>`;

@@ -39,11 +39,11 @@ export async function deleteProperties(
 }
 
 /**
- * Makes this partition's CIB win over the copies of all nodes outside it. Pacemaker compares `admin_epoch`
- * first, and never changes it by itself.
+ * Raises `admin_epoch`, so that this partition's CIB replaces the CIB of any node that rejoins. Pacemaker
+ * compares `admin_epoch` first, and never changes it by itself.
  *
- * @param ring Corosync's ring sequence number. Each later partition with quorum has a higher one, and so wins
- *   even if this change ends up in a minority.
+ * @param ring Corosync's ring sequence number, which is the minimum for the new epoch. Each later partition
+ *   with quorum has a higher number, so its CIB wins even if that partition never saw this change.
  */
 export async function raiseAdminEpoch(
   env: Env,
