@@ -46,26 +46,32 @@ const DEFAULT_TIMEOUT_SECONDS = 60;
 export const FENCE_WAIT_AGENT = 'fence_ganeti_wait';
 
 /**
- * Returns the ID of the wait device for a fencing level. Each level needs its own, because a member runs a
- * device only once in each fencing operation.
+ * Returns the resource ID of the fencing-delay device (the pseudo device `fence_ganeti_wait`) for a fencing
+ * level. Each level needs its own, because a member runs a device only once in each fencing operation.
  */
 export function formatWaitDeviceId(index: number): string {
   return `ganeti-wait-${index}`;
 }
 
-/** Whether a resource ID belongs to one of the devices that run `FENCE_WAIT_AGENT`. */
+/**
+ * Whether a resource ID is that of a fencing-delay device, a pseudo fence device that only postpones a
+ * fencing.
+ */
 export function isWaitDevice(id: string): boolean {
   return /^ganeti-wait-\d+$/.test(id);
 }
 
-/** Returns the configured fence devices, except those that run `FENCE_WAIT_AGENT`. */
+/** Returns the configured fence devices, except the pseudo devices that only delay a fencing. */
 export function listFenceResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
   return listConfiguredResources(configuration).filter(
     ({ type, settings }) => settings.attributes.class === 'stonith' && type !== FENCE_WAIT_AGENT,
   );
 }
 
-/** Returns the ids of the fence devices and of our agents whose failures Pacemaker never forgets. */
+/**
+ * Returns the IDs of the fence devices and ganeti-ha resources that have no `failure-timeout`, so that their
+ * fail counts never expire.
+ */
 export function listResourcesWithoutFailureTimeout(configuration: XmlElement | undefined): readonly string[] {
   const defaults = childOf(configuration, 'rsc_defaults');
   const isRetried = ({ settings, containers }: ConfiguredResource): boolean => {
@@ -110,7 +116,8 @@ function splitList(text = ''): readonly string[] {
 }
 
 /**
- * Whether ganeti-ha can delay the fencing of a node: every way to fence it begins with a wait device.
+ * Whether ganeti-ha can delay the fencing of a node. The cluster must have no watchdog, and each of the
+ * node's fencing levels must begin with the pseudo device that causes the delay (`fence_ganeti_wait`).
  *
  * @param node The node's name in Pacemaker.
  */

@@ -1,4 +1,4 @@
-// Bans fence devices that are known to be wrong, lifts those bans, and logs both.
+// Bans fence devices that are known to be faulty, lifts those bans, and logs both.
 
 import type { Env } from '../env/env.ts';
 import { type DistrustedDevice, describeDistrust, readDistrustedDevices } from '../pacemaker/distrust.ts';
@@ -6,7 +6,8 @@ import { deleteDistrust, storeDistrust } from '../permissions/records.ts';
 import { readLocalFencingSetup, STATUS_TIMEOUT_MS, tryConfiguredDevice } from './trial.ts';
 
 /**
- * Bans a faulty fence device, and returns whether that worked. After a failure, the next check tries again.
+ * Bans a faulty fence device, and returns whether that worked. If the ban cannot be stored, the next cluster
+ * check (`gnt-ha check`) finds the fault again and retries.
  */
 export async function distrustDevice(env: Env, record: DistrustedDevice): Promise<boolean> {
   const stored = await storeDistrust(env, record);
@@ -25,9 +26,11 @@ export async function trustDevice(env: Env, record: DistrustedDevice): Promise<b
 }
 
 /**
- * Asks the devices that have wrongly reported "off", and trusts those that report "on" now. Checks ask only
- * about members, but an administrator may repair a BMC when its node is already lost. Returns whether a ban
- * has ended.
+ * Queries the fence devices that were banned for reporting a running node as "off", and lifts the ban of
+ * those that report "on" now. Returns whether any ban was lifted.
+ *
+ * `gnt-ha check` retests only the devices of current cluster members, so it would miss a BMC that an
+ * administrator repairs after its node has dropped out of the cluster.
  * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
  */
 export async function retryDistrustedDevices(env: Env): Promise<boolean> {

@@ -17,7 +17,10 @@ export function isCalledForFencing({ files }: Pick<Env, 'files'>): boolean {
   return status.kind === 'ok' && new RegExp(`^Gid:\\s+${GROUP}\\s`, 'm').test(status.value);
 }
 
-/** The message that rejects shunning as a way to fence. The caller puts the program's name in front. */
+/**
+ * The error message for an attempt to fence with `ganeti-shun`, which only cuts a node off the network and
+ * leaves it running. The caller puts the program's name in front.
+ */
 export const SHUNNING_IS_NOT_FENCING_TEXT =
   'is no fencing: a shunned node runs on, and its instances can still write to shared storage.';
 
@@ -37,9 +40,9 @@ const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 /**
  * Installs firewall rules that reject the out-of-band program's connections and pings to the given addresses.
  *
- * A program that asks the node itself then fails always, rather than only when the node is dead. Nothing else
- * on this host is affected. All calls share the rules and leave them in place, so no cleanup is needed even
- * if Pacemaker kills this process.
+ * A program that wrongly contacts the node instead of its BMC then always fails, so the mistake is noticed
+ * before a node dies. Nothing else on this host is affected. All calls share the rules and leave them in
+ * place, so no cleanup is needed even if Pacemaker kills this process.
  */
 export async function blockOobAccessToNodes(env: Env, addresses: readonly string[]): Promise<Attempt> {
   const rules: string[] = [];
@@ -113,8 +116,8 @@ type Power = { readonly power: 'on' | 'off' } | { readonly power: 'unknown'; rea
 const POWER_STATUS = v.object({ powered: v.boolean(), shunning: v.optional(v.boolean()) });
 
 /**
- * Asks the out-of-band program whether a node has power. An answer from the shunning program counts as
- * unknown.
+ * Asks the out-of-band program whether a node has power. The result is `unknown` if the answer comes from
+ * `ganeti-shun`, which only cuts nodes off the network and knows nothing about their power.
  */
 export async function queryOobPowerStatus(env: Env, call: OobCall): Promise<Power> {
   const answer = await runOobProgram(env, 'power-status', call);

@@ -12,11 +12,12 @@ import { canReportPowerStatus, readLocalFencingSetup, tryConfiguredDevice } from
 const TIMEOUT_MS = 10_000;
 
 /**
- * Lets Pacemaker start the fence devices on which it has given up, if they answer again.
+ * Clears the failed starts of stopped fence devices that answer a status query again, so that Pacemaker
+ * starts them.
  *
- * A short `failure-timeout` could do the same, but each start of a dead device delays a failover by up to 20
- * s, while our own query delays nothing. `stonith_admin --query` cannot replace it, because that succeeds for
- * any stopped device.
+ * A short `failure-timeout` would also restart them, but each attempt to start a dead device can delay a
+ * failover by 20 s. The fence agent is run directly, because `stonith_admin --query` reports success for any
+ * stopped device.
  *
  * @returns The IDs of the devices that Pacemaker may start again.
  */
@@ -28,7 +29,8 @@ export async function restartAnsweringDevices(
   if (isWaitDeviceBanned) await freeWaitDevices(env);
   if (brokenDevices.length === 0) return [];
 
-  // Pacemaker skips each level that has a disabled device, so a disabled wait device prevents all fencing.
+  // Re-enable the pseudo devices that delay fencing. Each fencing level begins with one, and Pacemaker skips
+  // a level that has a disabled device, so leaving them disabled would prevent all fencing.
   for (const id of brokenDevices.filter(isWaitDevice)) {
     const isEnabled = await enableWaitDevice(env, id);
     if (isEnabled) env.log('info', `${id} was enabled, because each fencing needs it`);
@@ -59,8 +61,9 @@ async function restartIfAnswering(
 }
 
 /**
- * Deletes the location constraints on wait devices, because a member cannot use a device that is banned
- * there. A constraint that also covers other resources is left alone.
+ * Deletes the location constraints on the pseudo devices that delay fencing. Each fencing needs these
+ * devices, and a member cannot run a device that is banned from it. A constraint that also covers other
+ * resources is left alone.
  */
 async function freeWaitDevices(env: Env): Promise<void> {
   const configuration = await readStoredConfiguration(env);

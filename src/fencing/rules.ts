@@ -1,4 +1,5 @@
-// The rules for fence devices that setup and check share: unsafe options, status queries and secrets.
+// The rules for fence devices that `gnt-ha setup` and `gnt-ha check` share: unsafe options, status queries
+// and secrets.
 
 import type { CommandOutcome } from '../env/env.ts';
 import {
@@ -15,11 +16,17 @@ export interface FenceDevice {
   /** The name of the fence agent, such as `fence_ipmilan`. */
   readonly agent: string;
   readonly options: Readonly<Record<string, string>>;
-  /** The number of the power cord that a second-level device switches, counted from 1. */
+  /**
+   * Which of the node's power cords this device switches, counted from 1. Only the devices of the second
+   * fencing level, such as PDUs, have this field.
+   */
   readonly cord?: number;
 }
 
-/** A fence device with the IP addresses from `resolveBmc`, which reveal two names that lead to one BMC. */
+/**
+ * A fence device with the resolved IP addresses of its BMC. The addresses reveal when two devices reach the
+ * same BMC under different host names.
+ */
 export interface ResolvedDevice extends FenceDevice {
   readonly addresses?: readonly string[];
 }
@@ -59,8 +66,8 @@ export function resolvePlugForNode({ agent, options }: Omit<FenceDevice, 'node'>
 }
 
 /**
- * Matches the agents that leave the node running. A SCSI reservation protects neither DRBD disks nor IP
- * addresses.
+ * Matches the fence agents that do not cut the power, and so are unsafe for Ganeti. The SCSI reservation of
+ * `fence_scsi`, for example, does not stop a node from using its DRBD disks or IP addresses.
  */
 const WITHOUT_POWER_CUT =
   /^fence_(?:scsi|mpath|brocade|cisco_mds|ifmib|sanbox2|kdump|heuristics_ping|dummy)$/;
@@ -77,8 +84,8 @@ export function cutsPower({ agent, options }: Pick<FenceDevice, 'agent' | 'optio
 }
 
 /**
- * Whether a path names `ganeti-shun`. Under another name or behind a script the program is not recognized
- * here, but it refuses calls from fence_ganeti itself.
+ * Whether a path names `ganeti-shun`, our out-of-band program that isolates a node without cutting its power.
+ * This test misses a renamed or wrapped copy, so `ganeti-shun` itself also refuses calls from fence_ganeti.
  */
 export function isShunProgram(path = ''): boolean {
   return path.endsWith('/ganeti-shun');
@@ -107,8 +114,8 @@ export function talksToBmc(agent: string): boolean {
 }
 
 /**
- * Whether the device loses its power together with the node. The program of `fence_ganeti` asks a BMC, as a
- * rule.
+ * Whether the fence device loses its power together with the node, as a BMC does. `fence_ganeti` is included,
+ * because its out-of-band program usually talks to a BMC.
  */
 export function sharesPowerWithNode({ agent }: Pick<FenceDevice, 'agent'>): boolean {
   return FOR_ONE_MACHINE.test(agent) || agent === 'fence_ganeti';
@@ -120,7 +127,10 @@ export function sharesPowerWithNode({ agent }: Pick<FenceDevice, 'agent'>): bool
  */
 const CHOOSES_ACTION = /^(?:action|option|operation|pcmk_\w+_action)$/i;
 
-/** Matches the options that choose a device's nodes. Setup sets those itself. */
+/**
+ * Matches the options that select which nodes a device fences. Users must not give them, because `gnt-ha
+ * setup` sets them.
+ */
 const CHOOSES_NODES = /^pcmk_host_(?:list|check)$/i;
 
 /** Matches the options that make an agent run a program or write a file, even for a status query. */
@@ -164,8 +174,8 @@ function findSharedMap(devices: readonly FenceDevice[]): string | undefined {
 }
 
 /**
- * The deprecated names of the options that select a machine. If an option is given under both names, the
- * agent takes the last one, and Pacemaker sends them in any order.
+ * The deprecated names of the fence agent options that select a machine, by current name. Giving both names
+ * makes the target unpredictable: the agent takes the last one, and Pacemaker sends them in any order.
  */
 const OLD_NAMES = { ip: 'ipaddr', plug: 'port' } as const;
 
@@ -249,8 +259,9 @@ function findOptionFault(name: string, value: string): string | undefined {
 function isPasswordProgram(name: string, value: string): boolean {
   if (name === 'ipmitool_path') return value === IPMITOOL_WRAPPER_PATH;
 
-  // The agent passes `password_script` to a shell. The only argument allowed is the address of a BMC that has
-  // its own password.
+  // Remove one harmless argument before comparing the path: the BMC address that tells our script which
+  // password to print. No other argument is accepted, because the fence agent passes `password_script` to a
+  // shell.
   const script = value.replace(/ [\w.:%[\]-]+$/, '');
   return (
     name === 'password_script' &&
@@ -273,8 +284,8 @@ export function needsPasswordFile({ options }: Pick<FenceDevice, 'options'>): bo
 }
 
 /**
- * Matches the agents that pass their secrets to `snmpget` or another helper. For SNMP, `snmp.conf` can hold
- * the secrets instead.
+ * Matches the fence agents that expose their secrets on the command line of a helper program such as
+ * `snmpget`. SNMP users can avoid this by putting the secrets in `snmp.conf`.
  */
 const WITH_OTHER_PROGRAM = /^fence_(?:\w+_snmp|ibmblade|intelmodular|ipdu|emerson|vmware|ironic)$/;
 
@@ -299,8 +310,8 @@ export const CIBSECRET_PLACEHOLDER = 'lrm://';
 const NAMES_SECRET = /(?:passw(?:or)?d|token|secret(?:_key)?|api_?key|community)$/i;
 
 /**
- * Returns the name of an option whose secret is in Pacemaker's configuration. Pacemaker logs each change of
- * that.
+ * Returns the name of a device option that stores a secret in the CIB as plain text. Such a secret ends up in
+ * the logs, because Pacemaker logs each change of the CIB.
  */
 export function findLoggedSecret({ options }: Pick<FenceDevice, 'options'>): string | undefined {
   return Object.keys(options).find(

@@ -16,7 +16,7 @@ import {
   resolvePlugForNode,
 } from './rules.ts';
 
-/** The result of a trial, which is a status query to a fence device. */
+/** The result of a power status query to a fence device. */
 export type DeviceTrialResult =
   /** The node has power. `ignored` lists the options that the agent does not know. */
   | { readonly kind: 'on'; readonly durationMs: number; readonly ignored?: readonly string[] }
@@ -48,7 +48,8 @@ export async function tryFenceDevice(
   const kind = parsePowerStatus(outcome);
   if (kind === 'off') return { kind };
   if (kind === 'on' && outcome.kind === 'exited') {
-    // fencing.py prints this warning (fence-agents 4.12 and 4.16).
+    // Collect the unknown options from the warnings of the agents' library fencing.py (fence-agents 4.12 and
+    // 4.16).
     const ignored = outcome.stderr.match(/(?<=Ignoring unknown option ')\w+/g);
     return { kind, durationMs: outcome.durationMs, ...(ignored && { ignored }) };
   }

@@ -15,8 +15,8 @@ export const SBD_REPORT = v.object({
   /** Whether sbd is running, if that is known. */
   isRunning: v.optional(v.boolean()),
   /**
-   * Whether sbd needs systemd to start without a disk. Debian's init script refuses that, but its unit does
-   * not.
+   * Whether diskless sbd can only be started through systemd. Debian's init script refuses to start sbd
+   * without a shared disk, whereas its systemd unit allows that.
    */
   needsSystemd: v.boolean(),
   /** Whether sbd is configured to use a shared disk. */
