@@ -1,4 +1,4 @@
-// How the master learns what the agents of the other nodes have found.
+// Polls all nodes from the master for the problems that their resource agents have detected.
 
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
@@ -21,8 +21,9 @@ import { addReportingNode } from './rules/published.ts';
 export const PROBLEMS_HOOK = 'maintd-problems';
 
 /**
- * The interval between polls. The normal one matches that of the monitors. A silent node is polled sooner,
- * because the health is unknown until it answers.
+ * The interval between polls of the nodes. The normal interval matches that of the resource agents' monitors.
+ * The shorter one applies when a node has not answered, because the cluster's health is unknown until it
+ * does.
  */
 const ASK_MS = { normal: 20_000, silent: 4_000 } as const;
 
@@ -31,7 +32,10 @@ const TIMEOUT_MS = 8_000;
 /** How long a node may be silent before that is reported. This allows for a lost answer or an agent's restart. */
 const SILENCE_MS = 30_000;
 
-/** How long a node's answer stays published on the master. */
+/**
+ * How long the master keeps showing the problems that a node has reported, unless a newer report replaces
+ * them.
+ */
 const VALID_MS = 90_000;
 
 const MAX_PARALLEL_REQUESTS = 32;
@@ -60,7 +64,11 @@ const TEXT = v.pipe(
 
 const STEP = v.object({ text: TEXT, command: v.optional(TEXT), host: v.optional(TEXT) });
 
-/** A remedy that is too long is replaced by the default of its code, because a truncated command is unsafe. */
+/**
+ * The schema of the remedy (the advice to the administrator) in a problem from another node. An overlong
+ * remedy is dropped in favour of the default for the problem's code, because a truncated command would be
+ * unsafe to run.
+ */
 const REMEDY = v.pipe(
   v.array(STEP),
   v.transform((remedy) => {
@@ -70,8 +78,9 @@ const REMEDY = v.pipe(
 );
 
 /**
- * A problem from another node. The fields `isPublic` and `cause` are not accepted, because a node must not
- * decide what is shown without a login, or hide another node's problem behind its own.
+ * The schema of a problem that another node reports. Two fields are not accepted from nodes: `isPublic`,
+ * which would put the text on the unauthenticated status page, and `cause`, by which problems are merged, so
+ * that one node's problem could hide another's.
  */
 const PROBLEM = v.object({
   code: v.string(),
@@ -83,7 +92,10 @@ const PROBLEM = v.object({
   sinceMs: v.optional(v.number()),
 });
 
-/** The output of the hook: the node's uptime in seconds, followed by its publications. */
+/**
+ * The schema of the hook's output: the node's uptime in seconds, followed by lists of problems, each with its
+ * source and its expiry time.
+ */
 const ANSWER = v.tupleWithRest(
   [v.number()],
   v.object({ source: v.string(), untilMs: v.number(), problems: v.array(PROBLEM) }),
@@ -115,7 +127,8 @@ export class NodeProblemsTask implements Task {
     if (isRunning || clock.monotonic() < this.#nextCheckMs) return false;
     this.#nextCheckMs = clock.monotonic() + ASK_MS.silent;
 
-    // An unstable ring counts as one membership, so that it does not keep resetting the periods of silence.
+    // A membership change restarts the timers after which unresponsive nodes are reported. Ignore ring
+    // changes while Corosync is flapping, or those timers would never expire.
     const membership = [readSsconfLines(files, 'online_nodes'), isUnstable || this.#ring];
     if (!isDeepStrictEqual(membership, this.#membership)) this.#resetSilence();
     this.#membership = membership;
@@ -124,8 +137,9 @@ export class NodeProblemsTask implements Task {
   }
 
   /**
-   * Reports a Corosync ring that keeps changing, and returns whether it does. Pacemaker may meanwhile show all
-   * nodes as online. Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
+   * Returns whether Corosync keeps forming new rings, and reports that as a problem. The ring is watched
+   * directly, because Pacemaker may show all nodes as online meanwhile.
+   * Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
    */
   #watchRing(): boolean {
     const env = this.#env;
@@ -167,7 +181,10 @@ export class NodeProblemsTask implements Task {
     return true;
   }
 
-  /** Publishes a node's answer. A node that has been silent only briefly is polled again instead. */
+  /**
+   * Stores a node's reported problems on the master, for the cluster status. A node that gave no report is
+   * polled again soon, and becomes a problem itself only after `SILENCE_MS`.
+   */
   #publish(node: string, { found, silence }: NodeProblems): void {
     if (silence === undefined) {
       this.#silentSinceMs.delete(node);
@@ -189,7 +206,10 @@ export class NodeProblemsTask implements Task {
 
 interface NodeProblems {
   readonly found: readonly Problem[];
-  /** The reason why the findings of the node's monitor are unknown, if they are. */
+  /**
+   * The problem that explains why the node gave no current report, such as an unreachable noded. Absent if
+   * the node has reported.
+   */
   readonly silence?: Problem;
 }
 
@@ -205,7 +225,10 @@ async function askNode(env: Env, node: string, address: string): Promise<NodePro
   return { found: [], silence: { code: Reason.nodedSilent, node, text, remedy, cause: output.message } };
 }
 
-/** Parses the untrusted output of a node's hook, and keeps the problems whose publication has not expired. */
+/**
+ * Parses the untrusted output of a node's hook, and keeps the problems that have not reached their expiry
+ * time.
+ */
 export function parseNodeProblems(node: string, output: string | undefined): NodeProblems {
   const silence = { code: Reason.monitorNotRunning, node, isPublic: true } as const;
 

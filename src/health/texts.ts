@@ -22,8 +22,9 @@ export function formatProblemLines(problem: Problem): readonly string[] {
 }
 
 /**
- * Returns the problems to display. During a recovery, one is added for the instances that are still down, to
- * explain why the health is critical. That problem sends no notification, and its alert waits two minutes.
+ * Returns the problems to display. During a recovery, an extra problem lists the instances that are still
+ * down, to explain why the health is critical. The extra problem triggers no notification, and its Prometheus
+ * alert fires only after two minutes.
  */
 export function listShownProblems(health: ClusterHealth): readonly Problem[] {
   const { problems } = health;
@@ -61,7 +62,10 @@ export function mergeNodeProblems(problems: readonly Problem[]): readonly Proble
   return merged;
 }
 
-/** Returns the node of a problem and the title of its code. Unlike the problem's text, these quote no user. */
+/**
+ * Returns a short title for a problem: its node and the fixed title of its reason code. Unlike the problem's
+ * full text, the title never contains user-supplied text.
+ */
 export function outlineProblem({ code, node }: Problem): string {
   return node === undefined ? REASONS[code].title : `${node}: ${REASONS[code].title}`;
 }

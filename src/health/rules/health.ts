@@ -1,4 +1,5 @@
-// Assesses the health of the cluster. The status, the page, the metrics and the notifications only display it.
+// Assesses the health of the cluster. `gnt-ha status`, the web page, the metrics and the notifications all
+// display this one assessment.
 
 import { isSymptomOfFork, listForks, rejectsOwnMaster } from '../../cluster/rules/forks.ts';
 import { findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
@@ -76,13 +77,13 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, Publ
   readonly placement: ResourcePlacement | undefined;
   /** The fence devices that Pacemaker has stopped. */
   readonly brokenDevices: readonly Pick<ConfiguredDevice, 'id' | 'options'>[];
-  /** The fence devices that are known to be wrong. */
+  /** The fence devices that ganeti-ha has banned as faulty. */
   readonly distrusted: readonly DistrustedDevice[];
   /** The recurring monitors that Pacemaker may have stopped running. */
   readonly lostMonitors: readonly string[] | null;
   readonly repairs: Pick<RepairState, 'open' | 'reasons' | 'waits'> | undefined;
   readonly instanceList: InstanceList | null;
-  /** The last check on this master, if it is not too old. */
+  /** The result of the last `gnt-ha check` on this master, or null if it has expired. */
   readonly checked: CheckVerdict | null;
   /** The problems that this host finds in its own files, such as a missing daemon. */
   readonly found: readonly Problem[];
@@ -91,8 +92,9 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, Publ
 }
 
 /**
- * A command, such as a rolling maintenance, that waits for a healthy cluster while it lowers the protection
- * itself. The command continues even if repairs are off, or if its own node is in maintenance.
+ * A command, such as a rolling maintenance, that waits for a healthy cluster before it takes a node out of
+ * service. Two problems do not make it wait: disabled automatic repairs, and the maintenance of `node`, on
+ * which the command itself is working.
  */
 export interface WaitingCommand {
   readonly node?: string;
@@ -105,7 +107,10 @@ function publicProblem(code: ReasonCode, text: string, remedy?: Remedy): Problem
 /** The only problem that is reported for a cluster on which ganeti-ha has not been set up. */
 export const NOT_SET_UP = publicProblem(Reason.notSetUp, 'This cluster is not highly available yet.');
 
-/** The warning that no further node may fail. It is listed last, because another problem is its cause. */
+/**
+ * The warning that one more node failure would cost the quorum. It is listed last, because it results from
+ * another problem, such as a node being down.
+ */
 const LAST_VOTE = publicProblem(
   Reason.quorumAtRisk,
   'If one more node fails, quorum is lost, and no failover is possible.',
@@ -140,7 +145,8 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
     return { state: isCritical ? 'critical' : 'unknown', isActing: false, problems, instances };
   }
 
-  // An absent instance causes no problem until it has waited too long: see `isOverdue`.
+  // An instance that should run but does not is listed as a problem only after a grace period (`isOverdue`).
+  // Until then, the cluster is shown as waiting for that instance.
   const isWaiting = problems.length === 0 && instances?.some(({ isAbsent }) => isAbsent) === true;
   const health = { isActing: isWaiting || isActing(facts, problems), problems, instances };
   if (isCritical || instances?.some(isInstanceDown)) return { ...health, state: 'critical' };
@@ -154,7 +160,10 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
     : { ...health, state: 'unknown', problems: [doubt] };
 }
 
-/** Whether there may be problems that the health does not list. A critical problem can hide that in `state`. */
+/**
+ * Whether part of the cluster's state is unknown, so that the list of problems may be incomplete. Testing for
+ * the state `unknown` is not enough, because `critical` takes precedence over it.
+ */
 export function isIncomplete({ state, problems }: ClusterHealth): boolean {
   return (
     state === 'unknown' ||
@@ -162,7 +171,10 @@ export function isIncomplete({ state, problems }: ClusterHealth): boolean {
   );
 }
 
-/** Returns all problems except those from the last check, with causes before their consequences. */
+/**
+ * Returns all problems except those that the last `gnt-ha check` found, with causes before their
+ * consequences.
+ */
 function listProblems(facts: HealthFacts): readonly Problem[] {
   const { snapshot, plan, repairs, found } = facts;
   const { answer } = snapshot.cluster;
@@ -179,13 +191,15 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
   const isDrained = snapshot.ganeti?.queueDrained === true;
   const overdue = (repairs?.waits ?? []).filter((wait) => isOverdue(wait, snapshot.nowMs));
   const forks = quorum ? listForks(snapshot, facts.me, listWorkingHolders(facts)) : [];
-  // After this node has given up its side of a fork, its ssconf still has the node flags of that side.
+  // After a split brain, a node that has yielded to the other master still has the ssconf of the losing side.
+  // The node flags in that ssconf are wrong, so no node problems are derived from them.
   const areNodesKnown = quorum && !rejectsOwnMaster(snapshot.ssconf);
 
   const all = [
     ...secondCopies,
     ...forks,
-    // Prefer the problem that a sick node has published itself, because that text contains the error.
+    // If an unhealthy node has reported the same problem itself, use its version, which contains the error
+    // message.
     ...listSickNodeProblems(snapshot, facts.successors).map(
       (sick) => reasons.find((reason) => toProblemKey(reason) === toProblemKey(sick)) ?? sick,
     ),
@@ -213,8 +227,8 @@ function listWorkingHolders({ snapshot, placement }: HealthFacts): readonly stri
 }
 
 /**
- * Whether a problem makes a command wait. Harmless problems do not, so that neither a wrong tag on one instance
- * nor a broken mail server can stop the work on all nodes.
+ * Whether a problem makes a command such as a rolling maintenance wait. Harmless problems do not, so that
+ * neither a wrong tag on one instance nor a broken mail server can stop the work on all nodes.
  * Scenario: `a-wrong-tag-of-one-instance-stops-no-rolling-maintenance`.
  */
 function isBlocking(problem: Problem, caller: WaitingCommand): boolean {
@@ -223,8 +237,8 @@ function isBlocking(problem: Problem, caller: WaitingCommand): boolean {
 }
 
 /**
- * Returns a fingerprint of the cluster state on which the result of a check depends. When the fingerprint
- * changes, the protections from the last check are discarded, so no rule has to know which changes matter.
+ * Returns a fingerprint of the cluster state on which the result of `gnt-ha check` depends. Any change of the
+ * fingerprint invalidates the check's predictions of which instances would fail over.
  */
 export function fingerprintCluster(
   { snapshot, plan, placement, mayFail, lostMonitors }: Omit<HealthFacts, 'checked'>,
@@ -259,8 +273,9 @@ export function markMasterUnreachable(health: ClusterHealth, master: string): Cl
 }
 
 /**
- * Returns why a cluster without problems still cannot be called healthy: a source that could report one has not
- * answered. A remote node has no Corosync to ask, and only the master has luxid and the maintenance daemon.
+ * Returns why the health is `unknown` although no problem was found: Corosync, Pacemaker, luxid, the
+ * maintenance daemon or a node has not reported. No report is expected from Corosync on a remote node, nor
+ * from luxid and the daemon on a node that is not the master.
  */
 function findDoubt(facts: HealthFacts): Problem | undefined {
   const { snapshot, mayFail, isRemote, lostMonitors, instanceList, checked, caller } = facts;
@@ -298,8 +313,9 @@ function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Probl
 }
 
 /**
- * Returns a problem for each member on which a failed stop has blocked `ganeti-node`. The agent's last report
- * may still look healthy. Scenario: `a-failed-stop-of-the-node-agent-costs-no-power`.
+ * Returns a problem for each member on which a failed stop has blocked `ganeti-node`. Only Pacemaker shows
+ * this, because the blocked agent no longer runs and its last report may look healthy.
+ * Scenario: `a-failed-stop-of-the-node-agent-costs-no-power`.
  */
 function listBlockedAgents({ placement, snapshot }: HealthFacts): readonly Problem[] {
   const { cluster } = snapshot;
@@ -335,7 +351,7 @@ function listUnmanagedNodes({ cluster, ssconf }: Inspection['snapshot']): readon
   }));
 }
 
-/** Reports each wrong fence device for as long as its record lasts, also while its node is away. */
+/** Returns a problem for each fence device that is banned as faulty, even while the device's node is down. */
 function listDistrusted({ snapshot, distrusted }: HealthFacts): readonly Problem[] {
   if (!isFencingOn(snapshot.cluster)) return [];
 
@@ -355,7 +371,8 @@ function listFencingProblems({ snapshot, brokenDevices }: HealthFacts): readonly
     (problem): Problem => ({ ...problem, isPublic: true }),
   );
 
-  // Only the devices of members count: the BMC of a node that is down may have lost its power too.
+  // Report stopped fence devices only for nodes that are cluster members. For a node that is down, a stopped
+  // device is expected, because its BMC may have lost power too.
   const listBroken = (node: string): HealthFacts['brokenDevices'] =>
     brokenDevices.filter((device) =>
       mayDeviceFenceNode(device, findNode(cluster, node).pacemaker?.name ?? node),
@@ -393,17 +410,22 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
   return [hasNoMaster ? NO_MASTER : DIFFERENT_MASTERS, ...noSuccessor];
 }
 
-/** Whether ganeti-ha has work in progress. Work that is stuck or overdue does not count. */
+/**
+ * Whether ganeti-ha is making progress on a node change or a repair. Returns false for work that is stuck or
+ * overdue.
+ */
 function isActing(
   { plan, snapshot, repairs, lostMonitors }: HealthFacts,
   problems: readonly Problem[],
 ): boolean {
-  // An agent whose monitor no longer runs may never carry out the plan.
+  // The resource agents make their planned changes during the monitor action, so work is also stuck if
+  // Pacemaker has cancelled a recurring monitor.
   const isStuck = problems.some(matchReason('stalls')) || (lostMonitors ?? []).length > 0;
   if (isStuck) return false;
 
   const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true;
-  // A pause holds back the fencing that a changing node waits for.
+  // A planned node change is not work in progress during `gnt-ha pause`, because the pause delays the fencing
+  // that the change waits for.
   const isPaused = problems.some(({ code }) => code === Reason.paused);
   if (hasJob || (!isPaused && plan.nodes.some(isNodeChanging))) return true;
 
@@ -414,7 +436,10 @@ function isActing(
   return !isLate && !problems.some(matchReason('stops-repairs'));
 }
 
-/** Whether the agents are about to change this node, or wait for its fencing. */
+/**
+ * Whether the resource agents are about to change this node's state in Ganeti, for example to offline, or are
+ * waiting for its fencing in order to do so.
+ */
 export function isNodeChanging(decision: NodeDecision): boolean {
   if (decision.kind === 'nothing') return decision.rule === 'job-pending';
   return decision.kind === 'blocked' ? decision.rule === 'fencing' : decision.kind !== 'wait';

@@ -1,4 +1,5 @@
-// The state of each instance, from a pass of the maintenance daemon, and its protection, from the last check.
+// Combines each instance's state, as the maintenance daemon last saw it, with the prediction of `gnt-ha
+// check` on whether it would be restarted after a failure of its node.
 
 import type { InstanceState } from '../../instances/facts.ts';
 import { isGuestAbsent, toShownState } from '../../instances/rules/health.ts';
@@ -9,7 +10,10 @@ import type { RepairFacts, RepairHealthState } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';
 
-/** Why an instance would not come back after a failure of its node. The names are labels of a metric. */
+/**
+ * Why an instance would not come back after a failure of its node. The keys also appear as label values in
+ * the Prometheus metrics.
+ */
 export const ALL_RISKS = {
   ...RISKS,
   'no-quorum': 'the next failure would cost the quorum',
@@ -36,7 +40,10 @@ export type Protection =
   | 'not-checked'
   | ProtectionRisk;
 
-/** The state, the protection and the repair status of one instance. */
+/**
+ * The state of one instance, its repair status, and whether it would be restarted after a failure of its
+ * node.
+ */
 export interface InstanceHealth {
   readonly instance: string;
   /** The primary node of the instance. */
@@ -48,46 +55,69 @@ export interface InstanceHealth {
   readonly repair: RepairHealthState;
 }
 
-/** The instances that the last pass of the maintenance daemon has seen. */
+/** The instances that the last repair pass of the maintenance daemon has seen. */
 export interface InstanceList {
-  /** A hash of `fingerprintInstances`. */
+  /**
+   * A hash of the facts on which the failover predictions depend (`fingerprintInstances`), used to detect
+   * outdated predictions.
+   */
   readonly basis: string;
   /** The instances, sorted by name. */
   readonly instances: readonly ListedInstance[];
 }
 
 interface ListedInstance extends Omit<InstanceHealth, 'protection'> {
-  /** Why the instance is not protected, as far as a pass can tell. This is shown while no check is current. */
+  /**
+   * Why the instance would stay down after a failure of its node, as estimated by the maintenance daemon. The
+   * estimate is shown while there is no up-to-date result of `gnt-ha check`.
+   */
   readonly risk?: ProtectionRisk | 'accepted' | undefined;
 }
 
-/** What a run of all checks on the master has found. */
+/** The stored result of a complete `gnt-ha check` on the master. */
 export interface CheckVerdict {
-  /** The fingerprints of the state that was checked: see `fingerprintCluster` and `InstanceList`. */
+  /**
+   * The fingerprints of the cluster and of its instances at the time of the check. The failover predictions
+   * apply only while both still match.
+   */
   readonly basis: { readonly cluster: string; readonly instances: string };
-  /** The uptime, in milliseconds, at which the nodes and the fence devices were asked. */
+  /** When the check queried the nodes and the fence devices, as this host's uptime in milliseconds. */
   readonly askedMs: number;
-  /** The failed checks that no other problem explains. */
+  /** The failed checks, as problems. Failures whose cause the cluster status already reports are left out. */
   readonly problems: readonly Problem[];
-  /** Whether no check has failed and all protections are known. Other verdicts may change while `basis` does not. */
+  /**
+   * Whether no check has failed and every instance has a definite failover prediction. If not, repeating the
+   * check may give a different result even though the cluster's fingerprints are unchanged.
+   */
   readonly isSettled: boolean;
-  /** The name and the protection of each instance that should run. */
+  /**
+   * The name of each instance that should run, and whether it would be restarted after a failure of its node.
+   */
   readonly protections: readonly (readonly [string, Protection])[];
   /** The result of each check, for the status page. */
   readonly results: readonly { readonly id: string; readonly status: Severity | 'ok' | 'unknown' }[];
 }
 
-/** Whether an instance is down, paused or in an unknown state. One that a job is working on does not count. */
+/**
+ * Whether an instance is down, paused or in an unknown state. Returns false while a Ganeti job is working on
+ * it.
+ */
 export function isInstanceUnavailable({ state }: Pick<InstanceHealth, 'state'>): boolean {
   return state === 'down' || state === 'paused' || state === 'unknown';
 }
 
-/** Whether an instance is down, or a repair is still starting it. An administrator's reboot does not count. */
+/**
+ * Whether an instance is down, or a repair is still starting it. Returns false while an administrator reboots
+ * it.
+ */
 export function isInstanceDown({ state, isAbsent, repair }: InstanceHealth): boolean {
   return state === 'down' || (isAbsent && repair === 'pending');
 }
 
-/** Whether the protection names a risk that no administrator has accepted. */
+/**
+ * Whether an instance would stay down after a failure of its node, and no administrator has accepted that
+ * with a tag.
+ */
 export function isAtRisk(protection: Protection): protection is ProtectionRisk {
   return Object.hasOwn(ALL_RISKS, protection);
 }
@@ -115,7 +145,10 @@ export function listInstances({
   return instances.sort((left, right) => (left.instance < right.instance ? -1 : 1));
 }
 
-/** Adds the protection to each instance. Only a check of the cluster's current state can yield `protected`. */
+/**
+ * Adds to each instance whether it would be restarted after a failure of its node. An instance is `protected`
+ * only if `gnt-ha check` has said so, and the cluster has not changed since.
+ */
 export function addProtections(
   { basis, instances }: InstanceList,
   checked: CheckVerdict | null,
@@ -130,7 +163,8 @@ export function addProtections(
       ['stopped', 'user-down', 'down'].includes(state) || (state === 'busy' && health.isAbsent);
     if (isStopped) return { ...health, protection: 'not-needed' };
 
-    // The repair of a busy instance is blocked only until its job has ended.
+    // A running Ganeti job blocks the failover of its instance only temporarily, so such an instance is shown
+    // as `not-checked` rather than as unprotected.
     const predicted = protections.get(instance) ?? risk ?? 'not-checked';
     const isBlockedByJob = state === 'busy' && predicted === 'blocked';
 
@@ -138,7 +172,10 @@ export function addProtections(
   });
 }
 
-/** Returns a fingerprint of the facts on which a failover prediction depends, except free resources and files. */
+/**
+ * Returns a fingerprint of the facts that determine whether the instances could fail over. It does not cover
+ * the nodes' free resources, or the files that instances need on the nodes.
+ */
 export function fingerprintInstances(facts: RepairFacts): string {
   const { nodes, groups, clusterTags, situation, hasLastingExport } = facts;
 

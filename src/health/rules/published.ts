@@ -1,4 +1,5 @@
-// Joins the problems that others have published with those of a fresh snapshot.
+// Merges the problems that the resource agents of all nodes have reported with those found in the current
+// cluster state.
 
 import { findNode } from '../../cluster/rules/node.ts';
 import { isInMaintenanceMode, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
@@ -12,11 +13,14 @@ import { type PublishedProblems, toProblemKey } from '../../state/problems.ts';
 export function addReportingNode(problem: Problem, node: string): Problem {
   if (problem.node !== undefined) return problem;
 
-  // Nodes that report exactly the same about themselves are shown as one problem.
+  // Problems with an equal `cause` are merged for display, so the same text from several nodes is shown only
+  // once.
   return { ...problem, node, text: `${node}: ${problem.text}`, cause: `own: ${problem.text}` };
 }
 
-/** The published problems on this host, and the facts that decide which of them still apply. */
+/**
+ * The problem reports stored on this host, and the cluster state needed to tell which of them still apply.
+ */
 export interface PublishedFacts {
   readonly snapshot: NodesSnapshot;
   /** Ganeti's name of this host. */
@@ -25,10 +29,16 @@ export interface PublishedFacts {
   readonly mastersAgree: boolean | null;
 }
 
-/** How long a failed action is still shown once Pacemaker and Ganeti agree on a master. */
+/**
+ * How long a failed action of a resource agent, such as a start, is shown as a problem. The limit applies
+ * only while Pacemaker and Ganeti agree on the master.
+ */
 const FAILED_ACTION_MS = 180_000;
 
-/** Returns the nodes that must report: the members that are online in Ganeti and that Pacemaker monitors. */
+/**
+ * Returns the nodes that must report their problems to the master: the members that are online in Ganeti and
+ * that Pacemaker monitors.
+ */
 function listMonitored({ cluster, ssconf }: NodesSnapshot): readonly string[] {
   if (isInMaintenanceMode(cluster)) return [];
 
@@ -63,7 +73,10 @@ export function listPublishedProblems(facts: PublishedFacts): readonly Problem[]
   return [...current.values()];
 }
 
-/** Rewords the problem of a missing monitor if the node is in standby, which the daemon cannot know. */
+/**
+ * Rewords the problem "the monitor is not running" to name Pacemaker's standby as its cause, if the node is
+ * in standby. The maintenance daemon, which reports the problem, does not know about the standby.
+ */
 function explainStandby(problem: Problem, { cluster }: NodesSnapshot): Problem {
   const isStandby = findNode(cluster, problem.node ?? '').pacemaker?.standby === true;
   if (problem.code !== Reason.monitorNotRunning || !isStandby) return problem;
@@ -80,7 +93,10 @@ export function listUnreportedNodes({ snapshot, publications }: PublishedFacts):
   return listMonitored(snapshot).filter((node) => !sources.has(`node-${node}`));
 }
 
-/** The codes that can be mere consequences, each with the codes of its possible causes. */
+/**
+ * The problem codes that can be mere consequences of another problem, each with the codes of its possible
+ * causes.
+ */
 const CAUSES: Readonly<Partial<Record<ReasonCode, readonly ReasonCode[]>>> = {
   [Reason.monitorNotRunning]: [Reason.noQuorum, Reason.nodeInMaintenance],
   [Reason.repairNodeMayBeUp]: [Reason.nodeNotFenced],
@@ -96,7 +112,8 @@ function isConsequenceOf(problem: Problem, cause: Problem): boolean {
 /**
  * Removes duplicate problems, and those that are only consequences of another one.
  *
- * @param overdue The instances that have waited too long. Their problems stay, whatever the cause.
+ * @param overdue The instances that have waited too long for their repair. Their problems stay, whatever the
+ *   cause.
  */
 export function dropRedundantProblems(
   problems: readonly Problem[],
