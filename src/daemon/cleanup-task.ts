@@ -17,25 +17,35 @@ const INTERVAL_MS = { normal: 60_000, afterChange: 10_000 } as const;
 const TIMEOUT_MS = 5_000;
 
 /**
- * The least time between cleanups of a blocked agent, which matches the `failure-timeout`. An agent that
- * still hangs keeps Pacemaker busy for minutes after each cleanup.
+ * The least time between cleanups of a resource that a failed stop has blocked. It equals the
+ * `failure-timeout`. Cleanups must be rare, because an agent that still hangs keeps Pacemaker busy for
+ * minutes after each one.
  */
 const UNBLOCK_INTERVAL_MS = 600_000;
 
-/** Makes Pacemaker retry stopped fence devices and blocked agents, and restart lost monitors. */
+/**
+ * Makes Pacemaker retry stopped fence devices and resources blocked by a failed stop, and restart the
+ * recurring monitors that maintenance mode has cancelled.
+ */
 export class PacemakerCleanupTask implements Task {
   readonly name = 'pacemaker-cleanup';
   readonly waitsFirst = true;
   readonly #env: Env;
-  /** The identity of Pacemaker's configuration at the last run. */
+  /** The fingerprint of the CIB at this task's last run, used to detect changes. */
   #cib: string | undefined;
-  /** Whether Pacemaker has cancelled monitors of our agents, and no cleanup has followed yet. */
+  /**
+   * Whether our resources were unmanaged, which cancels their recurring monitors, and still need a cleanup to
+   * restart those monitors.
+   */
   #wasUnmanaged = false;
   /**
-   * The lost monitors at the last cleanup. A cleanup also resets fail counts, so it is not repeated for them.
+   * The cancelled recurring monitors that the last cleanup was meant to restart. The cleanup is not repeated
+   * for the same list, because each cleanup also resets the fail counts.
    */
   #cleanedFor = '';
-  /** The last known record of each monitor. */
+  /**
+   * The last known transition keys of each recurring monitor, used to detect that Pacemaker has restarted it.
+   */
   #running: MonitorHistory['running'] = new Map();
   #unblockedMs = Number.NEGATIVE_INFINITY;
 
@@ -90,8 +100,9 @@ export class PacemakerCleanupTask implements Task {
   }
 
   /**
-   * Cleans up our resources if Pacemaker may have lost their monitors. Its history does not show every lost
-   * monitor, so the end of maintenance mode is reason enough.
+   * Runs a cleanup of our resources, to restart the recurring monitors that Pacemaker has cancelled. The
+   * cleanup also runs after every maintenance mode, because the operation history does not reveal every
+   * cancelled monitor.
    */
   async #restartMonitors({ instances, bans }: ResourcePlacement): Promise<void> {
     const env = this.#env;
@@ -105,7 +116,8 @@ export class PacemakerCleanupTask implements Task {
     const history = await queryMonitorHistory(env, TIMEOUT_MS);
     if (history === undefined) return;
 
-    // If maintenance mode began and ended between two runs, only the restart of other monitors shows it.
+    // Detect a maintenance mode that began and ended between two runs of this task. Its only trace is that
+    // Pacemaker has restarted some of the recurring monitors.
     if (history.isDoubtful && hasRestartedMonitor(this.#running, history)) this.#wasUnmanaged = true;
     this.#running = new Map([...this.#running, ...history.running]);
 

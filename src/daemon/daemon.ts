@@ -44,22 +44,29 @@ export const EXIT_FAILURE = 1;
 /** How often the daemon checks for changes. Each check costs about a millisecond. */
 export const POLL_MS = { busy: 500, idle: 1_000 } as const;
 
-/** The least rest after a pass, as a multiple of its duration. A pass takes CPU time from running jobs. */
+/**
+ * The minimum idle time after a repair pass, as a multiple of the pass's duration. It keeps the daemon from
+ * taking too much CPU time from Ganeti's jobs.
+ */
 const REST_FACTOR = 3;
 
-/** The cap on the rest after a slow pass, so that repairs continue soon after a hung luxid answers again. */
+/**
+ * The maximum idle time after a slow repair pass, so that repairs continue soon after a hung luxid answers
+ * again.
+ */
 const MAX_REST_MS = 20_000;
 
 /**
- * How long the daemon may show no progress before the monitor replaces it. A pass may wait 30 s for each of
- * several answers from luxid. Between passes, the deadline is renewed after a third of its time.
+ * How long the daemon's heartbeat is valid. When it expires, the resource agent's monitor restarts the
+ * daemon. A repair pass gets more time, because it may wait 30 s for each of several answers from luxid. An
+ * idle daemon renews the heartbeat after a third of the `idle` time.
  */
 const PROGRESS_MS = { pass: MAX_SITUATION_AGE_MS, idle: 60_000 } as const;
 
 interface DaemonOptions {
   /** Whether to skip the vote of the nodes, because the caller has made sure that this node is the master. */
   readonly noVoting?: boolean;
-  /** Receives what the daemon shows over HTTP, after each pass. */
+  /** A callback that receives the data for the daemon's HTTP server after each repair pass. */
   readonly publish?: (view: MaintdView) => void;
   /** The cluster status that the tasks share with the HTTP server. */
   readonly view?: StatusCache;
@@ -68,8 +75,9 @@ interface DaemonOptions {
 /**
  * Repairs instances and reacts to faults of nodes, as long as this node is the Ganeti master.
  *
- * The daemon waits for no job: each pass submits what is possible, and the next change starts the next pass.
- * All lasting state is in Ganeti's tags and in the reason trails of jobs, so it may be killed at any time.
+ * The daemon waits for no job: each repair pass submits the jobs that can run now, and the next change in the
+ * cluster starts the next pass. All lasting state is in Ganeti's tags and in the reason trails of jobs, so
+ * the daemon may be killed at any time.
  *
  * @returns The exit code.
  */
@@ -96,11 +104,13 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
     return EXIT_NOT_MASTER;
   }
 
-  // Set the progress deadline before the PID file, because the monitor replaces a daemon that has none.
+  // Write the heartbeat before the PID file, because the resource agent's monitor restarts a daemon that has
+  // a PID file but no heartbeat.
   const owner = formatProcessIdentity(env);
   writeDaemonHeartbeat(env, owner, PROGRESS_MS.pass);
 
-  // The PID file needs no lock. Two daemons would do no harm, since only one pass runs at a time.
+  // The PID file needs no lock. Two daemons would do no harm, since a separate lock lets only one repair pass
+  // run at a time.
   const written = env.files.write(MAINTD_PID_FILE, owner);
   if (written.kind === 'failed') {
     env.log('error', `${written.message}. The maintenance daemon does not start. Free space under /run.`);
@@ -113,7 +123,10 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
   return code;
 }
 
-/** How often the vote is tried, and the pause in between, as in Ganeti's master daemons (Daemon/Utils.hs). */
+/**
+ * How often the nodes are asked to confirm this master, and the pause in between, as in Ganeti's master
+ * daemons (Daemon/Utils.hs).
+ */
 const VOTES = { rounds: 6, pauseMs: 10_000 } as const;
 
 /** Asks all nodes for their master, and returns whether more than half of them name this node. */
@@ -131,7 +144,10 @@ async function isConfirmedByVote(env: Env): Promise<boolean> {
   return false;
 }
 
-/** Runs passes and tasks until the daemon is stopped or the master changes, and returns the exit code. */
+/**
+ * Runs repair passes and background tasks until the daemon is stopped or the master changes, and returns the
+ * exit code.
+ */
 async function workWhileMaster(env: Env, owner: string, options: DaemonOptions): Promise<number> {
   const { clock } = env;
   let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
@@ -139,7 +155,8 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
   const { runner } = tasks;
 
   for (;;) {
-    // Read the markers before the pass, so that a change during the pass triggers another one.
+    // Read the values that reveal cluster changes before the repair pass, so that a change during the pass
+    // triggers another pass.
     const markers = readChangeMarkers(env, tasks);
     if (!ownsPidFile(env, owner)) return 0;
 
@@ -153,13 +170,14 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
     state = newState;
     options.publish?.(toMaintdView(env, state, pass));
 
-    // Waiting for nodes takes no CPU time, so it earns no rest, which would delay the failovers of a dead
-    // node.
+    // The idle time after a repair pass grows with the duration of the pass, to limit CPU use. Exclude the
+    // time spent waiting for nodes: it costs no CPU, and a dead node's timeouts would delay the failovers.
     const waitedMs = (pass?.instancesSnapshot.waitedMs ?? 0) + (pass?.reconciled.tookMs ?? 0);
     const tookMs = clock.monotonic() - beganMs - waitedMs;
     env.log('debug', `pass of ${Math.round(tookMs)} ms: ${JSON.stringify(state)}`);
 
-    // After the rest, the next pass begins when something changes or its time has come.
+    // After a minimum idle time, the next repair pass begins when the cluster changes or the regular interval
+    // ends.
     const restEndMs = clock.monotonic() + Math.min(MAX_REST_MS, REST_FACTOR * tookMs);
     const nextPassMs = restEndMs + computeNextPassDelayMs(state, pass);
     const isPassDue = (): boolean =>
@@ -177,7 +195,10 @@ interface RestContext extends Pick<DaemonTasks, 'runner'> {
   readonly state: RepairState;
 }
 
-/** Publishes the repair state and runs the tasks between two passes. The tasks get at least one turn. */
+/**
+ * Publishes the repair state and runs the background tasks until the next repair pass is due. Due tasks are
+ * started at least once, even if that pass is due immediately.
+ */
 async function runTasksWhile(isResting: () => boolean, context: RestContext): Promise<void> {
   const { env, owner, state, runner } = context;
   const { clock } = env;
@@ -207,13 +228,13 @@ async function isThisNodeMaster(env: Env): Promise<boolean> {
 
 interface MaintdPassResult {
   readonly state: RepairState;
-  /** The report of the repair pass, or undefined if it was refused or repairs are off. */
+  /** The report of the repair pass, or undefined if the pass could not run or repairs are off. */
   readonly pass: RepairPassReport | undefined;
-  /** The problems that the tasks had at the end of the pass. */
+  /** The problems that the background tasks reported at the end of the repair pass. */
   readonly problems: readonly Problem[];
 }
 
-/** Runs one pass, hands its outcome to the tasks, and sums it up. */
+/** Runs one repair pass, hands its outcome to the background tasks, and returns the new repair state. */
 async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): Promise<MaintdPassResult> {
   const atMs = env.clock.now();
   const { outcome, faults, repairs } = await repairAndReact(env, last, tasks);
@@ -236,12 +257,16 @@ interface RepairsAndFaults {
   readonly outcome: Result<RepairPassReport, PassRefusal | { readonly kind: 'off' }>;
   readonly faults?: FaultSummary;
   /**
-   * The result of the repair pass if the reaction to faults has thrown afterwards. The tasks still need it.
+   * The result of the repair pass, set only if the handling of node faults threw an exception afterwards.
+   * `outcome` then holds that error, but the background tasks still need the result of the repairs.
    */
   readonly repairs?: Result<RepairPassReport, PassRefusal> | undefined;
 }
 
-/** Repairs instances, then reacts to faults. An error in either is logged and returned as a refusal. */
+/**
+ * Repairs instances, then handles the hardware faults that nodes report. An exception in either step is
+ * logged, and returned as an outcome of kind `refused`.
+ */
 async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): Promise<RepairsAndFaults> {
   await withdrawOverduePreference(env);
 
@@ -284,7 +309,10 @@ function readOfflineJobs(env: Env): ReadonlyMap<string, number> {
   return new Map(jobs.map(({ node, job }) => [node, job]));
 }
 
-/** Values that change whenever there may be new work. They are only compared with their earlier selves. */
+/**
+ * Values, such as file timestamps and counters, that change whenever the daemon may have new work. Two
+ * readings are only compared for equality.
+ */
 interface ChangeMarkers {
   /** The values that each failover changes: Ganeti's configuration, and the guests that the nodes report. */
   readonly ofFailovers: object;
@@ -292,14 +320,15 @@ interface ChangeMarkers {
 }
 
 /**
- * Reads the markers of Ganeti's configuration, Corosync's membership, the agents' decisions, the nodes'
- * answers and killed jobs.
+ * Reads the values by which the daemon detects changes in Ganeti's configuration, Corosync's membership, the
+ * resource agents' event log, the nodes' reports and the list of killed jobs.
  * Scenario: `a-killed-job-does-not-hold-up-a-maintenance`.
  */
 function readChangeMarkers(env: Env, { runner, instances }: DaemonTasks): ChangeMarkers {
   const running = listRunningOpcodes(env.files);
 
-  // Ganeti writes ssconf after config.data, so a pass that only followed config.data could miss a new master.
+  // Watch the ssconf files too. Ganeti writes them after config.data, so a repair pass triggered by
+  // config.data alone could still read the old master's name.
   const files = [...['master_node', 'master_ip', 'cluster_tags'].map(ssconfPath), EVENT_LOG_FILE];
 
   return {
@@ -314,7 +343,7 @@ function readChangeMarkers(env: Env, { runner, instances }: DaemonTasks): Change
   };
 }
 
-/** Whether something has changed that is worth a pass. */
+/** Whether the cluster has changed in a way that calls for a new repair pass. */
 function hasRelevantChange(
   before: ChangeMarkers,
   now: ChangeMarkers,
@@ -323,6 +352,7 @@ function hasRelevantChange(
   if (!isDeepStrictEqual(now.others, before.others)) return true;
   if (isDeepStrictEqual(now.ofFailovers, before.ofFailovers)) return false;
 
-  // A pass after each of many failovers would only take their CPU time. One runs every few seconds anyway.
+  // While more failovers are waiting, ignore the changes that each finished failover causes. Extra repair
+  // passes would take CPU time from the failover jobs, and a pass runs every few seconds anyway.
   return pass === undefined || !hasWaitingFailovers(pass);
 }

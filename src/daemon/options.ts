@@ -17,7 +17,7 @@ export interface MaintdOptions {
   readonly log?: string;
 }
 
-/** The port of Ganeti's design for this daemon (Constants.hs, defaultMaintdPort). */
+/** The default TCP port that upstream Ganeti assigns to ganeti-maintd (Constants.hs, defaultMaintdPort). */
 const MAINTD_PORT = 1816;
 
 const LOOKUP_TIMEOUT_MS = 2_000;
@@ -30,7 +30,10 @@ export async function lookUpPort({ run }: Pick<Env, 'run'>): Promise<number> {
   return found === undefined ? MAINTD_PORT : Number(found);
 }
 
-/** Returns the address and port of the HTTP server, or undefined if it is off. Options override settings. */
+/**
+ * Returns the address and port of the HTTP server, or undefined if it is off. Command-line options override
+ * the settings in the cluster tags.
+ */
 export function chooseListenAddress(
   tags: readonly string[],
   options: Pick<MaintdOptions, 'bind' | 'port'>,
@@ -39,7 +42,8 @@ export function chooseListenAddress(
   const host = options.bind ?? readSetting(tags, 'web.address') ?? defaults.host;
   const port = options.port ?? readSetting(tags, 'web.port') ?? defaults.port;
 
-  // A mistake in a tag must not open a port that was meant to be closed, or open it on another address.
+  // Keep the HTTP server off if an `ocf:web:` cluster tag is invalid. Falling back to the defaults could open
+  // a port that was meant to be closed, or listen on the wrong address.
   const isUnclear = listIgnoredTags(tags.filter((tag) => tag.startsWith('ocf:web:'))).length > 0;
   return port === 0 || isUnclear ? undefined : { host, port };
 }

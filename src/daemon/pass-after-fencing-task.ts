@@ -19,14 +19,15 @@ const INTERVAL_MS = 1_000;
 const DRBD_RECORD = /<nvpair [^>]*"ganeti-ha-drbd-[^>]*>/g;
 
 /**
- * Runs the node pass every second during a fencing about which Pacemaker may not notify the agents.
+ * Checks every second for a fenced node to mark offline, while Pacemaker's clone notification about the
+ * fencing may get lost.
  *
- * Recording a hold changes Pacemaker's configuration. Pacemaker then aborts the rest of its transition, which
- * includes the notification.
+ * A CIB change during a fencing makes Pacemaker abort the rest of its transition, including the notification.
+ * ganeti-ha makes such a change when it records that it has delayed the fencing.
  * Scenario: `a-node-that-still-answers-gets-a-limited-time-to-return`.
  *
- * The record of a DRBD primary that has lost its peer has the same effect, and DRBD's timeout often expires
- * during the fencing.
+ * ganeti-ha also changes the CIB to record that a DRBD primary is ahead of its lost peer, and DRBD often
+ * notices that loss during the fencing.
  * Scenario: `a-record-during-a-fencing-delays-no-failover`.
  */
 export class PassAfterFencingTask implements Task {
@@ -35,7 +36,10 @@ export class PassAfterFencingTask implements Task {
   #cib: string | undefined;
   #holds: ReturnType<typeof readStoredHolds> = new Map();
   #drbdRecords: string | undefined;
-  /** The monotonic time until which a fencing may end whose notification was lost to a DRBD record. */
+  /**
+   * The monotonic time until which this task polls for a finished fencing. It is set when DRBD state is
+   * recorded in the CIB, because that change can make Pacemaker drop its notification about the fencing.
+   */
   #watchedUntilMs = 0;
 
   constructor(env: Env) {
@@ -72,12 +76,12 @@ export class PassAfterFencingTask implements Task {
     });
     if (cluster === undefined) return false;
 
-    // Without a lost node, there is no fencing left to wait for.
+    // Stop polling if no node is lost, because there is then no fencing to wait for.
     if (findNodesWithState(cluster, 'lost').size === 0) this.#watchedUntilMs = 0;
     return true;
   }
 
-  /** Rereads the holds and the DRBD records if Pacemaker's configuration has changed. */
+  /** Rereads the fencing delays, and the records of which DRBD copies are ahead, if the CIB has changed. */
   #followCib(): void {
     const env = this.#env;
     const cib = readCibFingerprint(env);

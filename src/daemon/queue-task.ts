@@ -9,13 +9,19 @@ import type { LastRun, Task } from '../state/task.ts';
 
 const INTERVAL_MS = 30_000;
 
-/** Reports a stalled job queue. A job that never starts changes nothing else that the daemon would notice. */
+/**
+ * Polls Ganeti's job queue, and reports it if it has stalled. Polling is needed, because a job that never
+ * starts causes no change that would wake the daemon.
+ */
 export class StalledQueueTask implements Task {
   readonly name = 'job-queue';
   readonly waitsFirst = true;
   problems: readonly Problem[] = [];
   readonly #env: Env;
-  /** The queue's serial when no job was last seen waiting. luxid is not asked again until it changes. */
+  /**
+   * The job queue's serial number at the last check that found no waiting job. luxid is not queried again
+   * until a new job changes the serial.
+   */
   #settledSerial: string | undefined;
 
   constructor(env: Env) {

@@ -9,11 +9,15 @@ import { publishOneTimeProblem } from '../state/problems.ts';
 import type { PassOutcome, Task } from '../state/task.ts';
 
 /**
- * The time after which a run is reported as a bug. Each call that a task makes has a much shorter timeout.
+ * The time after which a running task is reported as hung. Only a bug can cause that, because each call that
+ * a task makes has a much shorter timeout.
  */
 export const RUN_LIMIT_MS = 20 * 60_000;
 
-/** How often the problem of a hung run is published again, because it expires after some minutes. */
+/**
+ * How often a hung task is reported again. The report must be repeated, because it expires after some
+ * minutes.
+ */
 const REPORT_INTERVAL_MS = 60_000;
 
 /**
@@ -25,7 +29,10 @@ const PAUSE_AFTER_ERROR_MS = 10_000;
 /** A task and the times of its runs, on the monotonic clock. */
 interface TaskState<Pass> {
   readonly task: Task<Pass>;
-  /** The subjects with a run in progress, each with the time at which that run is reported as hung. */
+  /**
+   * The task's runs in progress, each with the time at which it will be reported as hung. The key is what the
+   * run works on, such as a node name.
+   */
   readonly running: Map<string, number>;
   startMs: number;
   endMs: number;
@@ -53,7 +60,7 @@ export class TaskRunner<Pass> {
     });
   }
 
-  /** A counter that increases whenever a task asks for a pass. */
+  /** A counter that increases whenever a task asks for a new repair pass. */
   get changes(): number {
     return this.#states.reduce((sum, { task }) => sum + (task.changes ?? 0), 0);
   }
@@ -63,7 +70,7 @@ export class TaskRunner<Pass> {
     return this.#states.flatMap(({ task }) => this.#isolate(task, () => task.problems) ?? []);
   }
 
-  /** Gives each task the outcome of a pass. */
+  /** Gives each task the outcome of the latest repair pass. */
   follow(pass: PassOutcome<Pass>): void {
     for (const { task } of this.#states) this.#isolate(task, () => task.follow?.(pass));
   }
@@ -117,7 +124,8 @@ export class TaskRunner<Pass> {
   }
 
   /**
-   * Reports the runs that take too long. They cannot be cancelled, and a second run might repeat their work.
+   * Reports the runs of a task that exceed its time limit. They are not restarted, because a run cannot be
+   * cancelled, and a second one might do the same work twice.
    */
   #reportHungRuns({ task, running }: TaskState<Pass>, nowMs: number): void {
     for (const [subject, reportMs] of running) {

@@ -23,7 +23,7 @@ import { StalledQueueTask } from './queue-task.ts';
 import { TaskRunner } from './task-runner.ts';
 import { UpgradePauseTask } from './upgrade-task.ts';
 
-/** The runner of all tasks, and the three tasks whose findings a pass reads. */
+/** The runner of all tasks, and the three tasks whose results the daemon's main loop reads directly. */
 export interface DaemonTasks {
   readonly runner: TaskRunner<RepairPassReport>;
   readonly faults: FaultTask;
@@ -32,7 +32,8 @@ export interface DaemonTasks {
 }
 
 /**
- * Creates the daemon's tasks. Their memory may be lost at any time, as the nodes and luxid report it again.
+ * Creates the daemon's background tasks. A restart may safely discard their in-memory state, because they
+ * rebuild it from the nodes and luxid.
  */
 export function createTasks(env: Env, sharedStatus: StatusCache): DaemonTasks {
   const logbook = new LocalLogbook(env);
@@ -42,7 +43,8 @@ export function createTasks(env: Env, sharedStatus: StatusCache): DaemonTasks {
   const balancing = new BalanceTask(env);
   const failures = new FailureTask(env, logbook);
 
-  // Work that can wait leaves the master's CPU to a recovery. Test: test/src/daemon/long-recovery.test.ts.
+  // Periodic checks and health polls are postponed during the recovery from a node failure, to leave the
+  // master's CPU to the failovers. Test: test/src/daemon/long-recovery.test.ts.
   const isRecovering = (): boolean =>
     blockingJobs.isMakingProgress || !mayObserveHealth(logbook.content, env.clock.now());
   const notify = new NotifyTask(env, logbook, sharedStatus, isRecovering);

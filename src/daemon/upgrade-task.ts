@@ -8,25 +8,32 @@ import { endPause, writePause } from '../permissions/stored-overrides.ts';
 import type { Task } from '../state/task.ts';
 
 /**
- * The file that shows an upgrade, for which Ganeti has no hook. Only the master has it, and it contains
- * `OLD-VERSION,NEW-VERSION,PID` (lib/client/gnt_cluster.py).
+ * The file that `gnt-cluster upgrade` creates on the master, with the content `OLD-VERSION,NEW-VERSION,PID`
+ * (lib/client/gnt_cluster.py). The daemon polls for it, because Ganeti runs no hook for an upgrade.
  */
 const INTENT_FILE = `${GANETI_DATA_DIR}/intent-to-upgrade`;
 
 const PAUSE = { id: 'upgrade', who: 'ganeti-maintd', why: 'gnt-cluster upgrade runs' } as const;
 
 /**
- * The length of the pause. It delays fencing, so it must expire soon if the master dies during the upgrade.
+ * How long ganeti-ha stays paused for an upgrade unless the pause is renewed. A pause delays fencing, so it
+ * must expire soon if the master dies during the upgrade.
  */
 const PAUSE_MS = 300_000;
 
 const RENEW_MS = 60_000;
 
-/** Keeps a pause while `gnt-cluster upgrade` stops Ganeti's daemons and rewrites its configuration. */
+/**
+ * Keeps repairs and fencing paused while `gnt-cluster upgrade` stops Ganeti's daemons and rewrites its
+ * configuration.
+ */
 export class UpgradePauseTask implements Task {
   readonly name = 'upgrade-pause';
   readonly #env: Env;
-  /** The monotonic time at which the pause is renewed, or undefined while this daemon keeps none. */
+  /**
+   * The monotonic time at which the pause is renewed, or undefined while this daemon has not paused
+   * ganeti-ha.
+   */
   #renewMs: number | undefined;
 
   constructor(env: Env) {
@@ -63,7 +70,10 @@ export class UpgradePauseTask implements Task {
   }
 }
 
-/** Whether `gnt-cluster upgrade` runs. A killed upgrade leaves its file behind, and its PID may be reused. */
+/**
+ * Whether `gnt-cluster upgrade` is running. The command line of the process is checked, because a killed
+ * upgrade leaves `intent-to-upgrade` behind, and the PID in that file may be reused.
+ */
 function isUpgradeRunning(env: Env): boolean {
   const pid = /,(\d+)$/.exec(readText(env, INTENT_FILE).trim())?.[1];
   return pid !== undefined && readText(env, `/proc/${pid}/cmdline`).includes('gnt-cluster');
