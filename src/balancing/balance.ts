@@ -19,15 +19,19 @@ export type BalancingResult =
   | { readonly kind: 'wait'; readonly because: string }
   | {
       readonly kind: 'ran';
-      /** The jobs that move instances. They may still run. Empty if no move would have gained enough. */
+      /**
+       * The IDs of the jobs that hbal has submitted, which may still be running. The list is empty if no move
+       * would improve the cluster score enough.
+       */
       readonly jobs: readonly number[];
       /** A message for each failure. */
       readonly failures: readonly string[];
     };
 
 /**
- * How long an instance stays where it was moved, no matter who moved it. This keeps a changing load from
- * moving it back and forth. Ganeti keeps its jobs for just as long, so a new master also knows the moves.
+ * How long an instance is excluded from balancing after any move, so that a changing load does not move it
+ * back and forth. Recent moves are read from Ganeti's job queue, which keeps jobs for the same six hours,
+ * even across a master failover.
  */
 const REST_MS = 6 * 3_600_000;
 
@@ -81,8 +85,8 @@ export async function balanceCluster(
 }
 
 /**
- * Returns the instances that are not known to be able to run on every online node of their group. hbal takes
- * no list of possible nodes, so these instances do not move at all.
+ * Returns the instances that are not known to be able to run on every online node of their group. They are
+ * excluded from balancing, because hbal cannot restrict an instance to certain target nodes.
  * Scenario: `balancing-leaves-an-instance-that-a-node-cannot-run`.
  */
 async function listRestrictedInstances(
@@ -106,8 +110,8 @@ async function listRestrictedInstances(
 type BalancedEvent = Extract<LogEvent, { event: 'balanced' }>;
 
 /**
- * Returns an event for each of hbal's jobs, saying which instance it moves and where. Unknown jobs are left
- * out.
+ * Returns an event log entry for each of hbal's jobs, saying which instance it moves and where. Jobs that
+ * luxid does not report are left out.
  *
  * @param facts The state of the cluster before the jobs ran.
  */
@@ -167,7 +171,7 @@ function findFailure(outcome: CommandOutcome | Failure): string | undefined {
   if (outcome.kind === 'failed') return outcome.message;
   if (outcome.kind !== 'exited') return describeOutcome(outcome);
 
-  // Warnings about the data of the cluster may come before the error.
+  // Pick hbal's `Error:` line, because warnings about the cluster data may precede it.
   const stderr = /^Error: (.+)$/m.exec(outcome.stderr)?.[1] ?? outcome.stderr;
   return outcome.code === 0 ? undefined : describeOutcome({ ...outcome, stderr });
 }

@@ -19,7 +19,7 @@ export interface BalanceSettings {
   readonly intervalSeconds: number;
   /** Whether hbal may copy disks to other nodes. */
   readonly diskMoves: boolean;
-  /** The source of the CPU load, or undefined if the load does not count. */
+  /** The source of the CPU load, or undefined if hbal should ignore the load. */
   readonly load: 'mond' | 'mond-xen' | undefined;
 }
 
@@ -86,16 +86,21 @@ export function planBalancing(input: BalancingFacts): BalancingPlan {
   return { kind: 'run', runs };
 }
 
-/** The reason that is shown while balancing is forbidden, or no repair pass succeeds. */
+/**
+ * The reason that the status shows when balancing waits because automatic repairs are paused, disabled or
+ * failing.
+ */
 export const REPAIRS_STOPPED_TEXT = 'repairs are paused, switched off or not possible now';
 
 /**
- * Returns why no instance may move now. The status page shows the text, so it quotes only names and numbers.
+ * Returns why no instance may move now. The text appears on the unauthenticated status page, so it must
+ * contain no user-supplied text except names and numbers.
  */
 function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string | undefined {
   const { nowMs, situation } = facts;
 
-  // The text of the refusal may quote the reason for a pause, which the status page must not show.
+  // Return a fixed text. The detailed reason may quote the note that an administrator gave to `gnt-ha pause`,
+  // which the unauthenticated status page must not show.
   if (!isAllowed(situation, 'balance')) return REPAIRS_STOPPED_TEXT;
 
   const work = findWorkInProgress(facts, plan);
@@ -106,8 +111,8 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
     if (obstacle !== undefined) return obstacle;
   }
 
-  // hbal knows only Ganeti's configuration, so it would migrate an instance whose last migration is half
-  // done.
+  // Wait while any instance is unhealthy. hbal knows only Ganeti's configuration, so it would migrate an
+  // instance whose last migration is half done.
   const unhealthy = facts.instances.find(
     ({ observed }) => !isObservedHealthy(observed.state.kind, observed.mirror),
   );
@@ -139,11 +144,13 @@ function findNodeObstacle(node: RepairNode, settings: BalanceSettings): string |
   const { name, state, offlineBy, isGoingDown, isOff } = node;
   if (state === 'unknown') return `it is not known whether ${name} is up`;
 
-  // Ganeti still lists a node that goes down as online, so hbal could move instances to it.
+  // Ganeti still lists a node that is shutting down or switched off as online, so hbal could move instances
+  // to it.
   if (isGoingDown === true || isOff === true) return `${name} goes down, or is switched off`;
   if (offlineBy !== undefined) return `job ${offlineBy} marks ${name} offline`;
 
-  // hbal ignores the load of all nodes if one does not report it, and would then choose different moves.
+  // Balancing by load must wait for a dead node: if one node reports no load, hbal ignores the load of all
+  // nodes and chooses different moves.
   if (state === 'dead' && settings.load !== undefined) {
     return `${name} is offline, and hbal needs the load of all nodes`;
   }
@@ -163,7 +170,8 @@ function createMoveCheck({ facts, pinned }: BalancingFacts): (instance: RepairIn
       (getStorageKind(instance) ?? 'local') !== 'local' && instance.undeclared === undefined;
     const hasOnlineNodes = [primary, secondary].every((node) => facts.nodes.get(node)?.state === 'online');
 
-    // hbal fails over an instance that Ganeti lists as down, which would start or restart its guest.
+    // Exclude an instance that Ganeti lists as down although nobody stopped it through Ganeti. hbal would
+    // move it by failover instead of migration, which would start or restart the guest.
     const isListedAsDown =
       observed.state.kind === 'user-down' ||
       (observed.state.kind === 'running' && !observed.state.hasRuntime);
@@ -177,7 +185,10 @@ function createMoveCheck({ facts, pinned }: BalancingFacts): (instance: RepairIn
   };
 }
 
-/** A value above any score, for `--min-gain-limit`. hbal ignores the threshold above that limit. */
+/**
+ * A value for `--min-gain-limit` that exceeds any cluster score. hbal applies the minimum gain (`-g`) only
+ * while the score is below this limit, and we want it to apply always.
+ */
 const MAX_SCORE = 1_000_000;
 
 function listArguments(
@@ -188,15 +199,16 @@ function listArguments(
 ): readonly string[] {
   const args = ['-L', '-X', '--first-job-group', '-G', group];
 
-  // Each move uses two nodes, which bounds the first set of moves. Without a limit, hbal plans all sets.
+  // Limit the solution length, or hbal would plan all jobsets although only the first is submitted. Each move
+  // occupies two nodes, so that jobset has at most half as many moves as there are nodes.
   args.push('-l', String(Math.floor(nodeCount / 2)));
   args.push('-g', String(threshold), '--min-gain-limit', String(MAX_SCORE));
 
   // A low priority lets repairs overtake the moves in Ganeti's queue.
   args.push('--priority', 'low');
 
-  // The reason is exactly our mark, because the source is always `hbal` and a job filter compares whole
-  // texts.
+  // Mark the jobs as ours through the reason text, because their reason source is always `hbal`. Nothing may
+  // be appended to the mark, because a Ganeti job filter compares the whole text.
   args.push('--reason', MAINTD_JOB_MARK);
 
   if (!diskMoves) args.push('--no-disk-moves');

@@ -13,18 +13,21 @@ import { type BalancingFacts, planBalancing, REPAIRS_STOPPED_TEXT, readBalanceSe
 
 const FAILED_TEXT = `The last run has failed. See: ${MAINTD_LOG_FILE}`;
 
-/** Runs hbal when a repair pass finds it due, and keeps a status text about balancing. */
+/** Runs hbal after a repair pass if balancing is due, and keeps a status text about balancing. */
 export class BalanceTask implements Task<RepairPassReport> {
   readonly name = 'balancing';
-  /** A counter that triggers a repair pass. It grows when a run ends, and when the next one is due. */
+  /**
+   * A counter whose increase makes the daemon run a repair pass. It grows when an hbal run ends, and when the
+   * next hbal run is due.
+   */
   changes = 0;
-  /** What balancing does or waits for as of the last pass, or undefined if balancing is off. */
+  /** What balancing does or waits for as of the last repair pass, or undefined if balancing is off. */
   status: string | undefined;
   readonly #env: Env;
-  /** The wall-clock time at which the last run ended, or the daemon started. */
+  /** The wall-clock time at which the last hbal run ended, or the daemon started. */
   #lastMs: number;
   #lastResult: string | undefined;
-  /** The input of the run that is due or in progress. */
+  /** The input of the hbal run that is due or in progress. */
   #input: Omit<BalancingFacts, 'pinned'> | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
 
@@ -34,7 +37,8 @@ export class BalanceTask implements Task<RepairPassReport> {
   }
 
   isDue(): boolean {
-    // Request a pass, because only a pass starts hbal and a quiet cluster has few of them.
+    // Request a repair pass when the balancing interval has elapsed. hbal is only started after a repair
+    // pass, and an idle cluster runs those rarely.
     if (this.#env.clock.now() >= this.#dueMs) {
       this.#dueMs = Number.POSITIVE_INFINITY;
       this.changes += 1;
@@ -51,7 +55,7 @@ export class BalanceTask implements Task<RepairPassReport> {
   /**
    * Decides whether hbal runs, and returns the status text.
    *
-   * @param pass The last repair pass, or undefined if it was refused or repairs are off.
+   * @param pass The last repair pass, or undefined if the pass could not run or repairs are off.
    */
   #plan(settings: BalancingFacts['settings'], pass: RepairPassReport | undefined): string {
     const dueMs = this.#lastMs + 1_000 * settings.intervalSeconds;
