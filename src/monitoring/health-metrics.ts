@@ -47,7 +47,7 @@ function listProblems({ health }: MonitoringView): readonly Sample[] {
   return [...samples.values()];
 }
 
-/** Returns the last real failure, which a later rehearsal must not hide. */
+/** Returns the last real node failure, skipping the fencing tests of `gnt-ha rehearse`. */
 function findLastFailure({ failures }: MonitoringView): FailureRecord | undefined {
   return failures.findLast(({ nodes }) => classifyFailure(nodes) !== 'rehearsal');
 }

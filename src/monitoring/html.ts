@@ -9,7 +9,10 @@ export interface Html {
   readonly html: string;
 }
 
-/** A template tag that escapes all interpolated text and omits `false`. Names, tags and reasons are untrusted. */
+/**
+ * A template tag that escapes all interpolated text and omits `false`. Escaping is needed because users
+ * control texts such as instance names and Ganeti tags.
+ */
 export function html(
   literals: TemplateStringsArray,
   ...parts: readonly (string | number | false | Html | readonly Html[])[]
@@ -23,7 +26,9 @@ export function html(
   return { html: String.raw({ raw: literals }, ...escaped) };
 }
 
-/** Renders a remedy with its commands marked as code, and each step on a new line. */
+/**
+ * Renders the advice on how to fix a problem, with its commands marked as code, and each step on a new line.
+ */
 export function renderRemedy(remedy: Remedy): Html {
   const steps = remedy.map((step, index) => {
     const command = step.command !== undefined && html` <code>${step.command}</code>`;
@@ -36,7 +41,10 @@ export function renderRemedy(remedy: Remedy): Html {
 /** The colour of an element: a health state, `busy` for work in progress, or `idle` if nothing is to be done. */
 export type Tone = Health | 'busy' | 'idle';
 
-/** Renders a small coloured label, which by default shows the name of its tone. */
+/**
+ * Renders a small coloured label. Its default text is the state that the colour stands for, such as
+ * `WARNING`.
+ */
 export function renderBadge(tone: Tone, text: string = tone.toUpperCase()): Html {
   return html`<strong class="${tone}">${text}</strong>`;
 }

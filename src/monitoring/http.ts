@@ -10,7 +10,7 @@ import { formatMetrics } from './metrics.ts';
 import { renderStatusPage } from './page.ts';
 import { renderReasonsPage } from './page-why.ts';
 
-/** The protocol versions below `/`, as in ganeti-maintd(8). */
+/** The protocol versions that a request for `/` returns, as in ganeti-maintd(8). */
 const VERSIONS = [1];
 
 /** The data from which the daemon answers an HTTP request. */
@@ -29,7 +29,10 @@ const NOT_SEEN: HttpAnswer = {
   body: 'The cluster cannot be observed. Run on the master: gnt-ha status\n',
 };
 
-/** Returns the response for a path. There is no login, so by default no text from a script or a user is shown. */
+/**
+ * Returns the HTTP response for a path. The server has no authentication, so by default the response omits
+ * the output of diagnose scripts and any text that users wrote.
+ */
 export function answerRequest(path: Exclude<HttpPath, '/why'>, view: HttpView, nowMs: number): HttpAnswer {
   const { seen } = view;
 
@@ -53,7 +56,10 @@ export function answerRequest(path: Exclude<HttpPath, '/why'>, view: HttpView, n
   }
 }
 
-/** Returns the response for `/why`, which does not depend on the cluster and can be cached. */
+/**
+ * Returns the response for `/why`, the page that explains all reason codes. It does not depend on the cluster
+ * and can be cached.
+ */
 export function answerWhy(files: Env['files']): HttpAnswer {
   return { status: 200, type: HTML, body: renderReasonsPage(files) };
 }

@@ -35,7 +35,10 @@ export function toSamples(value: number | boolean | null | undefined): readonly 
   return value === null || value === undefined ? [] : [{ value: Number(value) }];
 }
 
-/** Returns a sample for each value of a label, which counts the items with that value. Unknown items give none. */
+/**
+ * Counts the items by label value, and returns one sample for each of `values`. Returns no samples if `items`
+ * is null or undefined.
+ */
 export function countByLabel<T>(
   items: readonly T[] | null | undefined,
   label: string,
@@ -48,7 +51,10 @@ export function countByLabel<T>(
   return values.map((value) => ({ labels: { [label]: value }, value: groups.get(value)?.length ?? 0 }));
 }
 
-/** The protections that count as unprotected: no automatic restart is assured, and nobody has accepted that. */
+/**
+ * The reasons for which an instance is shown as unprotected: its automatic restart after a node failure is
+ * not assured, and no administrator has accepted that risk.
+ */
 export const UNPROTECTED_REASONS: readonly string[] = [
   ...Object.keys(ALL_RISKS),
   'after-recover',
@@ -56,8 +62,11 @@ export const UNPROTECTED_REASONS: readonly string[] = [
 ];
 
 /**
- * Returns the problem's own remedy if it may be shown without a login. The remedy for an instance contains only
- * names and commands. It must not be replaced by the default, whose retry could erase data on a dead node.
+ * Returns a problem's specific advice if it may be shown without a login. Otherwise the result is undefined,
+ * and the caller shows the generic advice for the problem's code.
+ *
+ * Advice on an instance repair is always returned. It contains only names and commands, and the generic
+ * advice to retry the repair could erase data that is still on a dead node.
  */
 export function findPublicRemedy({ code, remedy, isPublic, instances }: Problem): Remedy | undefined {
   const isAboutRepair = instances !== undefined && !matchReason('harmless')({ code });

@@ -165,14 +165,17 @@ const REPAIR_METRICS: readonly Metric[] = [
   },
 ];
 
-/** All metrics, for the output and the manual. `knownBy` says who reports each: any node, the master or its daemon. */
+/**
+ * All metrics, from which both the Prometheus output and the manual are generated. `knownBy` says who reports
+ * a metric: any node, the master or the maintenance daemon.
+ */
 export const METRICS = Object.entries({
   node: [...HEALTH_METRICS, ...NODE_METRICS],
   master: [...INSTANCE_METRICS, ...MASTER_METRICS],
   daemon: REPAIR_METRICS,
 }).flatMap(([knownBy, metrics]) => metrics.map((metric) => ({ ...metric, knownBy })));
 
-/** Returns the active pauses, or undefined if they cannot be read. */
+/** Returns the active pauses (`gnt-ha pause`), or undefined if they cannot be read. */
 function listKnownPauses({ snapshot }: ClusterStatus): readonly Pause[] | undefined {
   const { overrides, nowMs } = snapshot;
   return overrides.kind === 'ok' ? listActivePauses(overrides.value.pauses, nowMs) : undefined;

@@ -1,4 +1,5 @@
-// The recent failures, each as a timeline with a bar for each step, and for each instance or group of them.
+// Renders each recent node failure as a timeline, with a bar for each recovery step and for each affected
+// instance or group of instances.
 
 import { formatAge } from '../env/format.ts';
 import { type InstanceRow, listInstanceRows, toInstanceRow } from '../report/rules/instance-rows.ts';
@@ -31,7 +32,8 @@ export function renderFailureSection(
   }
 
   const report = makeReport(last, health);
-  // The present state of an instance says nothing about an earlier failure.
+  // The reports of earlier failures get no current health, because an instance's present state says nothing
+  // about how those recoveries ended.
   const earlier = failures.slice(-1 - MAX_EARLIER, -1).map((failure) => makeReport(failure, undefined));
 
   const outline = (shown: FailureReport): Html =>

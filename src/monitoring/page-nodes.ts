@@ -18,13 +18,22 @@ const STATE_TONES: Readonly<Record<InstanceHealth['state'], Tone>> = {
   running: 'ok',
 };
 
-/** The number of cards up to which they are sorted only by name, because a reader sees all of them at once. */
+/**
+ * The number of node cards up to which they are sorted only by name. With more cards than fit on one screen,
+ * nodes with problems come first.
+ */
 const MAX_FIXED_CARDS = 4;
 
-/** The most instances that a card shows expanded, and the cluster size above which it expands only unhealthy ones. */
+/**
+ * The limits on expanded instance rows. A node's card shows at most `card` instances and collapses the rest.
+ * In a cluster with more than `cluster` instances, all healthy instances are collapsed.
+ */
 const MAX_OPEN = { card: 8, cluster: 60 } as const;
 
-/** Returns a short form of an instance's protection. The top of the page has the reasons and the unchecked count. */
+/**
+ * Returns a short label that says whether an instance would be restarted after a node failure. It omits the
+ * reason and is empty for an unchecked instance, because the top of the page shows both.
+ */
 function outlineProtection({ protection }: InstanceHealth): string {
   if (isAtRisk(protection)) return 'not protected';
   return protection === 'not-checked' ? '' : describeProtection(protection);

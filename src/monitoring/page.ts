@@ -1,4 +1,5 @@
-// The page `/ui`: the health, the problems, the result of the check, a card for each node, and the failures.
+// Renders the status page `/ui`: the health, the problems, the result of `gnt-ha check`, a card for each
+// node, and the recent node failures.
 
 import { listKnownProblems } from '../check/observe.ts';
 import { CHECK_AREAS } from '../check/rules/all.ts';
@@ -81,7 +82,9 @@ function renderTile(title: string, tone: Tone, value: string | number, note: str
   return html`<li class="${tone}"><small>${title}</small><b>${value}</b> <small>${note}</small></li>`;
 }
 
-/** Renders a tile that counts some items of a list. The tile has the given tone unless the count is zero. */
+/**
+ * Renders a tile that counts some items of a list. The tile has the colour `tone` unless the count is zero.
+ */
 function renderCount<T>(
   title: string,
   tone: Tone,
@@ -115,7 +118,10 @@ ${renderCount('Nodes down', 'warning', nodes, ({ state }) => state !== 'member')
 </ul>`;
 }
 
-/** How late a pass may be before the page warns of old data. A busy luxid makes passes slow. */
+/**
+ * How overdue the daemon's next repair pass may be before the page warns of old data. The limit is generous,
+ * because a busy luxid makes passes slow.
+ */
 const MAX_DELAY_MS = 120_000;
 
 function warnOfOldPass({ repairs, snapshot }: MonitoringView, nowMs: number): Html | false {
@@ -164,7 +170,7 @@ function renderProblemSection(problems: readonly Problem[], shorten: NameShorten
   if (groups.length === 0) return false;
 
   const items = groups.slice(0, MAX_PROBLEMS).map((shown) => {
-    // The remedy keeps the full names, because a command may be copied from it.
+    // Host names are not shortened in the advice, because the administrator may copy a command from it.
     return html`<li>${renderBadge(REASONS[shown.code].severity)} <a href="why#${shown.code}">Explain ${shown.code}</a>
 <div><b>${shorten(shown.text)}</b><p>${renderRemedy(getRemedy(shown))}</p></div></li>`;
   });
@@ -176,8 +182,8 @@ function renderProblemSection(problems: readonly Problem[], shorten: NameShorten
 }
 
 /**
- * Renders the result of the last check for each area. Warnings are only counted, because even their names,
- * such as `fencing-secret`, would show an attacker where to look.
+ * Renders the result of the last `gnt-ha check` for each group of checks. Warnings are only counted, because
+ * the page has no login and even their names, such as `fencing-secret`, would show an attacker where to look.
  */
 function renderCheckAreas(view: MonitoringView): Html {
   const { checked } = view;
