@@ -18,7 +18,10 @@ const MAX_OUTPUT_BYTES = 65_536;
 /** The age at which an undelivered message is given up. */
 const MAX_AGE_MS = 3 * 86_400_000;
 
-/** How long a message that a receiver refuses holds up the later messages to that receiver. */
+/**
+ * How long a message whose delivery fails blocks the later messages to the same receiver. After this time,
+ * they are sent out of order.
+ */
 const IN_ORDER_MS = 3_600_000;
 
 /** Returns the object that a receiver reads as JSON on its standard input. */
@@ -30,7 +33,10 @@ function toEventJson(message: NotificationRecord, failures: readonly FailureReco
   return { ...shown, report };
 }
 
-/** Runs a receiver with one message. The message counts as delivered if the receiver exits with 0. */
+/**
+ * Runs a receiver, which is an executable in notify.d, with one message. The message counts as delivered if
+ * the receiver exits with 0.
+ */
 export async function sendToReceiver(
   env: Env,
   receiver: string,
@@ -98,7 +104,10 @@ function markDelivered(logbook: LocalLogbook, id: string, receiver: string): voi
   logbook.replace({ ...logbook.content, messages });
 }
 
-/** The age after which the stored times are ignored, because a problem may have ended and returned unseen. */
+/**
+ * The age at which the file with the start and end times of problems is ignored. After so long without an
+ * update, a problem may have ended and returned unnoticed.
+ */
 const TIMES_VALID_MS = 300_000;
 
 /** Reads how long each problem has lasted. The times are in a file, since each run from cron is a new process. */
@@ -115,7 +124,10 @@ function readTimes(env: Env, nowMs: number): ProblemTimes {
 
 type Sender = Pick<NotifyFacts, 'cluster' | 'receivers' | 'health' | 'isMaster'>;
 
-/** Adds the notifications that are due to the logbook, from which they are delivered later. */
+/**
+ * Queues the notifications that are due in the logbook (the file of failures and messages), from which they
+ * are delivered later.
+ */
 export function addDueMessages(env: Env, logbook: LocalLogbook, sender: Sender): void {
   const nowMs = env.clock.now();
   const times = readTimes(env, nowMs);

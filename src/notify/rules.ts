@@ -19,7 +19,10 @@ import {
 } from '../report/rules/report.ts';
 import { toProblemKey } from '../state/problems.ts';
 
-/** The uptime, in milliseconds, since which each problem key has been present or gone. */
+/**
+ * When each problem appeared (`present`) or disappeared (`gone`), as this host's uptime in milliseconds, by
+ * the key that identifies the problem.
+ */
 export interface ProblemTimes {
   readonly present: Readonly<Record<string, number>>;
   readonly gone: Readonly<Record<string, number>>;
@@ -45,26 +48,41 @@ export interface NotifyFacts {
 type FactsWithHealth = NotifyFacts & { readonly health: ClusterHealth };
 
 const WAIT_MS = {
-  /** How long a problem must last to be announced. This is less than the minute between two runs of cron. */
+  /**
+   * How long a problem must last to be announced. The time is under a minute, so that the cron job that
+   * notifies when the daemon is down announces a problem on its second run.
+   */
   problem: 45_000,
   /** How long a problem may disappear and still count as the same problem. */
   gap: 50_000,
   /** How long an expected effect of a maintenance or a pause must last to be announced. */
   planned: 3_600_000,
-  /** How long a problem must be gone to be resolved. A new daemon reports some problems only after a minute. */
+  /**
+   * How long a problem must be gone to be announced as resolved. The time exceeds the minute that a restarted
+   * daemon needs to detect some problems again.
+   */
   over: 90_000,
-  /** How long problems are held back during a recovery, whose report will list them. */
+  /**
+   * How long notifications about problems are postponed during the recovery from a node failure. The
+   * notification at the end of the recovery lists the remaining problems anyway.
+   */
   recovery: 120_000,
-  /** How long problems are held back while a failed node is not yet marked offline. */
+  /** How long notifications about problems are postponed while a failed node is not yet marked offline. */
   offline: 30_000,
-  /** How long the report of a recovery waits for the last jobs. Tag changes are quick, but mirrors take hours. */
+  /**
+   * How long the "recovered" notification waits for the remaining Ganeti jobs. The time lets quick jobs such
+   * as tag changes finish, without waiting hours for a DRBD mirror to be rebuilt.
+   */
   calm: 30_000,
 } as const;
 
-/** The limits that keep a message short enough for a chat, and the logbook small. */
+/** The limits that keep a message short enough for a chat, and the file of stored messages small. */
 const MAX = { lines: 8, characters: 400, keys: 500 } as const;
 
-/** Whether the health should be observed now. Early in a recovery it is not, as that would slow the recovery. */
+/**
+ * Whether the cluster's health may be polled now. Returns false early in the recovery from a node failure,
+ * because polling would slow the failovers.
+ */
 export function mayObserveHealth({ failures }: Logbook, nowMs: number): boolean {
   return !failures.some((failure) => {
     const waitMs = areAllOffline(failure) ? WAIT_MS.recovery : WAIT_MS.offline;
@@ -81,7 +99,10 @@ interface NotifyDecision {
   readonly times: ProblemTimes;
 }
 
-/** Returns the logbook with the messages that are due, and the times for the next call. */
+/**
+ * Adds the notifications that are due to the logbook, the stored list of failures and messages. Also returns
+ * the updated start and end times of the problems, which the next call needs.
+ */
 export function decideMessages(before: Logbook, times: ProblemTimes, facts: NotifyFacts): NotifyDecision {
   let logbook = announceRestarts(before, facts);
   for (const failure of before.failures) logbook = announceFailure(logbook, failure, facts);
@@ -113,7 +134,9 @@ function updateTimes(times: ProblemTimes, logbook: Logbook, facts: FactsWithHeal
   const announced = logbook.messages.flatMap(({ open }) => open);
   const gone = announced.filter((key) => !keys.has(key) && canBeOver(key, facts));
 
-  // A problem that comes and goes keeps its time. Scenario: `a-problem-that-comes-and-goes-is-told`.
+  // A flapping problem keeps its original start time across short gaps, so that it eventually lasts long
+  // enough to be announced.
+  // Scenario: `a-problem-that-comes-and-goes-is-told`.
   const flapping = Object.keys(times.present).filter((key) => {
     const goneForMs = uptimeMs - (times.gone[key] ?? uptimeMs);
     return !keys.has(key) && !announced.includes(key) && goneForMs < WAIT_MS.gap;
@@ -146,7 +169,11 @@ function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, n
   return new Map([...ofProblems, ...ofInstances].slice(0, MAX.keys));
 }
 
-/** Returns a key for each subject of a problem. A node or an instance keeps one key throughout its outage. */
+/**
+ * Returns the keys under which a problem is remembered as announced, one for each affected instance or node.
+ * The key of an outage omits the problem's code, so that the outage is announced only once even if its code
+ * changes.
+ */
 function toKeys(problem: Problem): readonly string[] {
   const { code, node, instances = [] } = problem;
   const isAway = matchReason('absence')(problem);
@@ -155,11 +182,15 @@ function toKeys(problem: Problem): readonly string[] {
   if (matchReason('planned')(problem)) return [code];
   if (!isAway || node === undefined) return [toProblemKey(problem)];
 
-  // The second key announces a node again when its warning becomes critical.
+  // Each key is announced only once. A critical problem gets an extra key, so that a new notification is sent
+  // when a node's warning becomes critical.
   return matchReason('critical')(problem) ? [`node ${node}`, `critical-node ${node}`] : [`node ${node}`];
 }
 
-/** Whether a missing key means that its problem has ended, and not just that this node cannot see it now. */
+/**
+ * Whether a problem that is no longer listed has really ended. Returns false if this node may merely be
+ * unable to see the problem, for example without quorum.
+ */
 function canBeOver(key: string, { health, isMaster }: FactsWithHealth): boolean {
   const [code = ''] = key.split(' ');
   const isFoundByDaemon = code === 'instance' || (isReasonCode(code) && matchReason('daemon')({ code }));
@@ -168,7 +199,10 @@ function canBeOver(key: string, { health, isMaster }: FactsWithHealth): boolean 
   return isMaster && !isBlind && (health.instances !== null || !isFoundByDaemon);
 }
 
-/** Returns the entries of `listKeys` that no message has announced yet. */
+/**
+ * Returns the keys of the current problems that no notification has announced yet, each with the time that
+ * the problem must last first.
+ */
 function listNewKeys({ messages }: Logbook, health: ClusterHealth): readonly (readonly [string, number])[] {
   const announced = new Set(messages.flatMap(({ open }) => open));
   return [...listKeys(health)].filter(([key]) => !announced.has(key));
@@ -176,7 +210,10 @@ function listNewKeys({ messages }: Logbook, health: ClusterHealth): readonly (re
 
 type Draft = Pick<NotificationRecord, 'id' | 'event' | 'subject' | 'text'> & Partial<NotificationRecord>;
 
-/** Adds a message to the logbook, once. Without receivers it is dropped, so that a later one gets no old news. */
+/**
+ * Queues a message, unless one with the same ID exists. If no receiver is configured, the message is dropped,
+ * so that a receiver added later gets no outdated messages.
+ */
 function addMessage(logbook: Logbook, draft: Draft, facts: NotifyFacts): Logbook {
   const isDuplicate = logbook.messages.some(({ id }) => id === draft.id);
   if (facts.receivers.length === 0 || isDuplicate) return logbook;
@@ -196,7 +233,8 @@ export function completeMessage(
   draft: Draft,
   { nowMs, cluster, receivers }: Pick<NotifyFacts, 'nowMs' | 'cluster' | 'receivers'>,
 ): NotificationRecord {
-  // Names and reasons were written by other users. They must not add a header to a mail.
+  // Replace unprintable characters, because the texts contain user-supplied names and reasons that could
+  // otherwise inject a mail header.
   const clean = (text: string): string => text.replaceAll(/[^\n -~]/g, '?');
   const { severity = 'ok' } = draft;
 
@@ -222,7 +260,10 @@ function shorten(texts: readonly string[], command = 'status'): string[] {
   return [...texts.slice(0, MAX.lines), ...more];
 }
 
-/** Puts critical problems first, so that they are not left out. Cuts long texts, but never a remedy. */
+/**
+ * Prepares problems for a notification of limited size. Critical problems come first, so that they survive a
+ * truncation of the list. Long descriptions are cut, but the advice on how to fix a problem never is.
+ */
 function fitProblems(problems: readonly Problem[]): readonly Problem[] {
   return [...problems.filter(matchReason('critical')), ...problems.filter(matchReason('warning'))].map(
     (problem) =>
@@ -233,8 +274,9 @@ function fitProblems(problems: readonly Problem[]): readonly Problem[] {
 }
 
 /**
- * Whether the record wrongly shows a failed master as unhandled. Without a master, nobody records a
- * `gnt-ha recover`, so only the health shows whether the node still waits for one.
+ * Whether the failure record of a dead master may wrongly say that the node still needs `gnt-ha recover`.
+ * Nothing updates that record while there is no master, so it is believed only if the current health also
+ * lists the node as not fenced.
  * Scenario: `no-message-says-that-nothing-was-done-after-the-master-was-recovered`.
  */
 function isOutdated(failed: FailedNode, health: ClusterHealth | undefined): boolean {
@@ -308,7 +350,10 @@ function isReportDue({ endedMs }: FailureRecord, { health, receivers, nowMs }: N
   return !isSettling || Math.abs(nowMs - endedMs) >= WAIT_MS.calm;
 }
 
-/** Adds the messages `failed` and `recovered` for one failure when they are due, and notes that in its record. */
+/**
+ * Adds the messages `failed` and `recovered` for one failure when they are due, and notes that in the
+ * failure's record.
+ */
 function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyFacts): Logbook {
   const { id, notified } = failure;
   const health = facts.health && { ...facts.health, problems: fitProblems(facts.health.problems) };
@@ -333,13 +378,19 @@ function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyF
 const RESTARTS_MS = {
   /** How long to wait for further restarts, because guests that crash together start one after the other. */
   quiet: 20_000,
-  /** The time after a crash at which its message stops waiting for further restarts. */
+  /**
+   * The longest time after an instance's crash for which the notification is postponed to include the
+   * restarts of other instances.
+   */
   max: 120_000,
   /** The shortest time between two messages about restarts. */
   apart: 600_000,
 } as const;
 
-/** Adds one message for all guests that run again after their first crash. Further crashes are reported as GNH437. */
+/**
+ * Queues one notification for all instances that were restarted after their first crash. Repeated crashes are
+ * reported separately, as the problem GNH437.
+ */
 function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
   const unannounced = logbook.crashes.filter(({ isTold }) => !isTold);
   const restarted = unannounced.filter(({ restart }) => restart !== null);
@@ -412,7 +463,8 @@ function announceProblems(logbook: Logbook, { present }: ProblemTimes, facts: Fa
   const affected = [...new Set(names)].filter(isNew);
   const hasNewOutage = health.instances?.filter(isInstanceDown).some(({ instance }) => isNew(instance));
 
-  // The `resolved` message repeats this title, at a time when other instances may be down.
+  // Keep the title specific to the new problem, because the later `resolved` notification repeats it when
+  // other instances may be down.
   const title = worst === undefined ? 'more instances do not run' : outlineProblem(worst);
   const draft: Draft = {
     id: `${nowMs}-${host}-attention`,

@@ -1,4 +1,5 @@
-// The maintenance daemon's notification tasks. They run beside the passes, so a hung receiver delays no repair.
+// The maintenance daemon's notification tasks. They run concurrently with the repair passes, so a hung
+// receiver delays no repair.
 
 import type { Env } from '../env/env.ts';
 import { readClusterName } from '../ganeti/ssconf.ts';
@@ -10,7 +11,10 @@ import { describeReceiver, listReceivers } from '../state/receivers.ts';
 import type { Task } from '../state/task.ts';
 import { addDueMessages, deliverWaitingMessages, listUndeliveredMessages } from './deliver.ts';
 
-/** The interval at which the health is observed: normally, and while the report of a failure is due. */
+/**
+ * The interval at which the cluster's health is polled: normally, and while a finished recovery still awaits
+ * its "recovered" notification.
+ */
 const OBSERVE_MS = { normal: 20_000, report: 3_000 } as const;
 
 /** The first and the longest delay before a failed delivery is retried. The delay doubles each time. */
@@ -19,10 +23,10 @@ const RETRY_MS = { first: 5_000, max: 60_000 } as const;
 /** How long a message may stay undelivered before that is reported as a problem. */
 const REPORT_AFTER_MS = 600_000;
 
-/** The daemon's task that adds the notifications that are due to the logbook. */
+/** The daemon's task that queues the notifications that are due. `DeliveryTask` sends them. */
 export class NotifyTask implements Task {
   readonly name = 'notifications';
-  /** The receivers that the last run has found. */
+  /** The notification receivers (executables in notify.d) that this task found in its last run. */
   receivers: readonly string[] = [];
   readonly #env: Env;
   readonly #logbook: LocalLogbook;
@@ -56,7 +60,8 @@ export class NotifyTask implements Task {
     this.#logbookChanges = logbook.changes;
     this.receivers = listReceivers(env).receivers;
 
-    // The first message about a failure does not wait for the health, which is slow to observe.
+    // Queue the first notification about a node failure right away, before the slow query of the cluster's
+    // health.
     const cluster = readClusterName(env.files) ?? 'Ganeti';
     const sender = { cluster, receivers: this.receivers, isMaster: true };
     addDueMessages(env, logbook, { ...sender, health: undefined });
@@ -65,7 +70,8 @@ export class NotifyTask implements Task {
     const changesBefore = logbook.changes;
     const status = await this.#getStatus(0);
 
-    // If a failure has begun or ended meanwhile, the status is outdated, and is soon observed again.
+    // If a node failure was recorded or closed during the query, the status is outdated. Discard it, and
+    // query again soon.
     if (status !== undefined && changesBefore === logbook.changes) {
       addDueMessages(env, logbook, { ...sender, health: status.health });
     } else {
