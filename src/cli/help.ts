@@ -74,7 +74,7 @@ const HELP: Readonly<Record<string, Readonly<Record<string, HelpEntry>>>> = {
 interface CommandHelp {
   readonly group: string;
   readonly summary: string;
-  /** Complete command lines. */
+  /** Examples of the command, each a complete command line that begins with `gnt-ha`. */
   readonly examples: readonly string[];
 }
 

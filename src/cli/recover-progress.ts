@@ -14,10 +14,16 @@ import { findClusterObstacle } from './why-facts.ts';
 
 const POLL_MS = 1_000;
 
-/** How often the whole cluster is examined for obstacles. Most recoveries end before the first examination. */
+/**
+ * How often the cluster status is polled for problems that block the recovery, such as lost quorum. Most
+ * recoveries end before the first poll.
+ */
 const OBSTACLE_POLL_MS = 30_000;
 
-/** How long the command waits without any progress. A start of the master role may take five minutes. */
+/**
+ * How long the command waits without any progress before it gives up. The time exceeds the five minutes that
+ * a start of the master role may take.
+ */
 const MAX_IDLE_MS = 360_000;
 
 interface RecoveryProgress {
@@ -32,12 +38,15 @@ interface NodesToRecover {
   readonly nodes: readonly string[];
   /** The instances that had one of the nodes as their primary node, if this host knows them. */
   readonly primaries: readonly string[] | undefined;
-  /** The nodes that were still online in Ganeti, or may have had instances. The others have nothing to recover. */
+  /**
+   * The failed nodes that still need a recovery: those that were online in Ganeti, or may have had primary
+   * instances.
+   */
   readonly pending: readonly string[];
 }
 
 /**
- * Prints each step of a recovery and each obstacle once, until the recovery ends or stalls.
+ * Prints each step of a recovery and each problem that blocks it once, until the recovery ends or stalls.
  *
  * @param before The status of the cluster when the command began.
  * @returns The exit code, or a failure if nothing has happened for six minutes.
@@ -131,7 +140,8 @@ function observeProgress(env: Env, lost: NodesToRecover, { snapshot, me }: Clust
     .filter((record) => record !== undefined);
   const unrecorded = pending.filter((node) => !records.some((record) => coversRecovery(record, node)));
 
-  // The master makes no record of a node that an administrator had already marked offline.
+  // Wait for the master's failure record only if a node was still online when this command began. The master
+  // records no failure for a node that an administrator had already marked offline.
   const isRecordExpected = unrecorded.some((node) => !snapshot.ssconf.offlineNodes.includes(node));
   if (isRecordExpected && masterCandidates.includes(me)) return { done };
   if (unrecorded.length > 0 && primaries?.length !== 0) {
@@ -156,7 +166,8 @@ function describeInstanceProgress(
   const isOngoing = records.some(({ endedMs }) => endedMs === null);
   if (isOngoing && !areAllBack) return { done: started };
 
-  // A closed record still lists an instance that an administrator has failed over since.
+  // Skip the instances that had left the failed nodes before this command began. A finished failure record
+  // still lists an instance as not started if an administrator failed it over later.
   const notStarted = affected
     .filter(({ instance, to }) => to === null && lost.primaries?.includes(instance) !== false)
     .map(({ instance }) =>
@@ -172,8 +183,9 @@ function describeInstanceProgress(
 }
 
 /**
- * Returns the recorded instances that belong to this recovery. A record may also cover the failure of another node, or
- * name a failover to a node that has died since.
+ * Returns the instances in the failure records that this `gnt-ha recover` must follow. It leaves out the
+ * instances of other failed nodes, and earlier failovers whose target is one of the nodes now being
+ * recovered.
  * Scenario: `recover-does-not-wait-for-another-dead-node`.
  */
 function listAffectedInstances(
@@ -186,7 +198,10 @@ function listAffectedInstances(
     .filter(({ to }) => to === null || !nodes.includes(to));
 }
 
-/** Whether the record tracks the instances of the node. A record that was closed before the fencing does not. */
+/**
+ * Whether a failure record describes the current recovery of the node's instances. It does not if the node
+ * has rejoined since, or if the record was closed before the node was fenced.
+ */
 function coversRecovery({ nodes, endedMs }: FailureRecord, node: string): boolean {
   const failed = nodes.findLast((entry) => entry.node === node);
   if (failed?.returnedMs !== null) return false;

@@ -129,7 +129,10 @@ async function printBadCopies({ env, io, nodes }: RecoverContext, status: Cluste
   }
 }
 
-/** Confirms that a node which only Pacemaker knows is off. It has nothing to recover, but Pacemaker waits for its fencing. */
+/**
+ * Tells Pacemaker that a node which is not part of the Ganeti cluster is off. Such a node has no instances to
+ * recover, but Pacemaker still waits for its fencing.
+ */
 async function confirmNonGanetiNode(
   env: Env,
   name: string,
@@ -162,7 +165,10 @@ If it is on, they will run twice and corrupt their data.`;
 
 const NO_LUXID = `luxid may start now. If Pacemaker does not start it, Ganeti's watcher does within five minutes.\n`;
 
-/** Starts the recovery and follows it to its end. A node without quorum first gains quorum, and then starts over. */
+/**
+ * Starts the recovery and follows it to its end. If this node has no quorum, the function first restores
+ * quorum and then runs the whole command again.
+ */
 async function beginAndFollow(recovery: RecoverContext, status: ClusterStatus): Promise<number | Attempt> {
   const { env, io, nodes } = recovery;
 

@@ -12,7 +12,8 @@ import { logEvents } from '../repair/log.ts';
 import { planFailureTagRemoval } from '../repair/rules/forget.ts';
 
 /**
- * Removes the tags that record failed repairs. Fails without a change if no new repair could follow now.
+ * Removes the tags that record failed repairs. Fails and keeps the tags if a new repair could not start now,
+ * for example because repairs are suspended.
  *
  * @param snapshot A snapshot whose plan covers only the selected instances.
  */

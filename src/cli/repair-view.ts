@@ -41,9 +41,9 @@ interface InstanceView extends Pick<InstancePlan, 'instance' | 'state' | 'becaus
   readonly next: NextStepView;
   /** When the repair failed or began, in milliseconds since the epoch. */
   readonly sinceMs: number | null;
-  /** The jobs that the repair's tag names. */
+  /** The job IDs listed in the instance's autorepair tag. */
   readonly jobs: readonly number[];
-  /** The unfinished jobs of all users that concern the instance. */
+  /** The IDs of all unfinished Ganeti jobs on the instance, whoever submitted them. */
   readonly unfinished: readonly number[];
 }
 
@@ -56,7 +56,10 @@ type NextStepView =
     })
   | (TagChange & { readonly kind: 'tag'; readonly outcome: InstancePlan['ended'] });
 
-/** Prepares a plan for display, without the healthy instances that need no action. `facts` is the input of `plan`. */
+/**
+ * Prepares a plan for display, without the healthy instances that need no action. `facts` is the cluster
+ * state from which the plan was computed.
+ */
 export function toRepairView(plan: RepairPlan, facts: RepairFacts): RepairView {
   const count = (state: string): number =>
     plan.instances.filter((entry) => entry.state === state).length + (state === 'healthy' ? plan.healthy : 0);
@@ -106,13 +109,19 @@ function toNextStep({ action, ended, tags }: InstancePlan): NextStepView {
   return action.kind === 'tag' ? { ...action, outcome: ended } : action;
 }
 
-/** Formats the number of instances in each state, one entry for each cause, and the warnings. */
+/**
+ * Formats the repair plan as text: the number of instances in each repair state, the instances grouped by the
+ * reason for their state, and the warnings.
+ */
 export function formatRepairStatus(view: RepairView): string {
   const counts = formatRepairCounts({ ...view.counts, healthy: 0 }) || 'none needed';
   return [`repairs: ${counts}`, ...listRepairLines(view), ''].join('\n');
 }
 
-/** Formats one entry for each cause, the expired suspensions, and the warnings. */
+/**
+ * Formats the details of a repair plan: the instances grouped by the reason for their repair state, the
+ * expired autorepair suspension tags, and the warnings.
+ */
 export function listRepairLines({ stopped, instances, expired, warnings }: RepairView): readonly string[] {
   const byCause = Map.groupBy(instances, (entry) =>
     [describeRepair(entry), listReasons(entry, 'INSTANCE')].join(),
@@ -129,7 +138,10 @@ export function listRepairLines({ stopped, instances, expired, warnings }: Repai
   ];
 }
 
-/** The wording of repair states for administrators. "Not allowed" would invite a higher policy, which may erase disks. */
+/**
+ * The wording of repair states for administrators. `not-allowed` is reworded so as not to tempt them to raise
+ * the autorepair policy, because `reinstall` erases disks.
+ */
 const STATE_TEXTS: Readonly<Record<string, string>> = {
   'not-allowed': 'waiting for an administrator',
   'not-healthy': 'on hold',
@@ -181,7 +193,10 @@ function formatPolicy(policy: RepairPolicy): string {
   return `${policy.kind === 'allowed' ? policy.type : policy.kind}${until} (${formatSource(policy.from)})`;
 }
 
-/** Names the object that carries a policy tag. The cluster and the instance itself need no name. */
+/**
+ * Describes where an autorepair policy tag is set, such as `group default`. For the cluster and for the
+ * instance itself, only the kind of object is shown.
+ */
 function formatSource({ object, name }: PolicySource): string {
   return object === 'group' || object === 'node' ? `${object} ${name}` : object;
 }

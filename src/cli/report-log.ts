@@ -14,28 +14,36 @@ export function isLogEntryAbout(entry: LogEntry, typed: string): boolean {
     .filter(([field]) => SUBJECT_FIELDS.includes(field))
     .flatMap(([, value]) => value);
 
-  // An entry about instances names their nodes only in its text.
+  // Search the text of entries about instances too, because they mention the nodes involved only there.
   const text = ('instance' in entry || 'instances' in entry) && 'text' in entry ? entry.text : '';
   const words = text.match(/[\w-]+(?:\.[\w-]+)*/g) ?? [];
   return [...names, ...words].some((name) => resolveName(typed, [String(name)]) !== undefined);
 }
 
-/** Formats one entry: time, event, and what triggered the pass. */
+/**
+ * Formats one entry of the event log: its time, its description, and the command or agent action that logged
+ * it.
+ */
 export function formatLogLine(entry: LogEntry, text = describeLogEntry(entry)): string {
   return `${formatTime(entry.at)}  ${text}  [${entry.trigger}]`;
 }
 
-/** Describes what happened to the instance of an entry, without its name and its job. Other entries have no cause. */
+/**
+ * Returns the description of a log entry without the instance name and job ID, so that equal events of
+ * different instances can be grouped. Returns undefined if the entry is not about an instance.
+ */
 function findCause(entry: LogEntry): string | undefined {
   if (!('instance' in entry)) return undefined;
   if (entry.event === 'repair-ended' && entry.outcome === 'success') return 'repaired';
   return describeInstanceEvent(entry).replaceAll(` ${entry.instance}`, ' INSTANCE');
 }
 
-/** The time within which entries with the same cause share a line. */
+/** The time within which equal events of different instances are merged into one line. */
 const SAME_CAUSE_MS = 60_000;
 
-/** Formats the event log. Entries about different instances share a line if they have the same cause and minute. */
+/**
+ * Formats the event log. Equal events of different instances share a line if they happened within a minute.
+ */
 export function formatLog(entries: readonly LogEntry[]): readonly string[] {
   const lines: { first: LogEntry; cause: string | undefined; names: string[] }[] = [];
 
@@ -43,7 +51,8 @@ export function formatLog(entries: readonly LogEntry[]): readonly string[] {
     const cause = findCause(entry);
     const name = 'instance' in entry ? entry.instance : '';
 
-    // The events of each single instance must stay in their order.
+    // Find the line to merge this entry into. The search stops at the last line about the same instance, so
+    // that each instance's events stay in order.
     const last = lines.findLast((line) => line.cause === cause || line.names.includes(name));
     const isSame = cause !== undefined && last !== undefined && !last.names.includes(name);
     if (isSame && entry.at - last.first.at < SAME_CAUSE_MS) {

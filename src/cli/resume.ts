@@ -81,16 +81,17 @@ async function resume(env: Env, command: Command, terminal: CommandIo): Promise<
 interface Restraint {
   readonly kind: 'own-pause' | 'pause' | 'setting';
   readonly text: string;
-  /** Why ending the restraint now would do harm. */
+  /** Why it would be harmful to end this pause or Pacemaker setting now, if it would. */
   readonly obstacle?: string | undefined;
-  /** How to end only this restraint without a question. */
+  /** The hint that names the command which ends only this pause, without a confirmation prompt. */
   readonly advice?: string;
   end(): Promise<Attempt>;
 }
 
 /**
- * Converts pauses to restraints. Many people and scripts are root on the master, so a pause counts as the caller's own
- * only if there is no other pause.
+ * Converts pauses to the items that `gnt-ha resume` offers to end. A pause is treated as the caller's own,
+ * which may be ended unattended, only if it has the caller's user name and is the only pause. The name alone
+ * proves little, because many people and scripts run as root.
  */
 function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
   return pauses.map((pause) => ({
@@ -117,7 +118,10 @@ async function listSettings(env: Env, io: CommandIo): Promise<readonly Restraint
   return [];
 }
 
-/** Ends the restraints, and clears Pacemaker's failures. Returns the exit code, which is 1 if any restraint remains. */
+/**
+ * Ends the pauses and Pacemaker settings that block automatic actions, and clears Pacemaker's resource
+ * failures. Returns the exit code, which is 1 if any pause or setting remains.
+ */
 async function endRestraints(
   env: Env,
   restraints: readonly Restraint[],
@@ -131,11 +135,13 @@ async function endRestraints(
   const haveAllEnded = ended.length === restraints.length;
   const code = haveAllEnded ? 0 : 1;
 
-  // A script that pauses around its work must not make Pacemaker probe all resources each time.
+  // Skip the resource cleanup if only pauses were ended. Otherwise a script that wraps its work in `pause`
+  // and `resume` would make Pacemaker probe all resources each time.
   const haveOnlyPausesEnded = ended.length > 0 && !ended.includes('setting');
   if (haveOnlyPausesEnded) return code;
 
-  // A restraint that was kept may protect somebody's work in Pacemaker.
+  // Ask before the resource cleanup if a pause or Pacemaker setting was kept, because another administrator
+  // may still be working on the cluster.
   const mayRetry = haveAllEnded || (await io.confirm('Let Pacemaker retry failed resources anyway?'));
   if (!mayRetry) return code;
 
@@ -143,7 +149,10 @@ async function endRestraints(
   return cleared.kind === 'failed' ? cleared : code;
 }
 
-/** Ends one restraint after asking, because its author may still need it. Returns whether it has ended. */
+/**
+ * Ends one pause or Pacemaker setting after confirmation, because whoever set it may still need it. Returns
+ * whether it has ended.
+ */
 async function offerToEnd({ kind, text, obstacle, advice, end }: Restraint, io: CommandIo): Promise<boolean> {
   if (obstacle !== undefined) {
     io.warn(`Not ended: ${text}. ${obstacle}\n`);
@@ -166,7 +175,10 @@ async function offerToEnd({ kind, text, obstacle, advice, end }: Restraint, io: 
   return true;
 }
 
-/** Lets this node become master with its own configuration. No restraint ends, so `--yes` answers only this question. */
+/**
+ * Implements `--accept-old-config`: lets this node become master although its Ganeti configuration may be
+ * outdated. No pause or Pacemaker setting is ended, even with `--yes`.
+ */
 async function acceptOldConfigHere(env: Env, io: CommandIo): Promise<Attempt> {
   const isConfirmed = await io.confirm(
     'Let this node become master, although the newest changes in Ganeti may be lost?',

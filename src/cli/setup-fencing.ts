@@ -1,4 +1,4 @@
-// Which fence devices `gnt-ha setup` configures, and how it tries them.
+// Plans and tests the fence devices that `gnt-ha setup` configures.
 
 import { type Failure, failure } from '../env/attempt.ts';
 import type { CommandIo } from '../env/env.ts';
@@ -29,10 +29,12 @@ import { toDeviceKey } from '../setup/rules/schema.ts';
 import type { SetupFlags, SetupRun } from './setup-options.ts';
 
 /**
- * Shows the BMC addresses that the nodes report, asks for confirmation, and returns the edits that add them.
+ * Shows the BMC addresses that the nodes report, asks for confirmation, and returns the edits that add them
+ * to the configuration file.
  *
- * `--yes` confirms no address, because nobody has seen them. A dry run needs no confirmation, and must then contact no
- * device.
+ * `--yes` does not replace this confirmation, because setup would send the BMC password to addresses that
+ * nobody has reviewed. A dry run skips the question, so its caller must not contact the unconfirmed
+ * addresses.
  */
 export async function confirmBmcs(
   proposals: readonly BmcProposal[],
@@ -122,7 +124,10 @@ export async function findWorkingDevices(
   return { kind: 'working', devices, removals };
 }
 
-/** Returns the reason why the devices are unsafe, with the setting of the first device that makes them so. */
+/**
+ * Returns an error if the fence devices are unsafe. The error points to the configuration key of the first
+ * offending device.
+ */
 function findUnsafe(
   devices: readonly ResolvedDevice[],
   { settings, facts }: SetupRunWithMembers,
@@ -149,8 +154,9 @@ function findMissingFencing(cluster: SetupRunWithMembers): string | undefined {
 }
 
 /**
- * Plans the devices of the first fencing method. In a hook's run, or if the file lists no device, the existing devices
- * stay, and a new node gets a copy of them if that is safe.
+ * Plans the fence devices of the first fencing level. If a Ganeti hook runs setup, or the configuration file
+ * lists no device, the existing devices are kept. A new node then gets a device modelled on the existing
+ * ones, if that is safe.
  */
 function planFirstMethod({ nodesOnly, settings, facts, present, steps }: SetupRunWithMembers): DevicePlan {
   const described = planDevices(settings, facts, present);
@@ -168,7 +174,10 @@ function planFirstMethod({ nodesOnly, settings, facts, present, steps }: SetupRu
   return keepsExisting ? planDevicesForNewNodes(facts, present) : described;
 }
 
-/** Plans the devices of the second fencing method. A hook's run adds only those of a new node, if the file has its plugs. */
+/**
+ * Plans the fence devices of the second fencing level, such as PDUs. If a Ganeti hook runs setup, only the
+ * devices of new nodes are added, provided that the configuration file lists their plugs.
+ */
 function planSecondMethod({ nodesOnly, settings, facts, present }: SetupRunWithMembers): DevicePlan {
   const described = planDevices(settings, facts, present, 1);
   if (nodesOnly !== true) return described;
@@ -191,7 +200,10 @@ const SLOW_DEVICE_MS = 5_000;
 
 const DEVICE_TIMEOUT_MS = 60_000;
 
-/** Asks each device for the power status of its node. Returns whether all belong to their nodes, and say "on". */
+/**
+ * Asks each device for the power status of its node. Returns whether every device reports "on", and none
+ * points at another machine's BMC.
+ */
 async function tryDevices(
   devices: readonly ResolvedDevice[],
   cluster: SetupRunWithMembers,
@@ -231,7 +243,10 @@ async function tryDevices(
   return problems.size === 0;
 }
 
-/** Judges the test of one device. Returns undefined if the device has passed. */
+/**
+ * Returns the configuration error that the status query of a fence device has revealed, or undefined if the
+ * device works.
+ */
 function findProblem(
   device: ResolvedDevice,
   trial: DeviceTrialResult,

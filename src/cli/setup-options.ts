@@ -32,12 +32,18 @@ export interface SetupContext extends SetupFlags {
   readonly facts: SetupFacts & { readonly drbd: DrbdFacts };
 }
 
-/** A run that applies the configuration file. */
+/** The context of a `gnt-ha setup` that applies the configuration file, as opposed to `--undo`. */
 export interface SetupRun extends SetupContext {
   readonly settings: SetupSettings;
-  /** Whether the cluster is to be armed. In observe mode, the fence devices are neither configured nor tested. */
+  /**
+   * Whether the cluster is to be armed, that is, to fence and recover failed nodes automatically. In observe
+   * mode, the fence devices are neither configured nor tested.
+   */
   readonly isArmed: boolean;
-  /** Whether the settings contain BMC addresses that nobody has confirmed. Only a dry run goes on with them. */
+  /**
+   * Whether the settings contain BMC addresses that nobody has confirmed. This can be true only in a dry run,
+   * which then does not test the fence devices.
+   */
   readonly isUnconfirmed: boolean;
 }
 

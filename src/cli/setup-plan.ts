@@ -40,8 +40,9 @@ export async function planSetup(cluster: SetupRunWithMembers, tried: WorkingDevi
 }
 
 /**
- * Adds the steps that arm or disarm the cluster, except in a hook's run. DRBD's handler needs fencing, so it is removed
- * before fencing is turned off, and added after fencing is turned on.
+ * Adds the setup steps that turn automatic fencing and recovery on or off, unless a Ganeti hook runs setup.
+ * DRBD's fence-peer handler needs fencing, so it is removed before fencing is turned off, and added after
+ * fencing is turned on.
  */
 function addMode(
   plan: SetupPlan,
@@ -62,7 +63,10 @@ function listTexts(steps: readonly { readonly text: string }[]): readonly string
   return [...new Set(steps.map(({ text }) => text))];
 }
 
-/** Plans everything except the change of the mode, and prints the notes on the plan. */
+/**
+ * Plans all setup steps except the switch between observe mode and armed mode, and prints what the
+ * administrator must know about the plan.
+ */
 async function planAll(cluster: SetupRunWithMembers, tried: WorkingDevices): Promise<SetupPlan> {
   const { facts, present, waitSeconds, remote, settings, nodesOnly, last: afterStart = [] } = cluster;
   const members = facts.nodes.filter((node) => !remote.includes(node));
@@ -79,11 +83,13 @@ async function planAll(cluster: SetupRunWithMembers, tried: WorkingDevices): Pro
   ];
   printNotes(cluster, levels.foreign);
 
-  // The name of a receiver changes with its target, and does not show the secret in a URL.
+  // Each notification script is named after a hash of its mail address or URL. The name thus changes with the
+  // target, without revealing a secret in the URL.
   const targets = listNotificationTargets(settings).map((target) => ({ target, hash: hashText(target) }));
   const notify = planReceivers(facts, nodesOnly ? undefined : targets);
   const copies = planFileDistribution(facts, settings, settings.entries.devices.length > 0, remote);
-  // The first lines in /etc/hosts are offered separately, after the check. Later runs keep them current.
+  // Update /etc/hosts only if setup has added lines there before. Adding them for the first time is offered
+  // separately, after the final `gnt-ha check`.
   const upkeep = [
     ...planHookLinks(facts),
     ...(hasManagedHostsLines(facts) ? planHostsFiles(facts).steps : []),
@@ -101,7 +107,7 @@ async function planAll(cluster: SetupRunWithMembers, tried: WorkingDevices): Pro
   return { outline: outline.filter((line) => line !== ''), steps };
 }
 
-/** Returns the line of the outline that says how the Pacemaker cluster is formed or changed. */
+/** Returns the line of the plan's summary that says how the Pacemaker cluster is formed or changed. */
 function describeMembershipChange(
   { facts, steps, nodesOnly }: SetupRunWithMembers,
   members: SetupRunWithMembers['facts']['nodes'],
@@ -117,7 +123,8 @@ function describeMembershipChange(
   const isJoin = steps.length > 0 && joining.length > 0;
   if (!isJoin) return listTexts(forming).join('; ');
 
-  // A hook only joins the node. In any other run the steps may do more than that.
+  // When a Ganeti hook runs setup, adding the node is the only change. Any other run may change more, so its
+  // steps are listed too.
   const added = `add ${formatTruncatedList(joining.map(({ name }) => name))} to the Pacemaker cluster`;
   return nodesOnly ? added : [added, ...listTexts(forming)].join('; ');
 }

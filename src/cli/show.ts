@@ -1,4 +1,5 @@
-// What status, why, report and check share: asking the master, printing problems, and writing a file.
+// Helpers that the subcommands `status`, `why`, `report` and `check` share: forwarding to the master,
+// printing problems, and writing a file.
 
 import type { Command } from 'commander';
 import { findNodeState } from '../cluster/rules/snapshot.ts';
@@ -13,7 +14,7 @@ import { REASONS } from '../problems/reasons.ts';
 import type { Remedy } from '../problems/remedy.ts';
 import { runGntHaOnMaster } from './shared.ts';
 
-/** The exit code of a monitoring plugin that has no answer, also after a usage error. */
+/** The Nagios exit code UNKNOWN, used when the health cannot be determined and after a usage error. */
 export const EXIT_UNKNOWN = HEALTH_STATES.indexOf('unknown');
 
 /** Whether a command should be forwarded to the master. A master that is gone is not asked, because ssh would hang. */
@@ -22,7 +23,10 @@ export function canAskMaster({ snapshot: { onMaster, cluster, ssconf }, found }:
   return !onMaster && !isSimulated && findNodeState(cluster, ssconf.masterNode) === 'member';
 }
 
-/** Prints the master's answer to the same command line, and returns its exit code. Undefined if there is none. */
+/**
+ * Runs the same command line on the master by ssh, prints its output, and returns its exit code. Returns
+ * undefined if the command was not forwarded, or the master did not answer.
+ */
 export async function forwardToMaster(
   env: Env,
   status: ClusterStatus,
@@ -42,13 +46,19 @@ export interface ProblemJson extends Pick<Problem, 'code' | 'text' | 'cause' | '
   readonly remedy: Remedy;
 }
 
-/** Converts a problem for the JSON output, with its severity and its effective remedy. */
+/**
+ * Converts a problem for the JSON output, with its severity and its remedy, which defaults to that of its
+ * reason code.
+ */
 export function toProblemJson(problem: Problem): ProblemJson {
   const { code, text, cause, node, instances } = problem;
   return { code, severity: REASONS[code].severity, text, remedy: getRemedy(problem), cause, node, instances };
 }
 
-/** Replaces a file atomically. Root must not replace a device or a symbolic link because of a typing mistake. */
+/**
+ * Writes a file atomically, but fails if the path exists and is not a regular file. This keeps a mistyped
+ * path from replacing a device node or a symbolic link.
+ */
 export function writeRegularFile({ files }: Env, path: string, text: string, mode?: number): Attempt {
   const { kind } = files.lstat(path);
   return kind === 'missing' || kind === 'file'

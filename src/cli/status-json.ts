@@ -120,7 +120,8 @@ export function toStatusView(
 function listProblemsByUrgency(health: ClusterHealth): readonly Problem[] {
   const shown = listShownProblems(health);
 
-  // An instance that is down makes the health critical, even if its problem is only a warning.
+  // List the problems of instances that are down right after the critical ones. Even if such a problem is
+  // only a warning, it makes the overall health critical.
   const down = new Set(health.instances?.filter(isInstanceDown).map(({ instance }) => instance));
   const ofDown = shown.filter(({ instances }) => instances?.some((name) => down.has(name)));
 
@@ -151,7 +152,8 @@ function describeWorstProblem(health: ClusterHealth, problems: readonly Problem[
   const [worst] = problems;
   if (worst === undefined) return undefined;
 
-  // The title of a reason code states a failure, so it would overstate a mere doubt.
+  // If the health is merely unknown, show the problem's own text. The generic title of its reason code would
+  // claim that something has failed.
   const isDoubt = health.state === 'unknown' && worst.isPublic;
   const title = isDoubt ? worst.text.replace(/\.$/, '') : outlineProblem(worst);
   const names = worst.instances?.length ? `: ${formatTruncatedList(worst.instances, ', ', 3)}` : '';

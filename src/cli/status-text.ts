@@ -1,4 +1,4 @@
-// The text of `gnt-ha status`. A line that would say nothing is left out.
+// Formats the text output of `gnt-ha status`. Lines without a value are left out.
 
 import { OFFLINE_LIMIT_WINDOW_MS } from '../cluster/rules/pass-settings.ts';
 import { formatAge, formatCount, formatTable, formatTruncatedList } from '../env/format.ts';
@@ -20,7 +20,10 @@ import type { StatusView } from './status-json.ts';
 /** The number of instances above which they are shown in groups. */
 const MAX_INSTANCES = 12;
 
-/** The number of possible successors above which they are only counted. */
+/**
+ * The most nodes that are listed by name as possible next masters. If there are more, only their number is
+ * shown.
+ */
 const MAX_NAMES = 3;
 
 /**
@@ -93,7 +96,11 @@ function formatMaster({ master: { ganeti, pacemaker, agree }, successors, nodes 
   return `${ganeti}; the role could move to ${targets || 'no node'}`;
 }
 
-/** Describes the offline limit if it would hold up the next failure. A failure that costs the quorum waits anyway. */
+/**
+ * Describes the rate limit on marking nodes offline, if it would delay the recovery from the next node
+ * failure. The text is empty if that failure would cost the quorum, because no recovery could start then
+ * anyway.
+ */
 function formatLimit({ slots, taken, massFailure }: StatusView['limit'], mayFail: number | null): string {
   if (massFailure !== 'none') return `more nodes failed than the ${slots} that may be marked offline at once`;
   if (taken.length === 0 || taken.length < slots || mayFail === 0) return '';
@@ -110,7 +117,8 @@ function listNodes({ nodes, instances }: StatusView): readonly string[] {
 }
 
 /**
- * Formats the table of instances. In a large cluster, instances with the same state and protection share a row.
+ * Formats the table of instances. In a large cluster, instances with the same state and failover prediction
+ * share a row.
  * Scenario: `the-output-fits-twelve-nodes-and-a-hundred-instances`.
  */
 function listInstances(

@@ -1,4 +1,4 @@
-// What only a terminal gets: colours, and a screen that is drawn again.
+// Output features that are used only on a terminal: colours, and redrawing the screen for `--watch`.
 
 /** Size of the terminal, in characters. */
 export interface Terminal {
@@ -37,7 +37,10 @@ const COLOURS = [
   [33, 'left|unknown|offline|drained|paused|interrupted|not protected|WARNING|UNKNOWN'],
 ] as const;
 
-/** Matches a coloured word at the start of a line or of a table cell, unless it is part of a name. */
+/**
+ * Matches a state word that should be coloured, at the start of a line or of a table cell, unless it is part
+ * of a host name.
+ */
 const STATE = new RegExp(
   `(?<=^|\\x1b\\[H|\\S {2,})(?:${COLOURS.map(([, words]) => `(${words})`).join('|')})(?![\\w.-])`,
   'gm',

@@ -29,7 +29,7 @@ export interface Explanation {
   readonly notes: readonly string[];
   /** The lines that `--verbose` adds. */
   readonly evidence: readonly string[];
-  /** The evidence as fields of the JSON output. */
+  /** The details that `--verbose` prints, as fields of the JSON output. */
   readonly json: object;
 }
 
@@ -99,13 +99,16 @@ export function findClusterObstacle({ problems }: ClusterHealth): Problem | unde
   );
 }
 
-/** The version marker of a bug report. Change it when the files of an older version can no longer be read. */
+/** The format version of a bug report. Change it when the files of an older version can no longer be read. */
 const FORMAT = 'ganeti-ha facts 2';
 
 /** The size limit of a bug report. Ten thousand instances need about 10 MiB. */
 const MAX_BYTES = 256 * 1024 * 1024;
 
-/** Formats the facts as the JSON of a bug report. The plan is left out, because the reader computes it again. */
+/**
+ * Formats the facts as the JSON of a bug report. The planned node changes are left out, because `gnt-ha why
+ * --from` recomputes them from the facts.
+ */
 export function formatFactsFile({ plan: _, ...facts }: WhyFacts): string {
   return `${JSON.stringify({ format: FORMAT, ...facts }, toJson, 1)}\n`;
 }
@@ -124,7 +127,10 @@ function fromJson(_: string, value: unknown): unknown {
   return 'number' in value && typeof value.number === 'string' ? Number(value.number) : value;
 }
 
-/** Reads a file of `gnt-ha report --bug`, and returns what `use` makes of it. It may come from another version. */
+/**
+ * Reads a file written by `gnt-ha report --bug`, calls `use` with its facts, and returns the result. Returns
+ * a failure if the file is unusable, for example because another version wrote it.
+ */
 export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyFacts) => T): T | Failure {
   const unusable = (why: string): Failure =>
     failure(
@@ -137,7 +143,8 @@ export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyF
   }
 
   try {
-    // Nothing acts on these facts. Wrong content can only make `planNodePass` or `use` throw.
+    // The content is not validated, because it is only displayed and never changes a cluster. At worst,
+    // malformed content causes an exception, which is caught below.
     const saved: WhyFacts & { format: unknown } = JSON.parse(read.value, fromJson);
     if (saved.format !== FORMAT) throw new Error('unknown format');
     return use({ ...saved, plan: planNodePass(saved.snapshot) });

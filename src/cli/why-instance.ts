@@ -21,7 +21,8 @@ import { type Explanation, findClusterObstacle, type WhyFacts } from './why-fact
 import { NODE_STATE_TEXTS } from './why-node.ts';
 
 /**
- * Explains the state of an instance: its causes and remedies or, if it has no problem, whether it is protected.
+ * Explains the state of an instance: its causes and remedies or, if it has no problem, whether it would be
+ * restarted after a node failure.
  * Scenario: `why-answers-for-an-instance-in-each-state`.
  */
 export function explainInstance(name: string, facts: WhyFacts): Explanation {
@@ -48,7 +49,8 @@ export function explainInstance(name: string, facts: WhyFacts): Explanation {
 
   return {
     name,
-    // The instance's own problem already says that it is down or paused.
+    // Omit the opening sentence about the instance's state if its first problem already says that it is down
+    // or paused.
     lead: isGuestAbsent(observed.state) && problems[0]?.instances?.[0] === name ? [] : [state],
     problems,
     notes: problems.length > 0 ? [] : outlook,
@@ -72,7 +74,8 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
 }
 
 /**
- * Returns the problem of a node or of the whole cluster for which a repair waits. That problem is the one to fix.
+ * Returns the problem of a node or of the whole cluster that blocks an instance's repair. It is shown instead
+ * of the instance's own problems, because it is the one that the administrator must fix.
  * Scenario: `why-follows-an-instance-from-a-failed-fencing-to-a-failed-repair`.
  */
 function findOuterCause(
@@ -94,13 +97,14 @@ function findFirstProblem(
   const problems = nodes.flatMap((node) =>
     health.problems.filter((problem) => node !== undefined && problem.node === node),
   );
-  // A problem that names instances is either shown already, or about other instances.
+  // Skip the problems that name instances: they are either shown already, or concern other instances.
   return problems.find(({ instances }) => instances === undefined) ?? findClusterObstacle(health);
 }
 
 /**
- * Returns the problems of an instance. Those from the repair plan come first, because the health groups instances by
- * cause and shows some causes only after a delay.
+ * Returns the problems of an instance. Problems derived from its repair plan take precedence over those in
+ * the cluster's health summary, which merges several instances into one problem and reports some problems
+ * only after a delay.
  */
 function findCauses(
   instance: RepairInstance,
@@ -127,7 +131,10 @@ function findCauses(
   return [...own, ...listed.filter(({ code }) => !own.some((problem) => problem.code === code))];
 }
 
-/** Describes what has happened to an instance without a problem, and what would happen next. */
+/**
+ * Describes an instance that has no problem: a repair in progress, its last restart, and what would happen if
+ * its node failed.
+ */
 function describeOutlook(
   { name, primary, observed: { state } }: RepairInstance,
   instancePlan: InstancePlan | undefined,
@@ -174,7 +181,8 @@ function describeNextFailure(name: string, primary: string, health: WhyFacts['he
   if (!isAtRisk(protection)) return lines;
 
   const ofRisk = new Map(Object.entries(RISK_REMEDIES)).get(protection);
-  // In the remedy for a missing secondary node, NODE is not the primary node.
+  // Leave the placeholder NODE unfilled in the advice for a missing secondary node, because there it stands
+  // for a new secondary, not for the primary.
   const node = protection === 'no-secondary' ? undefined : primary;
   const remedy = fillPlaceholders(ofRisk ?? advise('See', 'gnt-ha check --fail NODE'), {
     INSTANCE: name,

@@ -27,19 +27,24 @@ export const NODE_STATE_TEXTS: Readonly<Record<NodeStateName, string>> = {
   unknown: 'is in an unknown state',
 };
 
-/** Explains the state of a node. The advice comes from the health assessment, so that status and why never disagree. */
+/**
+ * Explains the state of a node. The advice comes from the health assessment, so that `gnt-ha status` and
+ * `gnt-ha why` never disagree.
+ */
 export function explainNode(node: string, facts: WhyFacts): Explanation {
   const { snapshot, plan, health } = facts;
   const { state } = findNode(plan, node);
   const role = findGanetiRole(node, snapshot);
 
-  // Suspended I/O names instances, but its cause and its remedy are on the node.
+  // Show the node's own problems, not those of its instances. Suspended DRBD I/O is the exception: it names
+  // instances, but is caused and fixed on the node.
   const own = health.problems.filter(
     (problem) => problem.node === node && (!problem.instances || problem.code === Reason.ioSuspended),
   );
   const obstacle = state === 'member' ? undefined : findClusterObstacle(health);
 
-  // Ganeti does not update the files of an offline node, so that node does not know that it is offline.
+  // Only the current master reports the node's state in Ganeti. Any other host may have an outdated ssconf,
+  // because Ganeti does not update the files of an offline node.
   const successor = plan.master.isReplaced ? plan.master.newer[0]?.master : undefined;
   const inGaneti =
     snapshot.onMaster && successor === undefined
@@ -118,10 +123,13 @@ function collectDetails(node: string, facts: WhyFacts): Pick<Explanation, 'evide
 
 type WithoutNode<Decision> = Decision extends unknown ? Omit<Decision, 'node'> : never;
 
-/** A decision about a node as the JSON output shows it, without the node's name. */
+/** The action that ganeti-ha plans for a node, as the JSON output shows it, without the node's name. */
 export type DecisionView = WithoutNode<NodeDecision>;
 
-/** Returns what the next pass will do with a node. Throws for a node that is not in the plan. */
+/**
+ * Returns what ganeti-ha will do next with a node, such as marking it offline. Throws for a node that is not
+ * in the plan.
+ */
 export function findNodeDecision(plan: NodePassPlan, node: string): DecisionView {
   const found = plan.nodes.find((entry) => entry.node === node);
   if (found === undefined) throw new Error(`no decision about ${node}`);
@@ -133,11 +141,14 @@ export function findNodeDecision(plan: NodePassPlan, node: string): DecisionView
 interface MasterRoleView {
   readonly status: MasterStatus['kind'];
   readonly text: string;
-  /** What a start of the role would do. */
+  /** A description of what starting the master role on this node would do. */
   readonly start: string;
 }
 
-/** Describes the master role on the node that was inspected. Returns undefined for any other node. */
+/**
+ * Describes the state of the master role on a node. Returns undefined unless the facts were collected on that
+ * very node.
+ */
 function describeRole(node: string, { role }: WhyFacts): MasterRoleView | undefined {
   const decision = role && decideStartWithoutWaiting(role);
   if (decision === undefined || isRoleFactRequest(decision)) return undefined;
@@ -155,7 +166,10 @@ function describeRole(node: string, { role }: WhyFacts): MasterRoleView | undefi
   };
 }
 
-/** The wording of the main actions of a start. Actions that only prepare a failover are not shown. */
+/**
+ * The wording of the main actions that starting the master role takes. Actions that only prepare a master
+ * failover have no text, and are not shown.
+ */
 const START_STEPS: { readonly [Kind in StartAction['do']]?: string } = {
   'skip-vote': "skip Ganeti's vote",
   'take-master-role': 'take the role',
@@ -175,7 +189,10 @@ function describeStatus(master: MasterStatus & OwnNodeIdentity): string {
   }
 }
 
-/** Returns the evidence for the node's state, and what Ganeti and the network add for the decision about it. */
+/**
+ * Returns the evidence that `gnt-ha why --verbose` lists for a node: what the cluster stack reports, the
+ * node's role and jobs in Ganeti, and the results of network probes.
+ */
 function evidenceAbout(node: string, snapshot: NodesSnapshot): readonly Evidence[] {
   const { cluster, ganeti, network, nowMs } = snapshot;
   const role = `${node} is ${ROLES[findGanetiRole(node, snapshot)]}`;
