@@ -31,7 +31,8 @@ const REPAIR_TIMEOUT_MS = 600_000;
 const RECORD_LIFETIME_MS = 30 * 24 * 3_600_000;
 
 /**
- * The output limit of a script. `Env.run` needs seconds for a long output, which would delay other scripts.
+ * The maximum output of a diagnose script. Collecting a longer output would take seconds, and delay the
+ * scripts that run in parallel.
  */
 const MAX_DIAGNOSE_OUTPUT_BYTES = 1_000_000;
 
@@ -48,14 +49,15 @@ const COMMAND_NAME = /^[\w-]+$/;
 const EVENT_ID = v.pipe(v.string(), v.regex(/^[A-Za-z0-9.-]{1,80}$/));
 
 const COMMAND_REQUEST = v.variant('kind', [
-  // Starts the command with the report as its input, unless it was started for this event before.
+  // Starts the repair command with the fault report on stdin, unless it was already started for this incident
+  // (`event`).
   v.object({
     kind: v.literal('run-command'),
     event: EVENT_ID,
     command: v.string(),
     report: v.record(v.string(), v.unknown()),
   }),
-  // Queries the state of this event's command, and starts nothing.
+  // Queries the state of this incident's repair command, and starts nothing.
   v.object({ kind: v.literal('query-command'), event: EVENT_ID }),
 ]);
 
@@ -81,7 +83,8 @@ type ScriptReports = v.InferInput<typeof DIAGNOSIS_SCHEMA>;
 
 /**
  * Runs the diagnose scripts of this node, all at the same time. Ends after 20 s at most: noded waits for it
- * without a time limit, and 20 such calls would block the node for all of Ganeti.
+ * without a time limit, and serves only 20 calls at once, so hanging diagnoses would block the node for all
+ * of Ganeti.
  */
 export async function diagnoseNode(env: Env): Promise<ScriptReports> {
   const warnings: string[] = [];
@@ -153,8 +156,8 @@ async function runScript(env: Env, script: string): Promise<ScriptResult> {
 }
 
 /**
- * Records the processes that have survived SIGKILL, as a script does while it waits for a broken disk.
- * Without the record, each diagnosis would leave one more such process behind.
+ * Records the processes that have survived SIGKILL, as a script does while it waits for a broken disk. The
+ * script is not run again while they exist, or each diagnosis would leave one more such process behind.
  */
 function recordSurvivors(env: Env, file: string, killed: readonly number[]): void {
   const running = killed.filter((pid) => env.host.processStart(pid) !== undefined);
@@ -168,7 +171,8 @@ function isAnyRunning(env: Env, file: string): boolean {
 }
 
 /**
- * Parses a script's output. Anything but a complete and valid report is a failure, which moves no instance.
+ * Parses a script's output. Anything but a complete and valid report is a failure, so a broken script never
+ * causes an evacuation.
  */
 function readReport(outcome: CommandOutcome): ScriptResult {
   if (outcome.kind !== 'exited') return failure(`failed: ${describeOutcome(outcome)}`);
@@ -189,11 +193,12 @@ function readReport(outcome: CommandOutcome): ScriptResult {
   return { kind: 'fault', report };
 }
 
-/** The schema of a node's answer about the repair command of one event. */
+/** The schema of a node's answer about the repair command of one incident. */
 export const REPAIR_ANSWER_SCHEMA = v.variant('state', [
   // The command has ended. Without a `code` it was killed or could not be started, and `problem` says why.
   v.object({ state: v.literal('ended'), code: v.optional(v.number()), problem: v.optional(v.string()) }),
-  // The command is running, or that of another event is. In the second case a later call has to start it.
+  // A repair command is running on the node. If it belongs to another incident, the requested command has not
+  // started, and the master has to ask again.
   v.object({ state: v.literal('running') }),
   // The command was started but left no result, and is never started again.
   v.object({ state: v.literal('interrupted') }),
@@ -212,9 +217,9 @@ type EndedCommand = Extract<SentAnswer, { state: 'ended' }> & { readonly output:
 export type RepairAnswer = EndedCommand | Exclude<SentAnswer, { state: 'ended' }>;
 
 /**
- * Runs the repair command of an event, or says what became of it. A command runs only once for an event, also
- * if another master calls or the node was rebooted. Only one command runs at a time, because each occupies
- * one of noded's 20 slots for up to 10 minutes.
+ * Runs the repair command of an incident, or returns the state of its earlier run. A command runs only once
+ * per incident, even if another master calls or the node was rebooted. Only one command runs at a time,
+ * because each occupies one of noded's 20 slots for up to 10 minutes.
  */
 export async function repairNode(env: Env): Promise<RepairAnswer> {
   const request = readHookRequest(env.vars, COMMAND_REQUEST);
@@ -226,7 +231,7 @@ export async function repairNode(env: Env): Promise<RepairAnswer> {
   if (recorded === undefined && request.kind === 'query-command') return { state: 'unknown' };
 
   const answer = await withLock(env, NODE_REPAIR_LOCK_FILE, 0, async (): Promise<RepairAnswer> => {
-    // Read the record again under the lock, because the command may have ended in the meantime.
+    // Read the command's state file again under the lock, because the command may have ended in the meantime.
     const current = readRepair(env, file);
     if (current !== undefined) return current;
 
@@ -236,7 +241,8 @@ export async function repairNode(env: Env): Promise<RepairAnswer> {
 }
 
 /**
- * Reads the record of a repair command. Returns undefined only if the command was certainly never started.
+ * Reads the state file of a repair command. Returns undefined only if the command was certainly never
+ * started.
  */
 function readRepair(env: Env, file: string): RepairAnswer | undefined {
   if (env.files.lstat(file).kind === 'missing') return undefined;
@@ -268,12 +274,13 @@ async function startRepair(
 
   removeOldRepairs(env);
 
-  // Another process can have created the record only if the lock is unavailable because /run is full.
+  // Create the command's state file exclusively, so that the command cannot start twice. The lock normally
+  // ensures that, but it is skipped if /run is full.
   const created = env.files.create(file, toAsciiJson({ state: 'interrupted' }));
   if (created.kind === 'exists') return { state: 'running' };
 
-  // Unlike `create`, `append` syncs the record to disk. Without the sync, a command that reboots the node
-  // would run again after each reboot.
+  // Unlike `create`, `append` syncs the command's state file to disk. Without the sync, a command that
+  // reboots the node would run again after each reboot.
   const saved = created.kind === 'done' ? env.files.append(file, '\n') : created;
   if (saved.kind === 'failed') {
     env.files.remove(file);

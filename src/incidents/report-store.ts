@@ -92,7 +92,8 @@ export class FaultReportStore {
       const old = this.kept.find((report) => report.uuid === uuid);
       if (JSON.stringify(old?.original) === JSON.stringify(original)) continue;
 
-      // The new report must win even if the clock of an earlier master was ahead.
+      // Give the report a later timestamp than the one it replaces, even if an earlier master's clock was
+      // ahead, because merging keeps the later report.
       const atMs = Math.max(this.#env.clock.now(), (old?.atMs ?? 0) + 1);
       changed.push({ uuid, script, action, original, atMs });
     }

@@ -26,13 +26,16 @@ export interface FaultyNode {
   readonly answers: NodeDiagnoses;
   /** The node that is currently being evacuated, if any. */
   readonly emptied: string | undefined;
-  /** A node whose live repair has just begun. Its tag is not written yet. */
+  /**
+   * The node for which a live repair has just been started, but whose incident tag Ganeti does not show yet,
+   * if any.
+   */
   readonly repaired: string | undefined;
 }
 
 /**
- * Blocks an evacuation while most nodes report the same fault. The text is the same for each node, so the
- * problem is reported only once.
+ * Blocks an evacuation while most nodes report the same fault. The message is the same for all these nodes,
+ * so that the problem is reported only once.
  */
 export function findCommonFaultBlocker({ node, snapshot, answers }: FaultyNode): IncidentBlocker | undefined {
   const asked = snapshot.living
@@ -48,8 +51,8 @@ export function findCommonFaultBlocker({ node, snapshot, answers }: FaultyNode):
 }
 
 /**
- * Returns why the node must not be emptied now. One node after the other is emptied. Their number stays
- * within the default offline limit: fewer than half of all nodes, but at least one.
+ * Returns why the faulty node must not be evacuated now. Only one node is evacuated at a time, and fewer than
+ * half of all nodes may be out of service, although one always may.
  */
 export function findEvacuationBlocker(faulty: FaultyNode, report: FaultReport): IncidentBlocker | undefined {
   const { node, emptied, snapshot } = faulty;
@@ -82,7 +85,8 @@ export function findEvacuationBlocker(faulty: FaultyNode, report: FaultReport): 
 
 /**
  * Returns why a node that has lost its storage must not be fenced. Fencing stops all guests of the node, so
- * it must help some of them, and cost none of them its data.
+ * it is allowed only if the storage works on another node, and no instance may have its only good copy on
+ * this one.
  */
 function findFenceObstacle(
   { node, snapshot, answers }: FaultyNode,

@@ -26,8 +26,8 @@ export interface ReportedFaults {
 }
 
 /**
- * Returns the faults of a node after one more answer. A fault is confirmed when it is reported again, and has
- * lasted.
+ * Merges a node's latest diagnosis into its known faults. A fault becomes confirmed once it has been reported
+ * at least twice, and `hasLasted` says that it is old enough.
  */
 export function mergeFaultReports(
   before: readonly FaultReport[],
@@ -41,7 +41,8 @@ export function mergeFaultReports(
     return { ...report, isConfirmed: isKnown && hasLasted(report) && !tagged.includes(report.uuid) };
   });
 
-  // A script that failed says nothing about a fault that it reported before.
+  // If any diagnose script has failed, keep the earlier faults, because their absence from this answer does
+  // not show that they are fixed.
   const old = read.problems.length === 0 ? [] : before;
   const missing = old.filter(({ uuid }) => current.every((report) => report.uuid !== uuid));
   return [...current, ...missing];
@@ -51,7 +52,10 @@ export function mergeFaultReports(
 export interface CommonFault {
   readonly script: string;
   readonly reporting: readonly string[];
-  /** Nodes on which this script has given no answer. A dead mount may be the reason. */
+  /**
+   * The nodes that may have the fault too, because their diagnosis has failed, for example by hanging on the
+   * same dead mount.
+   */
   readonly doubtful: readonly string[];
   /** The nodes that must not be evacuated while this fault lasts. */
   readonly held: readonly string[];
@@ -81,7 +85,8 @@ function findMajorityFaults(nodes: readonly RepairNode[], answers: NodeDiagnoses
     const doubtful = names.filter((node) => !reporting.includes(node) && mayHideFault(node, script, answers));
 
     if (isMajority(reporting.length)) {
-      // Nodes with other faults wait as well, because their instances would move to nodes with this one.
+      // Block the evacuation of all these nodes, even for unrelated faults, because the instances would move
+      // to nodes that have the shared fault.
       faults.push({ script, reporting, doubtful: [], held: names });
     } else if (isMajority(reporting.length + doubtful.length)) {
       faults.push({ script, reporting, doubtful, held: reporting });

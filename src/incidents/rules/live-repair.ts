@@ -1,5 +1,5 @@
-// When the repair command of a node may start: on one node at a time, and only after the last one is healthy
-// again.
+// Decides when a node's repair command may start: on one node at a time, and only once the previously
+// repaired node is healthy.
 
 import { Reason } from '../../problems/codes.ts';
 import { advise } from '../../problems/remedy.ts';
@@ -51,8 +51,9 @@ export function findLiveRepairBlocker({
 }
 
 /**
- * Returns a block if the `other` node has run a repair command, and is not known to be healthy since. The
- * final tag of that incident stays until an administrator has looked at the node.
+ * Returns why no repair command may start if the `other` node has run one, and is not known to be healthy
+ * since. The earlier repair is recognized by its incident tag, which stays until an administrator closes the
+ * incident.
  */
 function checkEarlierRepair(
   name: string,

@@ -7,7 +7,10 @@ import { readIncidentTags } from '../../state/incident-tags.ts';
 import type { FaultyNode, IncidentBlocker } from './evacuation.ts';
 import type { NodeDiagnoses } from './faults.ts';
 
-/** What Pacemaker says about the master role. All names are Ganeti's. */
+/**
+ * The nodes that could take over the master role, and the attempts to move it so far. Nodes have their Ganeti
+ * names.
+ */
 export interface SwitchoverFacts {
   /** The nodes on which Pacemaker could start the role with the newest configuration. */
   readonly able: readonly string[];
@@ -68,7 +71,8 @@ export function decideSwitchover(
     );
   }
 
-  // With `ganeti-master` a running job fails when the role moves.
+  // Wait for unfinished jobs, because the `ganeti-master` agent moves the role without waiting, which makes
+  // them fail.
   const job = snapshot.facts.jobs.find(({ status }) => status === 'unfinished');
   if (job !== undefined && !isUrgent) {
     return { kind: 'wait', text: `the master role moves when job ${job.id} has ended` };
@@ -78,7 +82,8 @@ export function decideSwitchover(
 }
 
 /**
- * Whether the node is known to have no fault, so that it would keep the role. Cancelled faults do not count.
+ * Whether the node is known to have no fault, so that as master it would not have to pass the role on again.
+ * Faults whose incident an administrator has cancelled are ignored.
  */
 function isHealthy(name: string, { facts }: RepairSnapshot, { reports, problems }: NodeDiagnoses): boolean {
   const node = facts.nodes.get(name);

@@ -46,7 +46,9 @@ export type RepairCommandState =
   /** The node has never started the command. */
   | { readonly kind: 'unknown' };
 
-/** The input of `decideIncidents` that the repair pass does not provide, mainly the nodes' own reports. */
+/**
+ * The input of `decideIncidents` besides the state of nodes and instances, mainly the nodes' fault reports.
+ */
 export interface IncidentFacts extends NodeDiagnoses {
   readonly master: string;
   /**
@@ -57,13 +59,19 @@ export interface IncidentFacts extends NodeDiagnoses {
   readonly kept?: readonly StoredFaultReport[];
   /** The state of each repair command or fencing operation, by `formatRepairCommandId`. */
   readonly commands: ReadonlyMap<string, RepairCommandState>;
-  /** A node that a job has just begun to empty. Ganeti may not show its tag yet. */
+  /**
+   * The node for which the job that starts an evacuation has just been submitted, while Ganeti does not show
+   * its incident tag yet.
+   */
   readonly starting: string | undefined;
-  /** A node whose live repair a job has just started. Ganeti may not show its tag yet. */
+  /**
+   * The node for which the job that starts a live repair has just been submitted, while Ganeti does not show
+   * its incident tag yet.
+   */
   readonly startingRepair?: string | undefined;
 }
 
-/** The next step for a node. `text` says why. */
+/** The next action in handling a node's faults. `text` gives the reason for the administrator. */
 export type IncidentStep =
   | {
       readonly kind: 'tag';
@@ -72,7 +80,7 @@ export type IncidentStep =
       readonly outcome: 'started' | 'completed' | 'failed' | 'canceled' | 'forgotten';
       readonly set: readonly string[];
       readonly remove: readonly string[];
-      /** The node flag that the same job sets. */
+      /** The Ganeti node flag to set in the job that changes the tags. */
       readonly flag?: 'drained' | 'offline';
     }
   /** Starts the repair command on the node, or queries its progress. */
@@ -89,15 +97,18 @@ export type IncidentStep =
 /** A step that starts or ends incidents with a job that changes the node's tags. */
 export type IncidentTagStep = Extract<IncidentStep, { kind: 'tag' }>;
 
-/** The last incident job of each node. It is kept only in memory, because every step is safe to repeat. */
+/**
+ * The last job that was submitted to change each node's incident tags. The map is kept only in memory,
+ * because submitting such a job again after a restart is harmless.
+ */
 export type LastIncidentJobs = Map<
   string,
   { readonly step: IncidentTagStep; readonly job: number; readonly atMs: number }
 >;
 
 /**
- * The time after which a job without effect is submitted again. It also covers luxid's delay in showing
- * changes.
+ * The time after which a job that should have changed a node's incident tags is submitted again if the tags
+ * are unchanged. The value is well above the delay with which luxid shows a successful change.
  */
 export const INCIDENT_JOB_RETRY_MS = 60_000;
 
@@ -118,7 +129,8 @@ export function formatRepairCommandId({ uuid, since }: Pick<OpenIncident, 'uuid'
 
 /**
  * Decides how to react to the faults that nodes report. For an evacuation, the steps only drain and tag the
- * node, and mark it offline once it is empty. The repair pass moves the instances, because the tag allows it.
+ * node, and mark it offline once it is empty. The instances are moved by the daemon's instance repairs, which
+ * take the node's incident tag as permission.
  */
 export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts): readonly IncidentDecision[] {
   const nodes = [...snapshot.facts.nodes.values()];
@@ -140,7 +152,8 @@ export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts):
     const incidents = listIncidents(nodeCase, next);
     decisions.push({ node: node.name, incidents, step: next.kind === 'wait' ? undefined : next });
 
-    // An evacuation or a live repair that starts in this pass makes the remaining nodes wait.
+    // Remember an evacuation or a live repair that starts now, so that no later node in this loop starts
+    // another.
     const newTags = next.kind === 'tag' ? next.set : [];
     if (findEvacuationMode(newTags) !== undefined) emptied = node.name;
     if (hasLiveRepair(newTags)) repaired = node.name;
@@ -193,7 +206,10 @@ function wait(text: string): IncidentBlocker {
   return { kind: 'wait', text };
 }
 
-/** Returns why nothing can be done now for the node. */
+/**
+ * Returns why the handling of the node's faults has to wait: it is not permitted now, a job is changing the
+ * node, or the node's state is unknown.
+ */
 function findWait({ node, snapshot }: NodeCase): IncidentBlocker | undefined {
   const { name, state } = node;
   const refusal = findRefusal(snapshot.facts.situation, 'react-to-fault');
@@ -284,8 +300,8 @@ function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentStep | u
 }
 
 /**
- * The time after which a fencing incident fails. A node that is still in service then is back, or was never
- * off.
+ * How long after the start of its incident a fenced node may take to be marked offline. After that the
+ * incident fails, because the node has either rebooted or never lost power.
  */
 const FENCING_MS = 600_000;
 
@@ -348,7 +364,10 @@ function startIncident(
   return needsDrain ? { ...step, flag: 'drained' } : step;
 }
 
-/** Returns the step that replaces the incidents' tags with final tags. `forgotten` only removes the tags. */
+/**
+ * Returns the step that replaces the incidents' tags with tags that record the outcome. The outcome
+ * `forgotten` only removes the tags.
+ */
 function endIncidents(
   tags: readonly { readonly uuid: string; readonly tag?: string }[],
   outcome: 'completed' | 'failed' | 'canceled' | 'forgotten',
@@ -400,8 +419,8 @@ function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncid
   const completion = endIncidents(open, 'completed', `${node.name} is empty`);
   if (node.state !== 'drained') return completion;
 
-  // A job that creates a mirror holds a lock on the node until its resync ends. An offline job that waits
-  // behind it would lock all nodes for just as long.
+  // Do not mark the node offline while a job replaces a DRBD secondary. That job holds a lock on the node
+  // until its resync ends. An offline job that waits behind it would lock all nodes for just as long.
   const mirrorJob = snapshot.facts.jobs.find(
     ({ status, step }) => status === 'unfinished' && step === 'replace-secondary',
   );
@@ -411,8 +430,9 @@ function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncid
 }
 
 /**
- * Returns a block if a guest may still be running on the node. Ganeti's configuration does not prove that a
- * node is empty, and once the node is offline, no job can reach a guest there.
+ * Returns a reason not to mark the node offline if a guest may still be running on the node. Ganeti's
+ * configuration does not prove that a node is empty, and once the node is offline, no job can reach a guest
+ * there.
  */
 function findRemainingGuest(name: string, { instancesSnapshot }: RepairSnapshot): IncidentStep | undefined {
   const answer = instancesSnapshot.answers.get(name);
@@ -457,7 +477,8 @@ function continueLiveRepair({ node, answers }: NodeCase, incident: OpenIncident)
     return endIncidents([incident], command.success ? 'completed' : 'failed', command.text);
   }
 
-  // Only the node's report names the command, and a new master may not have that report yet.
+  // Wait for the node's fault report, which a new master may not have yet. The name of the repair command is
+  // only in that report, not in the incident tag.
   const reports = answers.reports.get(name);
   if (reports === undefined) return wait(`${name} has not answered yet`);
 
@@ -468,7 +489,10 @@ function continueLiveRepair({ node, answers }: NodeCase, incident: OpenIncident)
   return { kind: 'command', incident, report, text: `the repair command runs on ${name}` };
 }
 
-/** Finds a node that a recent job empties or repairs, but whose tag luxid does not show yet. */
+/**
+ * Returns the node for which a job that starts an evacuation or a live repair has just been submitted, but
+ * whose incident tag luxid does not show yet.
+ */
 export function findNodeWithStartingIncident(
   { facts }: RepairSnapshot,
   submitted: LastIncidentJobs,
@@ -484,10 +508,7 @@ export function findNodeWithStartingIncident(
   return undefined;
 }
 
-/**
- * Returns the problems that need an administrator, which are blocked and failed reactions, without
- * duplicates.
- */
+/** Returns a problem for each fault whose automatic handling is blocked or has failed, without duplicates. */
 export function listIncidentProblems(decisions: readonly IncidentDecision[]): readonly Problem[] {
   const all: Problem[] = [];
   for (const { node, incidents, step } of decisions) {
