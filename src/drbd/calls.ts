@@ -59,7 +59,10 @@ export function findInstanceOfDevice({ files }: Env, minor: number): string | un
   return link?.replace(/:\d+$/, '');
 }
 
-/** How long a report of suspended I/O stays valid. The handler and the monitor renew it much sooner. */
+/**
+ * How long a published problem about suspended I/O stays valid. While the I/O stays suspended, the fence-peer
+ * handler and the node agent's monitor publish the problem again long before it expires.
+ */
 const VALID_MS = 90_000;
 
 interface SuspendedDevice {

@@ -83,7 +83,8 @@ export function saveConnectionHistories(
   const updated = updateConnectionHistories(readConnectionHistories(env), devices, fenced, env.clock.now());
   const minors = isMonitored ? updated : markConnectionsLost(updated);
 
-  // A stale history could show a lost connection as intact, so no file is better than the old one.
+  // Remove the history file if it cannot be updated, because its old content could show a lost connection as
+  // intact.
   const written = env.files.write(DRBD_CONNECTION_HISTORY_FILE, `${JSON.stringify({ minors })}\n`);
   if (written.kind === 'failed') env.files.remove(DRBD_CONNECTION_HISTORY_FILE);
 }

@@ -27,11 +27,13 @@ export function isValidSiteHelper(path: string): boolean {
 }
 
 /**
- * Returns the text of our usermode helper, a script that calls the handler if the package is installed.
+ * Returns the text of our DRBD usermode helper. The script calls our fence-peer handler if ganeti-ha is
+ * installed, and otherwise answers `fence-peer` with exit code 4, which lets a device continue without its
+ * peer.
  *
- * The script belongs to no package. Ganeti keeps giving new devices the fencing policy after the package is
- * removed from a node, and with any other helper their I/O would stay suspended. Exit code 4 lets a device
- * continue without its peer.
+ * The script is generated instead of packaged, so that it survives the removal of the package from a node.
+ * Ganeti keeps giving new devices the fencing policy then, and with any other helper their I/O would stay
+ * suspended after the loss of a peer.
  */
 function formatHelper(siteHelper: string): string {
   return `#!/bin/sh
@@ -52,7 +54,8 @@ export function readKernelHelper({ files }: Pick<Env, 'files'>): string | undefi
 }
 
 /**
- * Returns the site's own helper, to which ours forwards each event, or undefined if ours is not installed.
+ * Returns the path of the DRBD usermode helper that was configured before ours, and to which ours forwards
+ * each event. Returns undefined if our helper is not installed.
  */
 export function readSiteHelper({ files }: Pick<Env, 'files'>): string | undefined {
   return /^site=(.+)$/m.exec(files.read(DRBD_HELPER_PATH).value ?? '')?.[1];
@@ -86,7 +89,8 @@ export async function enableHandler(
     if (written.kind === 'failed') return written;
   }
 
-  // Set the helper before the policy: with the policy and another helper, I/O would stay suspended.
+  // Set the usermode helper before the fencing policy. If a device with that policy lost its peer while
+  // another helper was set, its I/O would stay suspended.
   const switched = await setKernelHelper(env, DRBD_HELPER_PATH);
   if (switched.kind === 'failed') return switched;
 
@@ -106,7 +110,8 @@ export async function disableHandler(env: Env, devices: readonly ConfiguredDrbdD
   const steps = [
     () => env.files.remove(MODPROBE_FILE),
     () => setPolicy(env, withPolicy, 'dont-care'),
-    // Resume every device, because it may have lost its peer after its state was read.
+    // Resume even the devices that did not look suspended, because they may have lost their peers since their
+    // state was read.
     () => runOnEach(env, withPolicy, (minor) => ['resume-io', minor]),
     () => setKernelHelper(env, siteHelper),
     () => env.files.remove(DRBD_HELPER_PATH),

@@ -10,17 +10,25 @@ import type { AheadSinceByVolume, GuardScope } from './rules/node.ts';
 import { type AheadRecord, type DrbdRecords, findRecord } from './rules/records.ts';
 
 interface LocalDrbdState {
-  /** The volumes that this node's guard covers. */
+  /** The volumes for which this node must store an ahead record before it writes without its DRBD peer. */
   readonly duty: GuardScope;
-  /** The volumes to which this node has written alone, and whose records are not in the CIB yet. */
+  /**
+   * The volumes to which this node has written without its peer, and has not yet recorded that in the CIB.
+   */
   readonly unrecorded: AheadSinceByVolume;
-  /** This node's own records, as last read from the CIB. */
+  /** The volumes for which the CIB, when last read, said that this node's DRBD copy is ahead of its peer. */
   readonly recorded: AheadSinceByVolume;
-  /** The peers' records that make copies on this node outdated. See `listBlockingPeerRecords`. */
+  /**
+   * The records that a peer's copy is ahead, which make the local copy outdated. See
+   * `listBlockingPeerRecords`.
+   */
   readonly rivals: readonly AheadRecord[];
 }
 
-/** The schema of the state file. An unreadable guard scope is taken to cover all volumes, which is safe. */
+/**
+ * The schema of the local DRBD state file. An unreadable `duty` gets the safe value: no volume may be written
+ * without its peer until that is recorded in the CIB.
+ */
 const LOCAL_STATE = v.object({
   duty: v.fallback(
     v.variant('kind', [
@@ -42,8 +50,9 @@ function parseLocalState(content: unknown): LocalDrbdState {
 }
 
 /**
- * Reads the local DRBD state. A node without the file has never had a guard. A node with a damaged file may
- * have one, so it counts as guarded.
+ * Reads the local DRBD state file. If the file is missing, this node has never promised to store an ahead
+ * record before it writes without a peer. If the file is damaged, the node is assumed to have made that
+ * promise.
  */
 export function readLocalDrbdState({ files }: Env): LocalDrbdState {
   const read = files.read(DRBD_STATE_FILE);
@@ -53,11 +62,11 @@ export function readLocalDrbdState({ files }: Env): LocalDrbdState {
 }
 
 /**
- * Returns the volumes whose records this node still has to store, according to its local state.
- * A CIB that has lost this node's guard may also have lost its records (see `distrustAbsentNodes`), so the
- * missing records are then included.
+ * Returns the volumes that this node still has to record in the CIB as ahead, according to its local state
+ * file. If this node's write guard has vanished from the CIB, records that it stored earlier may have been
+ * lost too (see `distrustAbsentNodes`), so their volumes are included.
  *
- * @param currentScope What this node's guard covers now.
+ * @param currentScope The volumes that this node's write guard covers now.
  */
 export function recallUnrecordedWrites(
   local: LocalDrbdState,

@@ -18,8 +18,8 @@ function toDrbdmetaArgs({ minor, metaVolume }: MetaDisk, ...command: readonly st
 }
 
 /**
- * Returns the disk state of a copy, from its device if it has one. From the metadata, only the states
- * `Inconsistent` and `Outdated` are reported.
+ * Returns the DRBD disk state of a local copy. The state comes from the running device if there is one, and
+ * otherwise from the on-disk metadata, in which case only `Inconsistent` and `Outdated` are reported.
  */
 async function readDiskState(
   env: Env,
@@ -48,10 +48,11 @@ export async function inspectCopies(
 }
 
 /**
- * Makes outdated copies promotable by setting the flags "consistent" and "was up to date" (drbdmeta(8)).
- * Incomplete and connected copies are never touched.
+ * Makes `Outdated` DRBD copies promotable by setting the flags "consistent" and "was up to date"
+ * (drbdmeta(8)). Inconsistent and connected copies are never touched.
  *
- * A secondary that disconnects cleanly marks itself as outdated, and Ganeti has no option to promote it.
+ * The metadata must be edited because Ganeti has no option to promote an outdated copy, and a secondary marks
+ * itself as outdated when it disconnects cleanly.
  */
 export async function acceptOutdatedCopies(env: Env, copies: readonly MetaDisk[]): Promise<void> {
   await mapLimited(copies, MAX_PARALLEL_DEVICES, async (copy) => {

@@ -1,4 +1,5 @@
-// Handles a mirror that breaks during a live migration, when both ends are primary and call their handlers.
+// Handles a DRBD connection that breaks during a live migration. Both nodes are DRBD primaries then, so both
+// call their fence-peer handlers.
 
 import type { Env } from '../env/env.ts';
 import { describeOutcome } from '../env/tools.ts';
@@ -8,7 +9,10 @@ import { closeMigrationSocket } from '../permissions/drbd.ts';
 import { findInstanceOfDevice, type HandlerCall } from './calls.ts';
 import type { LocalDevice } from './rules/node.ts';
 
-/** The head start of the end that runs the guest. The two ends notice a lost link less than this apart. */
+/**
+ * How long one node of a migration waits so that the other node, which runs the guest, can record first that
+ * its DRBD copy is ahead. The two nodes notice a lost connection within this time of each other.
+ */
 const TURN_MS = 15_000;
 
 const DEFAULT_MIGRATION_PORT = '8102';
@@ -20,8 +24,10 @@ function isMigrating({ allowsTwoPrimaries, role }: LocalDevice): boolean {
 }
 
 /**
- * Whether a device must wait, so that the other end of a migration can store its record first.
- * A record from the end without the guest would keep the guest suspended. Drill: `drbd-suspension`.
+ * Whether this node must postpone its answer to a fence-peer call, because the other node of a live migration
+ * may be running the guest. If the node without the guest recorded its DRBD copy as ahead first, the guest's
+ * own copy would count as outdated, and the guest's I/O would stay suspended.
+ * Drill: `drbd-suspension`.
  */
 export async function mustYieldToMigrationPeer(
   env: Env,
@@ -30,14 +36,16 @@ export async function mustYieldToMigrationPeer(
 ): Promise<boolean> {
   if (call === undefined || call.ageMs >= 2 * TURN_MS) return false;
 
-  // Ganeti demotes the target when it aborts a migration. The target's call is then not about a promotion.
+  // A secondary with suspended I/O is a migration target that Ganeti has demoted while aborting the
+  // migration. Its fence-peer call is not a request for promotion, so the call can wait.
   if (device.role === 'Secondary') return device.isSuspended;
   if (!isMigrating(device)) return false;
 
   const instance = findInstanceOfDevice(env, device.minor);
   if (instance === undefined) return true;
 
-  // A QEMU that does not answer waits only one turn: it is probably stuck in the migration's final flush.
+  // If QEMU runs but does not answer, wait for `TURN_MS` only, not twice as long. Such a QEMU is probably the
+  // migration's source, stuck in its final disk flush.
   const status = (await queryQemuState(env, instance))?.status;
   if (status === undefined) return call.ageMs < TURN_MS || readQemuPid(env, instance) === undefined;
 
@@ -74,8 +82,9 @@ function readMigrationPort({ files }: Env): string {
 }
 
 /**
- * Returns the line that `ss` prints for each TCP connection from or to `port`.
- * A failure is only logged: the outdated copy stays suspended, so no write is lost.
+ * Returns the line that `ss` prints for each TCP connection from or to `port`, or an empty list if `ss`
+ * fails. The migration is then not aborted, but no write is lost, because I/O on the outdated DRBD copy stays
+ * suspended.
  */
 async function listSockets(env: Env, port: string): Promise<readonly string[]> {
   const filter = ['sport', '=', port, 'or', 'dport', '=', port];

@@ -7,14 +7,16 @@ import { readCibFingerprint, readRingFingerprint } from '../pacemaker/membership
 import { readDevices, saveConnectionHistories } from './devices.ts';
 
 /**
- * The time after which the records are synchronized even if nothing seems to have changed.
- * A pause expires without changing a file, and a remote node has neither a CIB nor a Corosync ring to watch.
+ * The time after which the monitor runs `syncDrbd` even if it has detected no change. Some changes cannot be
+ * detected: a `gnt-ha pause` expires without changing a file, and a Pacemaker Remote node has neither a CIB
+ * file nor a Corosync ring to watch.
  */
 const REPEAT_MS = 120_000;
 
 /**
- * Runs `syncDrbd` if a device, the CIB or the membership has changed. Never throws: the next monitor tries
- * again, and `gnt-ha check` reports a node that lacks the handler.
+ * Runs `syncDrbd` if a DRBD device, the CIB or the Corosync membership has changed. Errors are logged and
+ * never thrown, because the next monitor operation tries again. If the fence-peer handler remains uninstalled
+ * as a result, `gnt-ha check` reports that.
  */
 export async function watchDrbd(env: Env): Promise<void> {
   try {

@@ -25,14 +25,16 @@ export async function runDrbdTask(env: Env, task: string): Promise<Attempt> {
   }
 }
 
-/** The delay between two attempts to answer the handler's calls. */
+/** The delay between two attempts to answer the pending calls of DRBD's fence-peer handler. */
 export const ANSWER_RETRY_MS = 1_000;
 
 /**
- * Repeats `syncDrbd` until at least one handler call is answered. Waiting for all calls could block the
- * answered one, because its script may be the one that started this process.
+ * Repeats `syncDrbd` until at least one pending fence-peer call is answered. The function does not wait for
+ * all calls: the handler script that started this process cannot return its own answer to DRBD until this
+ * process exits.
  *
- * There is no timeout, since giving up would leave the I/O suspended too. Each round reports the suspension.
+ * There is no timeout, because giving up would leave the I/O suspended too. Each attempt reports the
+ * suspended I/O as a problem.
  */
 async function answerCalls(env: Env): Promise<Attempt> {
   for (;;) {
@@ -48,16 +50,19 @@ async function answerCalls(env: Env): Promise<Attempt> {
 }
 
 /**
- * Releases this node's guard before a planned stop of Pacemaker, so that its guests can keep writing.
- * If the remaining nodes are no majority, their guards are released too, since they could not do so later.
+ * Prepares DRBD for a planned stop of Pacemaker, so that guests can keep writing if a DRBD peer is lost.
+ *
+ * Releases this node's write guard, its promise to store a record in the CIB before it writes without a peer.
+ * If no majority of nodes will remain, the other nodes' guards are released too, because those nodes could
+ * not commit that change later.
  * Scenario: `guests-write-on-while-pacemaker-is-stopped`.
  */
 async function prepareStop(env: Env): Promise<Attempt> {
   env.files.write(PACEMAKER_STOPPING_FILE, '');
   const synced = await syncDrbd(env, 'all');
 
-  // The other nodes come last: until Pacemaker has announced this stop, their monitors would renew the
-  // guards.
+  // Release the write guards of the other nodes as late as possible. Until Pacemaker shows this node as
+  // shutting down, the monitors on those nodes would set their guards again.
   const writeQuorum = await checkWriteQuorum(env);
   if (writeQuorum.kind !== 'ok') return synced;
 

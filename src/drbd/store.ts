@@ -1,4 +1,5 @@
-// Reads and writes the DRBD records in Pacemaker's CIB, which needs neither a Ganeti master nor a job.
+// Reads and writes the records of which DRBD copy is ahead. They are kept in Pacemaker's CIB, because writing
+// there needs neither a Ganeti master nor a job.
 
 import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
@@ -14,7 +15,10 @@ import { findWhyNoWriteQuorum, hasMajority } from './rules/write-quorum.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
 
-/** Returns the records in this node's CIB, even without quorum, or undefined if Pacemaker does not answer. */
+/**
+ * Returns the ahead records and other DRBD state in this node's CIB, even without quorum, or undefined if
+ * Pacemaker does not answer.
+ */
 export async function queryRecords(env: Env): Promise<DrbdRecords | undefined> {
   const read = await readProperties(env, CIB_TIMEOUT_MS);
   return read.kind === 'ok' ? parseRecords(read.value) : undefined;
@@ -23,7 +27,10 @@ export async function queryRecords(env: Env): Promise<DrbdRecords | undefined> {
 /** Pacemaker's cluster state if this partition has write quorum, or else the reason why it has none. */
 export type WriteQuorum = Result<ClusterState>;
 
-/** Checks that this partition has write quorum, so that all later masters will find a record stored now. */
+/**
+ * Checks that this partition has write quorum, which means that a change made to the CIB now will be visible
+ * to every later Ganeti master.
+ */
 export async function checkWriteQuorum(env: Env): Promise<WriteQuorum> {
   const [quorum, members, answer] = await Promise.all([
     queryQuorum(env, CIB_TIMEOUT_MS),
@@ -40,8 +47,9 @@ export async function checkWriteQuorum(env: Env): Promise<WriteQuorum> {
 }
 
 /**
- * Writes cluster properties so that they survive any later partition, and returns the resulting records.
- * The caller must have checked the write quorum, because a minority should not change its CIB at all.
+ * Writes cluster properties so that they survive any later partition, and returns the DRBD state that the CIB
+ * has afterwards. The caller must have checked the write quorum, because a minority partition should not
+ * change its CIB at all.
  * Scenario: `a-record-survives-the-return-of-a-minority-with-more-changes`.
  */
 export async function commitProperties(
@@ -51,8 +59,9 @@ export async function commitProperties(
   const written = await setProperties(env, properties, CIB_TIMEOUT_MS);
   if (written.kind === 'failed') return written;
 
-  // A write succeeds in a minority too. But Corosync delivers it only in a settled membership, so checking
-  // the write quorum afterwards tells which partition has received it.
+  // Check the write quorum again, because a CIB write also succeeds in a minority partition. Corosync
+  // delivers a write only once the membership has settled, so the partition seen now is the one that received
+  // the write.
   const ring = readRingSequence(env);
   const [writeQuorum, read] = await Promise.all([checkWriteQuorum(env), readProperties(env, CIB_TIMEOUT_MS)]);
   if (writeQuorum.kind === 'failed') return writeQuorum;
@@ -72,9 +81,12 @@ export async function commitProperties(
 }
 
 /**
- * Removes the guards of the absent nodes if this node has booted without a majority. This node may then have
- * missed records, and its CIB is about to replace the one that has them. Each absent node stores its records
- * again before it renews its guard. Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
+ * Removes the write guards of the absent nodes if this node has booted without a majority, so that a missing
+ * ahead record no longer proves that those nodes have not written alone.
+ *
+ * This node's CIB may lack records that were stored while it was down, and will replace the CIB that has
+ * them. Each absent node stores its records again before it sets a new guard.
+ * Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
  */
 async function distrustAbsentNodes(env: Env, state: ClusterState, { guards }: DrbdRecords): Promise<Attempt> {
   const hasAllRecords =
@@ -93,11 +105,12 @@ function isOnline({ nodes }: ClusterState, node: string, ganetiNames: readonly s
 }
 
 /**
- * Releases guards, so that their nodes keep writing even if they cannot store a record.
+ * Releases write guards, so that their nodes keep writing after the loss of a DRBD peer even if they cannot
+ * record that in the CIB.
  * Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
  *
  * @param only Ganeti's name of the one node to release. The default is all online nodes: a lost node keeps
- * its guard, because that guard is what allows its instances to fail over.
+ * its guard, because a failover of its instances needs the proof that it has not written alone.
  */
 export async function releaseGuards(env: Env, only?: string): Promise<Attempt> {
   const records = await queryRecords(env);
@@ -112,7 +125,8 @@ export async function releaseGuards(env: Env, only?: string): Promise<Attempt> {
     .map(toGuardPropertyName);
   if (names.length === 0) return DONE;
 
-  // Deleting a guard frees its node, so the other nodes must first have stopped relying on it.
+  // Commit the state `releasing` before deleting the write guards. A node without a guard may write alone
+  // without recording that, so the other nodes must first have stopped relying on its records.
   const announced = await commitProperties(
     env,
     names.map((name) => [name, 'releasing']),

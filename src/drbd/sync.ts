@@ -1,5 +1,6 @@
-// Brings the records in line with this node's DRBD devices, and answers the fence-peer handler's calls.
-// Both the handler and the node agent run this code. See docs/internals/drbd-records.md.
+// Records in the CIB which DRBD copies on this node are ahead of their peers ("ahead records"), and answers
+// the calls of DRBD's fence-peer handler. Both the handler and the node agent run this code.
+// See docs/internals/drbd-records.md.
 
 import { findOwnName } from '../cluster/self.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
@@ -59,32 +60,41 @@ import {
   type WriteQuorum,
 } from './store.ts';
 
-/** What one round has read from DRBD, the CIB and the local state file. */
+/** What one run of `syncDrbd` has read from DRBD, the CIB and the local state file. */
 interface DrbdSnapshot extends DrbdNodeFacts {
   readonly calls: readonly HandlerCall[];
   /** All of Ganeti's devices on this node, including the diskless ones that `devices` leaves out. */
   readonly configured: readonly ConfiguredDrbdDevice[];
   readonly writeQuorum: WriteQuorum;
   readonly guardScope: GuardScope;
-  /** This node's own valid records, as last read from the CIB. */
+  /** The volumes for which the CIB, when last read, said that this node's DRBD copy is ahead of its peer. */
   readonly recorded: AheadSinceByVolume;
-  /** Whether an administrator has chosen availability: by a pause, observe mode, or stopping Pacemaker. */
+  /**
+   * Whether this node should stop suspending I/O when it cannot record a lost peer in the CIB. That is the
+   * case during a `gnt-ha pause`, in observe mode, and when Pacemaker is being stopped.
+   */
   readonly isReleased: boolean;
 }
 
 /**
- * How much a round does. `handler` only maintains records and answers calls, because guests are waiting.
- * `all` also installs or removes the handler, and sets or releases this node's guard.
+ * How much work `syncDrbd` does.
+ * - `handler` only updates the ahead records and answers fence-peer calls, because guests wait for their I/O.
+ * - `all` also installs or removes the fence-peer handler, and sets or releases this node's write guard (its
+ * promise to store an ahead record before it writes without a peer).
  */
 type SyncScope = 'handler' | 'all';
 
-/** How long a process waits for the lock: enough for another's round, which may wait for the CIB twice. */
+/**
+ * How long to wait for the DRBD lock file. The time is enough for another process to finish `syncDrbd`, even
+ * if two of its CIB calls time out.
+ */
 const LOCK_WAIT_MS = 15_000;
 
 /**
- * Runs one round that stores the due records, answers the waiting devices and removes obsolete records.
+ * Records in the CIB which DRBD copies on this node are ahead of their peers, answers the pending fence-peer
+ * calls, and removes the records of copies that are in sync again.
  *
- * @returns A failure if any work is left for the next round.
+ * @returns A failure if any work is left, so that the function must be called again.
  */
 export async function syncDrbd(env: Env, scope: SyncScope): Promise<Attempt> {
   const attempt = await withLock(env, DRBD_LOCK_FILE, LOCK_WAIT_MS, () => runRound(env, scope));
@@ -105,8 +115,9 @@ async function runRound(env: Env, scope: SyncScope): Promise<Attempt> {
     rivals: listBlockingPeerRecords(me, devices, records.ahead),
   });
 
-  // Only the agent resumes devices without a call, because one that was just answered may still be suspended.
-  // If our handler is not enabled, the site's own handler may be holding the I/O on purpose.
+  // A suspended device without a pending fence-peer call is resumed only under two conditions. The caller
+  // must not be the handler, which could see a device that it has just answered as still suspended. And our
+  // handler must be enabled, because otherwise the site's own handler may keep the I/O suspended on purpose.
   const mayResume = scope === 'all' && (records.siteHelper ?? readSiteHelper(env)) !== undefined;
   const waiting = devices.filter(
     (device) => isAwaitingVerdict(device) && (device.hasPendingCall || mayResume),
@@ -125,7 +136,8 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
   const ganeti = readSsconf(env.files);
   if (ganeti.kind !== 'ok') return failure(`${ganeti.file} is ${ganeti.kind}`);
 
-  // List the calls first, so that the device states are at least as recent as the events behind the calls.
+  // List the fence-peer calls before reading the devices, so that each device's state already shows the event
+  // for which DRBD called the handler.
   const calls = listHandlerCalls(env);
   const [ownName, queried, cib, writeQuorum] = await Promise.all([
     findOwnName(env, { onNode: undefined }, ganeti.value.nodeList),
@@ -195,8 +207,8 @@ function hasActivePause(properties: Readonly<Record<string, string>>, nowMs: num
 }
 
 /**
- * Keeps all devices from continuing alone when this node's state cannot be read.
- * Promotions are refused, because they cannot wait, and suspended I/O is reported as a problem.
+ * Keeps all DRBD devices from writing without their peers, for use when this node's state cannot be read.
+ * Pending promotions are refused. Suspended I/O stays suspended, and is reported as a problem.
  */
 function holdDevices(env: Env, because: string): Attempt {
   const calls = listHandlerCalls(env);
@@ -219,7 +231,8 @@ function refuseCallsExcept(
 }
 
 /**
- * Stores the due records, and then tells each waiting device whether it may continue without its peer.
+ * Records in the CIB that this node's DRBD copies are ahead, and then tells each waiting device whether it
+ * may continue without its peer.
  *
  * @returns A failure unless all records are stored and all waiting devices may continue.
  */
@@ -230,13 +243,15 @@ async function answerDevices(
 ): Promise<Attempt> {
   const { me, calls } = snapshot;
 
-  // An outdated copy gets no record. A device that yields to its migration peer gets no verdict either.
+  // Do not record a copy as ahead if its peer is already recorded as ahead. A device that lets the other node
+  // of a live migration go first is neither recorded nor answered yet.
   const current = waiting.filter(({ volume }) => findPeerRecord(snapshot.records, volume, me) === undefined);
   const yielding = await listYieldingDevices(env, current, calls);
   const toRecord = current.filter((device) => !yielding.includes(device));
   const toAnswer = waiting.filter((device) => !yielding.includes(device));
 
-  // Write the records before deciding, so that the decision sees a record that the peer wrote meanwhile.
+  // Write this node's ahead records before deciding. The write reads the CIB back, so the decision also sees
+  // whether the peer has meanwhile recorded its own copy as ahead.
   const stored = await storeRecords(env, snapshot, toRecord);
   const facts = { me, records: stored.records, guardScope: snapshot.guardScope, failure: stored.failure };
   const verdicts = new Map(toAnswer.map((device) => [device, decideFencePeerVerdict(device, facts)]));
@@ -272,13 +287,16 @@ async function listYieldingDevices(
 }
 
 interface StoredDrbdRecords {
-  /** The records after the commit, or those of the snapshot if nothing was committed. */
+  /** The DRBD state in the CIB after the write, or as read before if nothing was committed. */
   readonly records: DrbdRecords;
-  /** Why the due records were not stored. */
+  /** The reason why the new ahead records could not be stored in the CIB. */
   readonly failure?: string;
 }
 
-/** Commits a record for each of `devices`, and for each volume with earlier unrecorded writes. */
+/**
+ * Records in the CIB that this node's copy is ahead of its peer: for each of `devices`, and for each volume
+ * to which this node has written alone earlier without recording that.
+ */
 async function storeRecords(
   env: Env,
   snapshot: DrbdSnapshot,
@@ -294,8 +312,9 @@ async function storeRecords(
 }
 
 /**
- * Saves in the local state file which records are stored and which are still due.
- * A later round stores the due records once this node has write quorum, even if their devices are gone.
+ * Saves in the local state file which ahead records are in the CIB, and which could not be stored yet. A
+ * later `syncDrbd` stores the missing records once this node has write quorum, even if their DRBD devices no
+ * longer exist.
  */
 function saveOutcomeLocally(
   env: Env,
@@ -318,8 +337,9 @@ function saveOutcomeLocally(
 }
 
 /**
- * Deletes the records that this round has written for devices that were then not allowed to write.
- * A minority's CIB can win when partitions join, so it must not keep a record of writes that never happened.
+ * Deletes the ahead records that were just written for devices that were then not allowed to write. This
+ * matters even in a minority partition: its CIB may replace the others when the partitions join, and would
+ * then report writes that never happened.
  */
 async function rollBackRecords(
   env: Env,
@@ -344,8 +364,9 @@ async function applyVerdict(
   verdict: FencePeerVerdict,
   calls: readonly HandlerCall[],
 ): Promise<void> {
-  // The source of a migration aborts it before writing alone. The outdated target aborts it too, in case the
-  // transfer had not begun when the source tried.
+  // Abort any live migration on this device before its source node writes without the DRBD peer. The target
+  // node, whose copy is then outdated, aborts the migration too, in case the transfer had not begun when the
+  // source tried to abort it.
   if (verdict.kind === 'allow' || verdict.isOutdated) await abortMigrationOfDevice(env, device);
   if (verdict.kind === 'wait') return;
 
@@ -360,11 +381,15 @@ async function applyVerdict(
     if (call.minor === device.minor) answerHandlerCall(env, call, verdict.kind);
   }
 
-  // A suspended device has no call if its handler was killed, or if the kernel called another helper.
+  // Resume the I/O directly if there is no fence-peer call to answer. That happens if the handler was killed,
+  // or if the kernel called another usermode helper.
   if (!device.hasPendingCall) await adjustDevice(env, 'resume-io', String(device.minor));
 }
 
-/** Installs or removes the handler as the CIB requires, and then sets or releases this node's guard. */
+/**
+ * Installs or removes the fence-peer handler as the CIB requires. Then sets or releases this node's write
+ * guard, its promise to store a record in the CIB before it writes without a DRBD peer.
+ */
 async function syncGuard(env: Env, snapshot: DrbdSnapshot): Promise<Attempt> {
   const { me, records, writeQuorum, configured } = snapshot;
   if (writeQuorum.kind === 'failed') return writeQuorum;
@@ -397,17 +422,21 @@ async function releaseOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise
 }
 
 /**
- * Sets this node's guard, unless it has unrecorded writes. Each device must have the fencing policy already.
+ * Sets this node's write guard, its promise to store a record in the CIB before it writes without a DRBD
+ * peer. Fails if earlier writes of that kind are still unrecorded. The caller must have set the fencing
+ * policy on each device.
  */
 async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Attempt> {
-  // Observe again, because a device may have lost its peer just before it got the policy.
+  // Read the devices again. One may have lost its peer just before its fencing policy was set, and would then
+  // be writing alone without having called the fence-peer handler.
   const latest = await observeDrbd(env);
   if (latest.kind === 'failed' || Object.keys(latest.value.unrecorded).length > 0) {
     return failure('the writes of this node are not all recorded yet');
   }
   if (!canReleaseLater(latest.value.writeQuorum)) return failure('the majority has just ended');
 
-  // Save the guard locally first, so that this node obeys it before any other node relies on it.
+  // Save the write guard in the local file before publishing it in the CIB, so that this node keeps its
+  // promise to record lost peers before any other node relies on that promise.
   const saved = updateLocalDrbdState(env, { duty: { kind: 'all', except: records.exempt } });
   if (saved.kind === 'failed') return saved;
 
@@ -415,14 +444,18 @@ async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Att
   return committed.kind === 'failed' ? committed : DONE;
 }
 
-/** Whether a majority stays up, which this node needs to release its guard when its own Pacemaker stops. */
+/**
+ * Whether a majority of the nodes is online and not shutting down. This node needs such a majority to remove
+ * its write guard from the CIB when its own Pacemaker stops.
+ */
 function canReleaseLater(writeQuorum: WriteQuorum): boolean {
   return writeQuorum.kind === 'ok' && hasMajority(writeQuorum.value, ({ shutdown }) => !shutdown);
 }
 
 /**
- * Removes the handler from this node and forgets its guard, even while Pacemaker is stopped.
- * `gnt-ha setup` requests this once the other nodes no longer rely on any guard.
+ * Removes the fence-peer handler from this node and clears the write guard in its local state file, even
+ * while Pacemaker is stopped. `gnt-ha setup` requests this once the nodes no longer rely on each other to
+ * record the loss of a DRBD peer.
  */
 export async function switchHandlerOff(env: Env): Promise<Attempt> {
   const attempt = await withLock(env, DRBD_LOCK_FILE, LOCK_WAIT_MS, async () => {

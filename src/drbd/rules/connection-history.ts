@@ -1,5 +1,5 @@
-// The connection history of a node's DRBD devices. Where no guard applies, this history is the only evidence
-// that a secondary copy is current.
+// The connection history of a node's DRBD devices. If the primary node was free to write alone without
+// recording that in the CIB, this history is the only evidence that the secondary copy is current.
 
 import { type Device, isAsynchronous, isConnected } from './device.ts';
 
@@ -20,7 +20,8 @@ export interface ConnectionHistory {
 export type ConnectionHistories = Readonly<Record<number, ConnectionHistory>>;
 
 /**
- * The time allowed for disconnecting from a fenced peer. No fenced node reboots and reconnects so quickly.
+ * How long after the fencing of its peer a device that still shows as connected is taken to have the old
+ * connection. No fenced node reboots and reconnects within this time.
  */
 const DISCONNECT_MS = 5_000;
 
@@ -62,7 +63,10 @@ function updateConnection(
   return isDisconnecting ? { connectedMs, end } : { connectedMs: nowMs, end: undefined };
 }
 
-/** Marks each open connection as lost. While Pacemaker is stopped, no monitor would notice a real loss. */
+/**
+ * Marks each open connection as lost, for use when Pacemaker stops. No monitor runs from then on, so the
+ * history can no longer prove that a connection was uninterrupted.
+ */
 export function markConnectionsLost(histories: ConnectionHistories): ConnectionHistories {
   const entries = Object.entries(histories);
   return Object.fromEntries(
@@ -71,7 +75,8 @@ export function markConnectionsLost(histories: ConnectionHistories): ConnectionH
 }
 
 /**
- * Whether any device has been connected since its node booted. If none has, the node may have missed records.
+ * Whether any DRBD device has been connected to its peer since its node booted. If none has, the node's CIB
+ * may lack ahead records that the other nodes stored while it was down.
  */
 export function hasConnectedSinceBoot(histories: readonly (ConnectionHistory | undefined)[]): boolean {
   return histories.some((history) => history?.connectedMs !== undefined);

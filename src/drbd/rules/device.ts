@@ -47,8 +47,8 @@ function parseDevice(block: string): Device | undefined {
 }
 
 /**
- * Whether the device is connected to its peer, which is the only time that it knows the peer's role.
- * DRBD takes 11 to 21 s to notice a dead peer.
+ * Whether the device is connected to its peer, judged by the peer's role, which DRBD shows only while
+ * connected. The result stays true for 11 to 21 s after the peer has died, until DRBD notices.
  */
 export function isConnected({ peerRole }: Device): boolean {
   return peerRole !== 'Unknown';
@@ -74,7 +74,10 @@ export function hasDiskFailed(disk: string): boolean {
   return disk === 'Diskless' || disk === 'Failed';
 }
 
-/** Whether this end may hold acknowledged writes that its peer lacks, and the peer may not know that. */
+/**
+ * Whether this node's copy may have acknowledged writes that its DRBD peer lacks: the peer's disk has failed,
+ * or this node is a disconnected primary whose I/O is not suspended.
+ */
 export function isAheadOfPeer(device: Device): boolean {
   if (device.disk !== 'UpToDate') return false;
   if (isConnected(device)) return hasDiskFailed(device.peerDisk);

@@ -1,4 +1,5 @@
-// Decides which records a node stores for its DRBD devices, and which devices may write without their peers.
+// Decides which of its DRBD copies a node records in the CIB as ahead of their peers, and which devices may
+// write without their peers.
 // See docs/internals/drbd-records.md.
 
 import { type Device, type DeviceSettings, isAheadOfPeer, isConnected, isInSync } from './device.ts';
@@ -11,17 +12,22 @@ export interface LocalDevice extends Device, Omit<DeviceSettings, 'volume'> {
   readonly hasPendingCall: boolean;
 }
 
-/** For each volume, the time at which this node began to write alone, in milliseconds since the epoch. */
+/**
+ * For each volume, the time at which this node began to write without its DRBD peer, in milliseconds since
+ * the epoch.
+ */
 export type AheadSinceByVolume = Readonly<Record<string, number>>;
 
-/** The devices of this node, and what has been recorded about them. */
+/** The DRBD devices of this node, and the records of which copies are ahead of their peers. */
 export interface DrbdNodeFacts {
   /** Ganeti's name of this node. */
   readonly me: string;
   readonly nowMs: number;
   readonly devices: readonly LocalDevice[];
   readonly records: DrbdRecords;
-  /** The volumes to which this node has written alone, and whose records are not in the CIB yet. */
+  /**
+   * The volumes to which this node has written without its peer, and has not yet recorded that in the CIB.
+   */
   readonly unrecorded: AheadSinceByVolume;
 }
 
@@ -32,8 +38,9 @@ export function isAwaitingVerdict(device: LocalDevice): boolean {
 }
 
 /**
- * Returns the volumes that still need a record: `unrecorded`, plus the devices that are ahead now, minus
- * those that have a record or whose peers have caught up.
+ * Returns the volumes whose local copy is ahead of its peer without a record of that in the CIB. The result
+ * is `unrecorded`, plus the devices that are ahead now, minus the volumes that have been recorded or
+ * resynchronized meanwhile.
  */
 export function listUnrecordedWrites({
   me,
@@ -47,7 +54,8 @@ export function listUnrecordedWrites({
   for (const device of devices) {
     const { volume } = device;
     const ownRecord = findRecord(records, volume, me);
-    // Writes that were given up count again if the guest continues here and nobody has used the other copy.
+    // A consent to discard this copy's writes becomes final only when the peer has written to its own copy.
+    // Until then, a guest that keeps writing here gets this copy recorded as ahead again.
     const isReplaced = ownRecord?.isGivenUp === true && findPeerRecord(records, volume, me) !== undefined;
     const isRecorded = ownRecord?.isGivenUp === false && isAheadOfPeer(device);
 
@@ -58,13 +66,16 @@ export function listUnrecordedWrites({
     }
   }
 
-  // A volume without a device gets no more writes, so an existing record for it stays as it is.
+  // A volume without a DRBD device gets no more writes, so its existing ahead record needs no update.
   const hasFinalRecord = (volume: string): boolean =>
     findRecord(records, volume, me) !== undefined && !devices.some((device) => device.volume === volume);
   return Object.fromEntries([...entries].filter(([volume]) => !hasFinalRecord(volume)));
 }
 
-/** Returns this node's valid records, which it must store again if another node's CIB replaces its own. */
+/**
+ * Returns the volumes for which the CIB rightly says that this node's copy is ahead. The node remembers them,
+ * so that it can store the records again if another node's CIB replaces its own.
+ */
 export function listOwnRecords({ me, devices, records }: DrbdNodeFacts): AheadSinceByVolume {
   const isObsolete = (volume: string): boolean =>
     devices.some((device) => device.volume === volume && isInSync(device));
@@ -75,7 +86,10 @@ export function listOwnRecords({ me, devices, records }: DrbdNodeFacts): AheadSi
   return Object.fromEntries(valid.map(({ volume, sinceMs }) => [volume, sinceMs]));
 }
 
-/** Returns the records that this node has to store: for its unrecorded writes, and for `waiting` devices. */
+/**
+ * Returns the ahead records that this node has to store in the CIB: for the volumes to which it has already
+ * written without its peer, and for the `waiting` devices, which are about to do so.
+ */
 export function listDueRecords(
   facts: DrbdNodeFacts,
   waiting: readonly LocalDevice[],
@@ -95,7 +109,7 @@ export function listDueRecords(
 const STALE_CONNECTION_MS = 60_000;
 
 /**
- * Returns the records that a resync has made obsolete, and that this node may remove.
+ * Returns the ahead records that this node may remove from the CIB, because both copies are in sync again.
  * Scenario: `a-record-ends-with-the-resync`.
  */
 export function listObsoleteRecords({ me, nowMs, devices, records }: DrbdNodeFacts): readonly AheadRecord[] {
@@ -103,19 +117,22 @@ export function listObsoleteRecords({ me, nowMs, devices, records }: DrbdNodeFac
     const device = devices.find((candidate) => candidate.volume === volume);
     if (device === undefined || !isInSync(device)) return false;
 
-    // A node removes its own record under the handler's lock, so the next loss of the peer stores a new one.
+    // Removing this node's own ahead record is safe at once. The fence-peer handler takes the same lock, so
+    // if the peer is lost again, the handler stores a new record after the removal.
     if (node === me) return true;
 
-    // The peer's record may be about a break that this end has not noticed yet, so it must be old enough.
-    // Only a primary removes it, because it would suspend that primary's guest at the next break.
+    // The peer's ahead record is removed only when it is old, because a new one may be about a disconnection
+    // that this node has not noticed yet. Only a primary needs to remove it: at the next disconnection the
+    // record would make the local copy count as outdated, and keep the guest's I/O suspended.
     const isOnlyPrimary = device.role === 'Primary' && device.peerRole === 'Secondary';
     return isOnlyPrimary && nowMs - sinceMs > STALE_CONNECTION_MS;
   });
 }
 
 /**
- * Returns the peers' records that must still prevent a promotion on this node while Pacemaker is stopped.
- * The node cannot see their removal from the CIB then, so it drops one when its copy is in sync or primary.
+ * Returns the records that a peer's copy is ahead, which must prevent a DRBD promotion on this node even
+ * while Pacemaker is stopped. Without Pacemaker the node cannot see a record being removed from the CIB, so a
+ * record is left out once the local copy is in sync or primary.
  */
 export function listBlockingPeerRecords(
   me: string,
@@ -128,14 +145,15 @@ export function listBlockingPeerRecords(
   return ahead.filter(({ volume, node, isGivenUp }) => node !== me && !isGivenUp && !isCurrent(volume));
 }
 
-/** The volumes that this node's guard covers: those to which it must not write alone without a record. */
+/** The volumes for which this node must store an ahead record before it writes without its DRBD peer. */
 export type GuardScope =
   | { readonly kind: 'none' }
   | { readonly kind: 'all'; readonly except: readonly string[] };
 
 /**
- * Returns the volumes that the guard of node `me` covers. A guard that is being released still binds its
- * node, because the release may not have reached the other nodes.
+ * Returns the volumes for which node `me` must store an ahead record before it writes without its DRBD peer.
+ * That duty continues while the node's write guard is `releasing`, because the other nodes may not have seen
+ * the release yet.
  */
 export function findGuardScope({ siteHelper, guards, exempt }: DrbdRecords, me: string): GuardScope {
   return siteHelper !== undefined && guards.has(me) ? { kind: 'all', except: exempt } : { kind: 'none' };
@@ -146,23 +164,29 @@ export type FencePeerVerdict =
   | { readonly kind: 'allow' }
   | { readonly kind: 'refuse' | 'wait'; readonly because: string; readonly isOutdated?: true };
 
-/** The outcome of this node's attempt to store its records, from which each device's verdict follows. */
+/**
+ * The input of `decideFencePeerVerdict`: the outcome of this node's attempt to record its copies as ahead.
+ */
 export interface VerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'records'> {
   readonly guardScope: GuardScope;
-  /** Why the device's record was not stored, or undefined if it was committed with write quorum. */
+  /**
+   * Why the local copy could not be recorded as ahead in the CIB, or undefined if the record was committed.
+   */
   readonly failure: string | undefined;
 }
 
 /**
- * Decides whether a device may continue without its peer. `records` must have been read after this node wrote
- * its own, so that of two nodes that ask at the same time, at least one sees the other's record.
+ * Decides whether a DRBD device may continue without its peer. `records` must have been read after this node
+ * recorded its own copy as ahead. If both peers call their fence-peer handlers at the same time, at least one
+ * then sees the other's record and does not write.
  * Scenarios: `a-primary-without-quorum-does-not-write-alone`,
  * `an-outdated-copy-is-not-promoted-whoever-asks`.
  */
 export function decideFencePeerVerdict({ volume, role }: LocalDevice, facts: VerdictFacts): FencePeerVerdict {
   const { me, records, guardScope: guardScope, failure } = facts;
 
-  // A promotion cannot wait, because DRBD does not connect while the handler runs.
+  // A primary can wait with its I/O suspended. A promotion is refused instead, because DRBD does not connect
+  // to its peer while the fence-peer handler for a promotion runs.
   const denial = role === 'Primary' ? 'wait' : 'refuse';
 
   const peerRecord = findPeerRecord(records, volume, me);

@@ -1,4 +1,6 @@
-// The DRBD records and guards, and their format as cluster properties. See docs/internals/drbd-records.md.
+// The cluster properties that say which DRBD copy is ahead of its peer (ahead records), and which nodes
+// promise to store such a record before they write without a peer (write guards).
+// See docs/internals/drbd-records.md.
 
 import { formatIsoSeconds } from '../../env/format.ts';
 
@@ -9,54 +11,82 @@ export interface AheadRecord {
   readonly node: string;
   /** When the node began to write alone, in milliseconds since the epoch. */
   readonly sinceMs: number;
-  /** Whether an administrator or a tag has given these writes up, so that the other copy may be promoted. */
+  /**
+   * Whether the loss of the writes that only this copy has was accepted, by an administrator or by a policy
+   * tag. The other, outdated copy may then be promoted.
+   */
   readonly isGivenUp: boolean;
 }
 
-/** The state of a guard: a node's declaration that it stores a record before it writes without its peer. */
+/**
+ * The state of a write guard: a node's promise to record in the CIB that its DRBD copy is ahead before it
+ * writes without its peer.
+ */
 type GuardState =
-  /** The node obeys its guard, and the other nodes rely on that. */
+  /** The node stores an ahead record before it writes without its peer, and the other nodes rely on that. */
   | 'guarded'
-  /** The node still obeys its guard, but the other nodes no longer rely on that. */
+  /**
+   * The node still stores an ahead record before it writes without its peer, but the other nodes no longer
+   * rely on that.
+   */
   | 'releasing';
 
 /** Everything that ganeti-ha stores about DRBD in the CIB. */
 export interface DrbdRecords {
-  /** The site's original usermode helper, which is set if, and only if, setup has enabled the handler. */
+  /**
+   * The path of the DRBD usermode helper that was configured before ours. The field is set if, and only if,
+   * `gnt-ha setup` has enabled our fence-peer handler.
+   */
   readonly siteHelper: string | undefined;
-  /** The guards, by Ganeti's node name. A node without an entry may write alone without a record. */
+  /**
+   * The write guard of each node, by Ganeti's node name. A node without an entry may write without its DRBD
+   * peer even if it cannot record that in the CIB.
+   */
   readonly guards: ReadonlyMap<string, GuardState>;
   readonly ahead: readonly AheadRecord[];
-  /** The volumes that no guard covers, because their instances prefer availability. */
+  /**
+   * The volumes to which a node may write without its DRBD peer even if it cannot record that in the CIB,
+   * because their instances are tagged to prefer availability.
+   */
   readonly exempt: readonly string[];
 }
 
 export const NO_RECORDS: DrbdRecords = { siteHelper: undefined, guards: new Map(), ahead: [], exempt: [] };
 
-/** The cluster property that enables our handler. Its value is the site's original usermode helper. */
+/**
+ * The cluster property that enables our fence-peer handler. Its value is the path of the DRBD usermode helper
+ * that was configured before ours.
+ */
 export const HANDLER_PROPERTY = 'ganeti-ha-drbd-handler';
 
-/** The cluster property that lists the volumes that no guard covers. */
+/**
+ * The cluster property that lists the volumes to which a node may write without its DRBD peer, even if it
+ * cannot record that in the CIB.
+ */
 export const EXEMPT_PROPERTY = 'ganeti-ha-drbd-exempt';
 
 const GUARD_PREFIX = 'ganeti-ha-drbd-guard-';
 
 const AHEAD_PREFIX = 'ganeti-ha-drbd-ahead-';
 
-/** Returns the name of the cluster property that holds a node's guard. */
+/**
+ * Returns the name of the cluster property for a node's write guard, its promise to store an ahead record
+ * before it writes without a DRBD peer.
+ */
 export function toGuardPropertyName(node: string): string {
   return GUARD_PREFIX + node;
 }
 
 /**
- * Returns the name of a record's property. The name includes the node, so peers never overwrite each other.
+ * Returns the name of the cluster property which records that a node's copy of a volume is ahead. The name
+ * includes the node, so that two DRBD peers never overwrite each other's record.
  */
 export function toAheadPropertyName({ volume, node }: Pick<AheadRecord, 'volume' | 'node'>): string {
   const safeVolume = volume.replaceAll(/[^\w.-]/g, '_');
   return `${AHEAD_PREFIX}${safeVolume}-${node}`;
 }
 
-/** Returns the name and the value of the cluster property that stores a record. */
+/** Returns the name and the value of the cluster property which records that a DRBD copy is ahead. */
 export function formatAheadRecord(record: AheadRecord): readonly [string, string] {
   const { volume, node, sinceMs, isGivenUp } = record;
   const state = isGivenUp ? 'given-up' : 'ahead';
@@ -69,8 +99,9 @@ function parseAhead(value: string): AheadRecord {
 }
 
 /**
- * Extracts the DRBD records and guards from ganeti-ha's cluster properties.
- * A state that this version does not know is read as the safe one: `releasing`, or `ahead`.
+ * Extracts the ahead records, the write guards and the other DRBD settings from the cluster properties. A
+ * state that this version does not know is read in the way that allows fewer failovers: as `releasing` for a
+ * guard, and as `ahead` for a record.
  */
 export function parseRecords(properties: Readonly<Record<string, string>>): DrbdRecords {
   const guards = new Map<string, GuardState>();
@@ -88,12 +119,17 @@ export function parseRecords(properties: Readonly<Record<string, string>>): Drbd
   return { siteHelper: properties[HANDLER_PROPERTY], guards, ahead, exempt };
 }
 
-/** Returns the record that `node` has for `volume`, even if its writes have been given up. */
+/**
+ * Returns the record that the copy of `volume` on `node` is ahead of its peer, even if the loss of that
+ * copy's extra writes has been accepted.
+ */
 export function findRecord({ ahead }: DrbdRecords, volume: string, node: string): AheadRecord | undefined {
   return ahead.find((record) => record.volume === volume && record.node === node);
 }
 
-/** Returns the record of another node that makes the copy of `volume` on `node` outdated. */
+/**
+ * Returns the record that another node's copy of `volume` is ahead, which makes the copy on `node` outdated.
+ */
 export function findPeerRecord(
   { ahead }: DrbdRecords,
   volume: string,
@@ -103,7 +139,8 @@ export function findPeerRecord(
 }
 
 /**
- * Whether the other nodes may conclude from a missing record that `node` has not written alone to `volume`.
+ * Whether `node` has promised to store an ahead record before it writes to `volume` without its DRBD peer. If
+ * so, the absence of such a record proves that the node has not written alone.
  */
 export function isGuarded(
   { siteHelper, guards, exempt }: DrbdRecords,

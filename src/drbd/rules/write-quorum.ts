@@ -1,4 +1,5 @@
-// Decides whether this partition has write quorum: whether all later masters will find a record stored now.
+// Decides whether this partition has write quorum, which means that a change made to the CIB now will be
+// visible to every later Ganeti master.
 
 import type { ClusterState, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 
@@ -31,10 +32,11 @@ export function hasMajority(
 }
 
 /**
- * Returns why this partition lacks write quorum, as a clause for a message, or undefined if it has it.
+ * Returns why a CIB change made in this partition could be lost later, as a clause for a message, or
+ * undefined if the partition has write quorum.
  *
- * Corosync's quorum is not enough: with two nodes both halves have it, and a quorum device keeps no CIB.
- * Without a majority of the nodes, each absent node must be proven down.
+ * Corosync's quorum is not enough: with two nodes both halves have it, and a quorum device keeps no CIB. A
+ * partition without a majority of the nodes has write quorum only if each absent node is proven down.
  * Scenarios: `of-two-nodes-only-the-one-that-has-fenced-the-other-writes-alone`,
  * `one-of-three-nodes-does-not-write-alone-on-a-borrowed-quorum`.
  */
@@ -44,8 +46,8 @@ export function findWhyNoWriteQuorum({ state, hasQuorum, members }: PartitionFac
   if (!hasQuorum) return 'this node has no quorum';
   if (hasMajority(state, isInPartition)) return undefined;
 
-  // A node that runs only Corosync votes, but keeps no CIB. Together with the absent nodes it could later
-  // form a majority that lacks the record.
+  // A node that runs Corosync without Pacemaker has a vote, but receives no CIB changes. Together with the
+  // absent nodes it could later form a majority whose CIB lacks what is written now.
   const voterWithoutCib = state.nodes.find((node) => isInPartition(node) && !hasCurrentCib(node));
   const clusterNodes = state.nodes.filter(({ type }) => type === 'member');
   const current = clusterNodes.filter((node) => isInPartition(node) && hasCurrentCib(node));
