@@ -1,4 +1,5 @@
-// The actions on this node's DRBD devices. None of them queries the cluster, because guests are waiting.
+// The actions on this node's DRBD devices. None of them queries the cluster first, because that would prolong
+// the time for which the guests' I/O is blocked.
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';

@@ -25,14 +25,16 @@ export async function ifAllowed<Action extends GuardedAction, Result>(
 }
 
 /**
- * Marks a function as belonging to an unconditional row. Adding a condition to that row is a compile error.
+ * Returns `call` unchanged, and declares that the permissions table always allows its action. If somebody
+ * adds a forbidding condition to that action's row, the declaration no longer compiles.
  */
 export function alwaysAllowed<Call>(_row: UnconditionalAction, call: Call): Call {
   return call;
 }
 
 /**
- * Returns a situation with only the conditions that cluster tags show. Reads one file, and starts no process.
+ * Returns a permission context that knows only what the cluster tags show: observe mode, and whether repairs
+ * are switched off. Reads one file, and starts no process.
  */
 export function assessSituationFromTags(
   { files, clock }: Pick<Env, 'files' | 'clock'>,

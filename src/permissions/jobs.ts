@@ -55,7 +55,7 @@ function findOpcodeRefusal(nowMs: number, situation: Situation, op: Opcode): Ref
     : findRefusalAt(nowMs, situation, action);
 }
 
-/** A job to submit, with the situation against which its permissions are checked. */
+/** A Ganeti job to submit, with the permission context that decides whether its opcodes are allowed. */
 export interface GuardedJob {
   readonly situation: Situation;
   readonly ops: readonly Opcode[];
@@ -108,7 +108,8 @@ export async function submitJobs(
   const allowed = jobs.filter((_, index) => refusals[index] === undefined).map(({ ops }) => ops);
   const answers = [...(await sendJobs(call, allowed))];
 
-  // luxid's answers fill the gaps between the refusals.
+  // Restore the order of `jobs`: each job that the permissions table did not refuse takes luxid's next
+  // answer.
   const submissions: JobSubmissionResult[] = [];
   for (const refusal of refusals) {
     const submission = refusal ?? answers.shift();

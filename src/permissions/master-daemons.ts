@@ -19,8 +19,8 @@ import type { SituationFor } from './rules/table.ts';
 export type MasterParts = 'all' | 'daemons' | 'starting' | 'rapi' | 'ip';
 
 /**
- * The longest wait for master daemons that are still starting. After they are stopped, Ganeti's init script
- * still runs for about 3 s.
+ * The timeout for stopping master daemons that are still starting. It includes about 3 s for which Ganeti's
+ * init script keeps running after the daemons are stopped.
  */
 const STOP_STARTING_TIMEOUT_MS = 15_000;
 
@@ -43,7 +43,8 @@ export function stopMasterHere(
 }
 
 /**
- * Kills the jobs that this node has started as master. `daemon-util stop-master` calls this when it ends.
+ * Kills the Ganeti jobs that this node has started as master. Our hook in Ganeti's `daemon-util` calls this
+ * function at the end of `stop-master`.
  * Scenario: `a-backup-ends-with-its-master-in-observe-mode`.
  */
 export async function endOwnJobs(env: Env, situation: SituationFor<'end-own-jobs'>): Promise<void> {

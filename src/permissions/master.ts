@@ -62,10 +62,10 @@ export function stopMasterOn(
 }
 
 /**
- * Stops the master daemons of an earlier master before this node starts its own, and tries to remove the
+ * Stops the master daemons on a previous master before this node starts its own, and tries to remove the
  * master IP there.
  *
- * @returns The result of the stop alone.
+ * @returns Whether the daemons were stopped. A failure to remove the IP is ignored.
  */
 export function stopPredecessor(
   noded: Noded,
@@ -90,7 +90,10 @@ export function claimVoteOf(
   return ifAllowed(noded.env, situation, 'take-master-role', () => writeMasterNameOn(noded, me));
 }
 
-/** The time limits for stopping the starting and the running daemons. Their sum must fit into a probe. */
+/**
+ * The time limits for stopping the master daemons that are still starting, and those that already run. Their
+ * sum must be below the timeout of Pacemaker's probe operation.
+ */
 const FOLLOW_BUDGET_MS = { starting: 6_000, running: 12_000 } as const;
 
 /**
@@ -103,14 +106,14 @@ export function followMaster(
   { master, wasMaster }: { readonly master: string; readonly wasMaster: boolean },
 ): Promise<Attempt> {
   return ifAllowed(env, situation, 'follow-master', async () => {
-    // Write the name first, so that no master daemon can start again.
+    // Write the new master's name to ssconf first, so that no master daemon can start here again.
     const written = writeMasterName(env, master);
     if (!wasMaster) {
       return written;
     }
 
-    // Ignore a failure: Ganeti's init script may just be slow, and with the new name it starts no master
-    // daemon.
+    // Ignore a failure to stop the starting daemons. Ganeti's init script may just be slow, and it starts no
+    // more master daemons now that ssconf names another master.
     await stopStartingDaemons(env, FOLLOW_BUDGET_MS.starting);
     const stopped = await stopMasterDaemons(env, FOLLOW_BUDGET_MS.running);
     return stopped.kind === 'failed' ? stopped : written;

@@ -24,7 +24,10 @@ import {
 import { ifAllowed } from './guard.ts';
 import type { GuardedAction, Situation, SituationFor } from './rules/table.ts';
 
-/** Puts a node into or out of standby, or connects or disconnects a remote node. `name` is Pacemaker's. */
+/**
+ * Puts a node into or out of standby, or connects or disconnects a Pacemaker Remote node. `name` is the
+ * node's name in Pacemaker.
+ */
 export function changeStandby(
   env: Env,
   situation: SituationFor<'standby'>,
@@ -77,7 +80,7 @@ export function endGuest(
   return ifAllowed(noded.env, situation, action, () => killGuestOn(noded, instance));
 }
 
-/** Gives the target of a finished migration the runtime file of its source. */
+/** Copies Ganeti's KVM runtime file from the source node to the target node of a finished migration. */
 export function completeMigration(
   source: Noded,
   target: Noded,
@@ -115,7 +118,7 @@ const ACTIONS_BY_ORDER = {
   'end-backup': 'end-job',
 } as const satisfies Record<GuestsChangeRequest['kind'], GuardedAction>;
 
-/** Sends a request that changes something to the guests hook of a node. */
+/** Asks our hook on a node to change a guest or a DRBD copy there, if the permissions table allows that. */
 export function sendGuestsHookOrder<Order extends GuestsChangeRequest>(
   noded: Noded,
   situation: Situation,

@@ -6,8 +6,8 @@ import { abortBackupTransfers, resumePausedQemu } from '../ganeti/changes/guests
 import { alwaysAllowed } from './guard.ts';
 
 /**
- * The changes that the guests hook may make on a node. `sendGuestsHookOrder` has checked the permissions on the
- * master, and the node cannot repeat that check because it may have no Pacemaker.
+ * The changes that our hook on a node may make when the master requests them. They are not checked here:
+ * `sendGuestsHookOrder` has checked the permissions on the master, and the node may have no Pacemaker to ask.
  */
 export const orderedByMaster = alwaysAllowed('obey-master', {
   closeConnections,

@@ -36,10 +36,12 @@ export const clearFailCounts = alwaysAllowed('clear-failures', forgetFailCounts)
 /** Makes Pacemaker store its configuration on this node again, after a write has failed. */
 export const clearFailedCibWrite = alwaysAllowed('clear-failures', resumeCibWrites);
 
-/** Enables a device that delays fencing. Returns whether it was done. */
+/**
+ * Enables the fencing-delay device, the pseudo fence device `fence_ganeti_wait`. Returns whether that worked.
+ */
 export const enableWaitDevice = alwaysAllowed('free-wait-device', enableResource);
 
-/** Deletes a location constraint of a device that delays fencing. */
+/** Deletes a location constraint that bans the fencing-delay device (`fence_ganeti_wait`) from a node. */
 export const unbanWaitDevice = alwaysAllowed(
   'free-wait-device',
   (env: Env, constraint: string): Promise<Attempt> =>

@@ -11,7 +11,8 @@ import { type FencingTarget, type SituationFrom, withFencingTarget } from './rul
 import type { SituationFor } from './rules/table.ts';
 
 /**
- * Asks Pacemaker to power a node off, and waits for the result. The situation must be freshly observed.
+ * Asks Pacemaker to power a node off, and waits for the result. The caller must have built the permission
+ * context from a fresh reading of the cluster.
  *
  * @param timeoutMs How long to wait. Pacemaker continues the fencing after this time.
  */
@@ -67,7 +68,8 @@ export function confirmPowerCycle(
 }
 
 /**
- * Gives quorum to one of two nodes that has booted alone. The other must be fenced or confirmed to be off.
+ * Gives quorum to a node of a two-node cluster that has booted without its peer. The peer must have been
+ * fenced, or confirmed to be off.
  */
 export function continueAlone(env: Env, situation: SituationFor<'continue-alone'>): Promise<Attempt> {
   return ifAllowed(env, situation, 'continue-alone', () => stopWaitingForSecondNode(env));

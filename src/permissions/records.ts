@@ -1,5 +1,5 @@
-// The changes that need no permission: ganeti-ha writes its own node attributes and cluster properties.
-// The permissions table derives its conditions from these records, so they must always be writable.
+// The changes that need no permission: writes to ganeti-ha's own node attributes and cluster properties.
+// Permission checks are based on these values, such as a pause, so no check may prevent updating them.
 
 export {
   deleteAttributeOf,

@@ -1,4 +1,5 @@
-// Reads and writes pauses and lifted offline limits, which are stored as Pacemaker cluster properties.
+// Reads and writes the administrator's overrides in Pacemaker's cluster properties: pauses of ganeti-ha, and
+// permissions to exceed the limit on offline nodes.
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
@@ -19,15 +20,17 @@ import {
 const READ_TIMEOUT_MS = 5_000;
 
 /**
- * Reads all pauses and lifted limits, with one process. Never throws. If they cannot be read, the result is
- * `unknown`, because there may be a pause.
+ * Reads all pauses, and all permissions to exceed the limit on offline nodes, with one CIB query. Never
+ * throws. If the query fails, the result is `unknown` instead of empty, because a pause may be active.
  */
 export async function readOverrides(env: Env): Promise<Overrides> {
   const read = await readProperties(env, READ_TIMEOUT_MS);
   return read.kind === 'failed' ? { kind: 'unknown', message: read.message } : toOverrides(read.value);
 }
 
-/** Extracts the pauses and lifted limits from Pacemaker's cluster properties. */
+/**
+ * Extracts the pauses, and the permissions to exceed the limit on offline nodes, from the cluster properties.
+ */
 export function toOverrides(properties: Readonly<Record<string, string>>): Overrides {
   const entries = Object.entries(properties);
   const pauses = entries.map(([name, value]) => parsePause(name, value));
@@ -56,7 +59,10 @@ export async function endPause(env: Env, id: string): Promise<Attempt> {
   return await deleteProperty(env, toPausePropertyName(id), WRITE_TIMEOUT_MS);
 }
 
-/** Lifts the offline limit for one node for `LIFTED_LIMIT_MS`, on behalf of the administrator `who`. */
+/**
+ * Allows one node to be marked offline beyond the limit on offline nodes. The permission lasts for
+ * `LIFTED_LIMIT_MS`, and names the administrator `who`.
+ */
 export async function writeLiftedLimit(env: Env, node: string, who: string): Promise<Attempt> {
   const sinceMs = env.clock.now();
   const value = formatOverride({ untilMs: sinceMs + LIFTED_LIMIT_MS, sinceMs, who, why: '' });

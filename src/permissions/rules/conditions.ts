@@ -1,6 +1,9 @@
 // The conditions that forbid actions in the permissions table, and the exceptions that lift them.
 
-/** The conditions that can forbid an action, with their descriptions. `assessSituation` finds which hold. */
+/**
+ * The conditions that can forbid an action, such as a missing quorum, with their descriptions.
+ * `assessSituation` determines which of them currently apply.
+ */
 export const FORBIDDING_CONDITIONS = {
   'no-quorum': 'This partition has no quorum, or Pacemaker does not answer.',
   minority: 'Like `no-quorum`, except that one of two nodes may continue alone.',
@@ -20,13 +23,16 @@ export const FORBIDDING_CONDITIONS = {
 
 export type Condition = keyof typeof FORBIDDING_CONDITIONS;
 
-/** The conditions that describe a node which is to be fenced. */
+/** The conditions that forbid fencing because of the state of the node to be fenced. */
 export type TargetCondition = 'node-unknown' | 'node-in-maintenance' | 'node-in-standby' | 'costs-quorum';
 
-/** The conditions that describe the cluster as a whole. */
+/** The conditions that forbid actions because of the state of the whole cluster, such as a missing quorum. */
 export type ClusterCondition = Exclude<Condition, TargetCondition>;
 
-/** The circumstances that lift one condition, in those rows of the permissions table that name them. */
+/**
+ * The special cases in which one forbidding condition is ignored. An exception applies only to the actions
+ * whose rows in the permissions table name it.
+ */
 export const EXCEPTIONS = {
   'replaced-master': {
     lifts: 'observe-only',
@@ -41,8 +47,11 @@ export const EXCEPTIONS = {
 export type Exception = keyof typeof EXCEPTIONS;
 
 /**
- * The age at which a situation no longer permits an action. A pass of the maintenance daemon may take just as
- * long before the daemon is replaced, so this limit cannot keep a slow pass from submitting its failovers.
+ * The maximum age of the cluster state on which a permission check is based. With older state, actions are
+ * refused.
+ *
+ * The limit equals the time that a repair pass may take before the maintenance daemon is restarted, so that
+ * even a slow repair pass can still submit its failovers.
  */
 export const MAX_SITUATION_AGE_MS = 180_000;
 

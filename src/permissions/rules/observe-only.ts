@@ -19,7 +19,10 @@ interface ModeFacts {
   readonly cluster: { readonly answer: ClusterStateAnswer };
 }
 
-/** Returns the cluster's mode. If Pacemaker does not answer, the cluster tag alone decides. */
+/**
+ * Returns whether ganeti-ha is armed, runs without fencing, or only observes. If Pacemaker does not answer,
+ * fencing is assumed to be on.
+ */
 export function findMode({ ssconf, cluster }: ModeFacts): keyof typeof MODE_TEXTS {
   if (isObserveOnly(ssconf.clusterTags)) return 'observe';
 

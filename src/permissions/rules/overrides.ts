@@ -1,4 +1,5 @@
-// Pauses and lifted offline limits: when they are active, and their format as cluster properties.
+// The administrator's overrides, and their format as cluster properties. An override either pauses ganeti-ha,
+// or lifts for one node the limit on how many nodes may be marked offline.
 
 import { type Result, tryOrUndefined } from '../../env/attempt.ts';
 import { formatIsoSeconds, formatMinute } from '../../env/format.ts';
@@ -37,7 +38,9 @@ function describePause({ id, who, why, untilMs }: Pause): string {
   return `${id} by ${who}${untilText}${reasonText}`;
 }
 
-/** An administrator's permission to mark one node offline in spite of the offline limit. */
+/**
+ * An administrator's permission to mark one node offline although that exceeds the limit on offline nodes.
+ */
 interface LiftedLimit {
   readonly node: string;
   readonly who: string;
@@ -45,16 +48,22 @@ interface LiftedLimit {
   readonly untilMs: number;
 }
 
-/** How long the offline limit stays lifted: enough for the current failure, but not for a later one. */
+/**
+ * How long an administrator's permission to exceed the limit on offline nodes lasts. The time is enough to
+ * handle the current failure, but too short to cover a later one.
+ */
 export const LIFTED_LIMIT_MS = 600_000;
 
-/** The pauses and lifted limits of the whole cluster. If they cannot be read, there may be a pause. */
+/**
+ * The administrators' pauses, and their permissions to exceed the limit on offline nodes. If the result is
+ * `unknown`, callers must assume that a pause is active.
+ */
 export type Overrides = Result<
   { readonly pauses: readonly Pause[]; readonly liftedLimits: readonly LiftedLimit[] },
   { readonly kind: 'unknown'; readonly message: string }
 >;
 
-/** Returns the nodes for which the offline limit is currently lifted. */
+/** Returns the nodes that may currently be marked offline even if that exceeds the limit on offline nodes. */
 export function listNodesWithLiftedLimit(overrides: Overrides, nowMs: number): ReadonlySet<string> {
   if (overrides.kind === 'unknown') return new Set();
 
@@ -79,14 +88,17 @@ export function toLiftedLimitPropertyName(node: string): string {
   return LIFTED_LIMIT_PREFIX + node;
 }
 
-/** Returns the value of the cluster property that stores a pause or a lifted limit. */
+/**
+ * Returns the value of the cluster property that stores a pause, or a permission to exceed the offline limit.
+ */
 export function formatOverride({ untilMs, sinceMs, who, why }: Override): string {
   return [formatIsoSeconds(untilMs), formatIsoSeconds(sinceMs), who, toAscii(why)].join(' ').trim();
 }
 
 /**
- * Parses a cluster property as a pause, or returns undefined if it is another property. An unreadable pause
- * is active until it is removed, because an administrator wanted one. Any other pause ends within a day.
+ * Parses a cluster property as a pause, or returns undefined if it is another property. A pause ends at most
+ * a day after it began. If its value cannot be parsed, the pause lasts until it is removed, because the
+ * property shows that an administrator wanted one.
  */
 export function parsePause(name: string, value: string): Pause | undefined {
   if (!name.startsWith(PAUSE_PREFIX)) return undefined;
@@ -100,8 +112,8 @@ export function parsePause(name: string, value: string): Pause | undefined {
 }
 
 /**
- * Parses a cluster property as a lifted limit, or returns undefined if it is another property.
- * An unreadable value counts as expired.
+ * Parses a cluster property as a permission to exceed the limit on offline nodes, or returns undefined if it
+ * is another property. An unreadable value is treated as expired.
  */
 export function parseLiftedLimit(name: string, value: string): LiftedLimit | undefined {
   if (!name.startsWith(LIFTED_LIMIT_PREFIX)) return undefined;
@@ -110,7 +122,10 @@ export function parseLiftedLimit(name: string, value: string): LiftedLimit | und
   return { node: name.slice(LIFTED_LIMIT_PREFIX.length), who, untilMs };
 }
 
-/** The stored fields of a pause or a lifted limit. Times are in milliseconds since the epoch. */
+/**
+ * The stored fields of a pause, or of a permission to exceed the limit on offline nodes. Times are in
+ * milliseconds since the epoch.
+ */
 export interface Override {
   readonly untilMs: number;
   readonly sinceMs: number;

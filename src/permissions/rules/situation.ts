@@ -1,4 +1,5 @@
-// Turns the observed state of the cluster into the conditions that the permissions table names.
+// Builds the permission context: determines from the cluster's state which of the conditions that forbid
+// actions, such as a missing quorum, currently apply.
 
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
@@ -8,7 +9,8 @@ import { describePauses, listActivePauses, type Overrides } from './overrides.ts
 import type { Purpose, Refusal, Situation } from './table.ts';
 
 /**
- * The input of `assessSituation`. Without `cluster` or `overrides`, actions that depend on them are refused.
+ * The cluster state from which a permission context is built. If `cluster` or `overrides` is left out, each
+ * action whose permission depends on that field is refused.
  */
 export interface SituationFacts {
   readonly clusterTags: readonly string[];
@@ -22,7 +24,8 @@ export interface SituationFacts {
   readonly cluster?: PacemakerFacts | 'no-pacemaker' | undefined;
   readonly overrides?: Overrides | undefined;
   /**
-   * Whether Corosync has `two_node`, where a node lacks quorum only while it waits for its peer at startup.
+   * Whether Corosync has the option `two_node`. A node without quorum is then not in a minority: it is only
+   * waiting for its peer after a start.
    */
   readonly isTwoNode?: boolean;
 }
@@ -32,14 +35,17 @@ interface PacemakerFacts {
   readonly states?: readonly { readonly node: string; readonly state: string }[];
 }
 
-/** The conditions that follow from the cluster tags. */
+/** The conditions that forbid actions and can be determined from Ganeti's cluster tags alone. */
 export type TagCondition = 'observe-only' | 'repairs-off';
 
 type PacemakerCondition = 'no-quorum' | 'minority' | 'fencing-off' | 'maintenance-mode';
 
 type PauseCondition = 'pause' | 'timed-pause';
 
-/** A situation that was assessed from the cluster tags and from the fields of `SituationFacts` in `Fact`. */
+/**
+ * The type of a permission context that was built from the cluster tags and from those fields of
+ * `SituationFacts` that `Fact` names.
+ */
 export type SituationFrom<Fact extends PropertyKey> = Situation<
   | TagCondition
   | (Fact extends 'cluster' ? PacemakerCondition : Fact extends 'overrides' ? PauseCondition : never)
@@ -47,7 +53,10 @@ export type SituationFrom<Fact extends PropertyKey> = Situation<
 
 const NOT_ASKED = 'it was not asked';
 
-/** Builds a situation from the given facts. Its type has only the conditions that those facts can show. */
+/**
+ * Builds a permission context from the cluster's state. The return type lists only the forbidding conditions
+ * that can be checked with the fields present in `facts`.
+ */
 export function assessSituation<Facts extends SituationFacts>(
   purpose: Purpose,
   facts: Facts,
@@ -66,7 +75,7 @@ export function assessSituation(
 }
 
 /**
- * Adds the conditions that follow from the cluster tags.
+ * Adds to a permission context whether the cluster tags select observe mode or switch repairs off.
  * Scenario: `observe-only-fences-no-missing-node-although-fencing-is-on`.
  */
 export function withTagConditions<Examined extends Condition>(
@@ -80,14 +89,18 @@ export function withTagConditions<Examined extends Condition>(
 }
 
 /**
- * The result of examining each condition: a clause if it holds, false if it does not, and undefined if it was
- * not examined. `unknown` has the clause for a condition that is assumed because its source does not answer.
+ * The result of checking each forbidding condition: a message if the condition applies, false if it does not,
+ * and undefined if it was not checked. `{ unknown }` has the message for a condition that is assumed to apply
+ * because the check failed.
  */
 export type ConditionFindings<Examined extends Condition> = Readonly<
   Record<Examined, string | false | undefined | { readonly unknown: string }>
 >;
 
-/** Adds conditions to a situation. A condition that already holds continues to hold. */
+/**
+ * Adds the results of further checks to a permission context. A forbidding condition that already applies is
+ * never removed.
+ */
 export function withConditions<Examined extends Condition, Added extends Condition>(
   situation: Situation<Examined>,
   findings: ConditionFindings<Added>,
@@ -134,7 +147,8 @@ function examinePacemaker({ cluster, isTwoNode }: SituationFacts): ConditionFind
 function examinePauses({ overrides, nowMs }: SituationFacts): ConditionFindings<PauseCondition> {
   if (overrides === undefined) return { pause: undefined, 'timed-pause': undefined };
 
-  // Pauses that cannot be read have no expiry time, so they must not hold Pacemaker's fencing.
+  // If the pauses cannot be read, assume that one is active, but do not set `timed-pause`. That condition
+  // delays Pacemaker's fencing, and without a known expiry time the delay might never end.
   if (overrides.kind === 'unknown') {
     const unknown = `it is not known whether a pause is active: ${overrides.message}`;
     return { pause: { unknown }, 'timed-pause': false };
@@ -145,12 +159,15 @@ function examinePauses({ overrides, nowMs }: SituationFacts): ConditionFindings<
   return { pause: text, 'timed-pause': pauses.some(({ untilMs }) => untilMs !== undefined) && text };
 }
 
-/** Describes the state of Ganeti's job queue. `isDrained` is undefined if that state is not known. */
+/**
+ * Returns the condition `queue-drained` for a permission context. `isDrained` is undefined if the state of
+ * Ganeti's job queue is not known.
+ */
 export function examineQueue(isDrained: boolean | undefined): ConditionFindings<'queue-drained'> {
   return { 'queue-drained': isDrained && 'the job queue is drained (gnt-cluster queue undrain ends that)' };
 }
 
-/** Returns what an administrator can do about a refusal. */
+/** Returns what an administrator can do when the permissions table has refused an action. */
 export function adviseOnRefusal({ kind }: Refusal): Remedy {
   if (kind === 'newer-master') return advise('See', 'gnt-ha why GNH109');
   return kind === 'pause' ? advise('Run', 'gnt-ha resume') : advise('See', 'gnt-ha status');
@@ -168,7 +185,7 @@ export interface FencingTarget {
   readonly costsQuorum: boolean;
 }
 
-/** Adds the conditions that describe the node to be fenced. */
+/** Adds to a permission context what may forbid fencing the target node, such as its being in maintenance. */
 export function withFencingTarget<Examined extends Condition>(
   situation: Situation<Examined>,
   target: FencingTarget,

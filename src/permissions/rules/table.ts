@@ -12,27 +12,33 @@ import {
 import { isObserveOnly } from './observe-only.ts';
 
 /**
- * Who wants to act: the agents and the daemon (`automatic`), `gnt-ha rehearse`, or another command
- * (`person`).
+ * Who initiates an action: the resource agents or the maintenance daemon (`automatic`), `gnt-ha rehearse`
+ * (`rehearsal`), or any other command of an administrator (`person`).
  */
 export type Purpose = 'automatic' | 'rehearsal' | 'person';
 
-/** The conditions that forbid an action, for each purpose. A purpose without a list is never allowed. */
+/**
+ * One row of the permissions table: for each initiator, the conditions that forbid the action. An initiator
+ * that has no list may never perform the action.
+ */
 export interface Permission extends Partial<Readonly<Record<Purpose, readonly Condition[]>>> {
   /** The description of the action, as a verb phrase for messages and the reference page. */
   readonly does: string;
   /** Whether observe mode allows the action for a node that an administrator has confirmed to be off. */
   readonly isPartOfRecovery?: true;
-  /** The circumstance that lifts one of the row's conditions. */
+  /** The special case, from `EXCEPTIONS`, in which one of this action's forbidding conditions is ignored. */
   readonly exception?: Exception;
-  /** Whether an old situation is accepted, because Pacemaker's timeout for the master role is the limit. */
+  /**
+   * Whether the action is exempt from `MAX_SITUATION_AGE_MS`. Such actions run while the master role starts
+   * or stops, where Pacemaker's operation timeout already limits the age of the cluster state.
+   */
   readonly hasNoAgeLimit?: true;
 }
 
 /** The conditions under which another part of the cluster may have the real master. */
 const NOT_MASTER = ['newer-master', 'no-quorum'] as const;
 
-/** The conditions under which not even the tags that record a repair may change. */
+/** The conditions that forbid even the most harmless jobs, which only write a repair's progress to tags. */
 const FROZEN = [...NOT_MASTER, 'queue-drained'] as const;
 
 /** The conditions that forbid a repair which no administrator has requested. */
@@ -72,7 +78,7 @@ const NODE_FLAGS = {
 const ALWAYS = { automatic: [], rehearsal: [], person: [] } as const;
 
 const TABLE = {
-  // power.ts
+  // The actions in power.ts, which switch or confirm the power of a node.
   fence: {
     does: 'cut the power of a node that reports a fault or is named in a command',
     automatic: [...UNWANTED_FENCING, 'node-in-maintenance', 'pause', 'costs-quorum'],
@@ -83,7 +89,8 @@ const TABLE = {
     does: 'cut the power of a node that remains missing',
     automatic: [...UNWANTED_FENCING, 'node-in-maintenance', 'node-in-standby', 'pause'],
   },
-  // A power cycle is allowed while fencing is off, because `use-powercycle` is meant for such clusters too.
+  // Unlike fencing, a power cycle is allowed while Pacemaker's fencing is off, because the `use-powercycle`
+  // option is also meant for clusters without fencing.
   'power-cycle': {
     does: 'have noded reboot a node that has left Corosync, and tell Pacemaker when it has rebooted',
     automatic: [
@@ -100,7 +107,7 @@ const TABLE = {
   'continue-alone': { does: 'give one of two nodes quorum, because the other one is off', person: [] },
   'power-on': { does: 'switch a node on', rehearsal: [] },
 
-  // jobs.ts
+  // The actions in jobs.ts, which submit or end Ganeti jobs.
   'mark-offline': {
     does: 'mark a node offline',
     automatic: [...NOT_MASTER, 'pause', 'observe-only'],
@@ -151,14 +158,14 @@ const TABLE = {
     person: ['newer-master'],
   },
 
-  // queue.ts
+  // The actions in queue.ts, which drain or restore Ganeti's job queue.
   'drain-queue': { does: 'drain the job queue before the master role moves', automatic: ['observe-only'] },
   'restore-queue': {
     does: "take back a job, a filter or a drain of ganeti-ha, or restore an administrator's drain",
     ...ALWAYS,
   },
 
-  // master.ts and master-daemons.ts
+  // The actions in master.ts and master-daemons.ts, which control the master role.
   'take-master-role': {
     does: 'take the master role from another node, stop earlier masters, and claim the votes of offline nodes',
     automatic: ['no-quorum', 'observe-only'],
@@ -186,7 +193,8 @@ const TABLE = {
     person: NOT_MASTER,
     isPartOfRecovery: true,
   },
-  // Following the master is allowed in every mode, because a second master can run a guest twice.
+  // Nothing forbids accepting another node as the master, not even observe mode, because a second master
+  // could start a guest that already runs elsewhere.
   'follow-master': {
     does: 'on a node that has missed a change of master, record the working master and stop the master daemons',
     automatic: [],
@@ -198,7 +206,7 @@ const TABLE = {
     person: [],
   },
 
-  // nodes.ts
+  // The actions in nodes.ts, which change a node without a Ganeti job.
   standby: {
     does: 'put a node into or out of standby, or disconnect or connect a remote node',
     automatic: ['observe-only', 'newer-master'],
@@ -223,7 +231,8 @@ const TABLE = {
     person: ATTENDED,
     isPartOfRecovery: true,
   },
-  // A pause does not forbid waking a guest, which only ends an outage that ganeti-ha has caused.
+  // `gnt-ha pause` does not forbid resuming such a guest, because that only ends an outage which ganeti-ha
+  // itself has caused.
   'wake-guest': {
     does: 'resume a guest left paused by a migration that ganeti-ha started',
     automatic: [...NOT_MASTER, 'observe-only'],
@@ -235,13 +244,13 @@ const TABLE = {
   'remove-volume': { does: 'remove an old volume', rehearsal: ATTENDED, person: ATTENDED },
   'react-to-fault': { does: 'run the repair command of a node, or begin to empty it', automatic: UNATTENDED },
 
-  // orders.ts
+  // The actions in orders.ts, which a node performs at the master's request.
   'obey-master': {
     does: 'carry out an order on this node that has passed this table on the master',
     ...ALWAYS,
   },
 
-  // pacemaker.ts
+  // The actions in pacemaker.ts, which change Pacemaker's state or configuration.
   'clear-failures': { does: 'make Pacemaker forget a failure, and try again', ...ALWAYS },
   'free-wait-device': { does: 'enable the device that delays fencing, or delete a ban of it', ...ALWAYS },
   'configure-pacemaker': {
@@ -249,17 +258,18 @@ const TABLE = {
     person: [],
   },
 
-  // drbd.ts
+  // The actions in drbd.ts, which change this node's DRBD devices.
   'answer-drbd': {
     does: "set DRBD's fencing policy, resume a device, or end a migration whose mirror is broken",
     ...ALWAYS,
   },
 
-  // `runSetupSteps` asks the table before each step.
+  // The action of `gnt-ha setup`. `runSetupSteps` checks this permission before each setup step.
   'set-up': { does: 'carry out a step of `gnt-ha setup`', person: ['newer-master'] },
 
-  // firewall.ts
-  // A node blocks dead nodes before it takes the master role, so this row ignores who the master is.
+  // The actions in firewall.ts.
+  // `block-dead-node` lacks the condition `newer-master`, because a node must block the traffic to fenced
+  // nodes before it has become the master.
   'block-dead-node': {
     does: 'reject traffic to a fenced node, and close the connections to it',
     automatic: ['no-quorum', 'observe-only'],
@@ -269,9 +279,11 @@ const TABLE = {
   'block-hung-noded': { does: 'refuse calls to a noded that hangs', automatic: UNATTENDED },
   shun: { does: 'drop the traffic of the nodes that `ganeti-shun` was told to switch off', automatic: [] },
 
-  // For the remaining rows Pacemaker, Ganeti or DRBD calls us, and the function that answers consults the
-  // table.
-  // In the order of the rows: `holdFencing`; `runGate`, `checkChange`; `syncDrbd`, `disconnectMirrors`.
+  // In the remaining actions, ganeti-ha reacts to a call from Pacemaker, Ganeti or DRBD. These functions
+  // check the permissions:
+  // - `fence-lost`: `holdFencing`
+  // - `refuse-job`: `runGate` and `checkChange`
+  // - `control-drbd`: `syncDrbd` and `disconnectMirrors`
   'fence-lost': { does: "let Pacemaker's own fencing proceed", automatic: ['timed-pause'] },
   'refuse-job': {
     does: "refuse a user's job in a hook",
@@ -292,13 +304,13 @@ export const PERMISSIONS: Readonly<Record<GuardedAction, Permission>> = TABLE;
 
 type NamedIn<Row> = Row extends unknown ? Extract<Row[keyof Row], readonly Condition[]>[number] : never;
 
-/** The conditions that the row of an action names, for any purpose. */
+/** All conditions that can forbid `Action` according to the permissions table, whoever initiates it. */
 type ConditionOf<Action extends GuardedAction> = NamedIn<(typeof TABLE)[Action]>;
 
-/** A situation in which everything that can forbid the action has been examined. */
+/** A permission context that covers every condition which can forbid `Action`. */
 export type SituationFor<Action extends GuardedAction> = Situation<ConditionOf<Action>>;
 
-/** The actions that are allowed for every purpose and in every situation. */
+/** The actions that are always allowed, whoever initiates them and whatever state the cluster is in. */
 export type UnconditionalAction = {
   [Action in GuardedAction]: (typeof TABLE)[Action] extends typeof ALWAYS ? Action : never;
 }[GuardedAction];
@@ -306,41 +318,52 @@ export type UnconditionalAction = {
 /** The reason why an action is forbidden. */
 export interface Refusal {
   /**
-   * The forbidding condition, `purpose` if the row never allows this caller, or `age` for an old situation.
+   * What forbids the action: the name of a condition, `purpose` if this initiator may never perform the
+   * action, or `age` if the cluster's state was read too long ago.
    */
   readonly kind: Condition | 'purpose' | 'age';
   /** The reason as a clause for the administrator. Code must not parse it. */
   readonly text: string;
-  /** Whether the condition is only assumed to hold, because its source did not answer or was not asked. */
+  /**
+   * Whether the forbidding condition is only assumed to apply because it could not be checked, for example
+   * because Pacemaker did not answer.
+   */
   readonly isUnknown?: true;
 }
 
 /**
- * Who wants to act, and which forbidding conditions hold at that moment. A situation is plain data from
- * `assessSituation`, and uses Ganeti's node names.
+ * The input of a permission check: who wants to act, and which forbidding conditions (such as a missing
+ * quorum) apply at that moment. The context is plain data from `assessSituation`, and uses Ganeti's node
+ * names.
  *
- * `Examined` lists the conditions that the situation's creator looks for. Asking for an action whose row
- * names any other condition does not compile.
+ * `Examined` lists the conditions that the creator of the context checks. Using the context for an action
+ * that depends on any other condition does not compile.
  */
 export interface Situation<Examined extends Condition = ClusterCondition> {
   readonly purpose: Purpose;
   /** When the reading of the cluster's state began, by the monotonic clock. */
   readonly observedMs: number;
-  /** Whether each condition could be examined. An unexamined condition forbids an action as if it held. */
+  /**
+   * For each forbidding condition, whether it could be checked. An unchecked condition is assumed to apply.
+   */
   readonly examined: Readonly<Record<Examined, boolean>>;
-  /** The conditions that hold. */
+  /** The forbidding conditions that currently apply, such as a missing quorum, each with its message. */
   readonly conditions: readonly Refusal[];
   readonly exception?: Exception | undefined;
   /**
-   * The fenced nodes. In observe mode Pacemaker fences none, so these are the nodes that an administrator has
-   * confirmed to be off. That consent needs no record of its own, and ends when the node rejoins.
+   * The fenced nodes. In observe mode Pacemaker fences no node, so these are the nodes that an administrator
+   * has confirmed to be off. Being in this list therefore serves as the administrator's consent to recover a
+   * node, until that node rejoins.
    */
   readonly fenced: readonly string[];
   /** The nodes whose failure is the reason for the action. */
   readonly causes?: readonly (string | undefined)[];
 }
 
-/** Returns an action's conditions that no exception lifts, or undefined if the purpose is never allowed. */
+/**
+ * Returns the conditions that can forbid an action, without those that an exception waives. Returns undefined
+ * if this initiator may never perform the action.
+ */
 function listForbidding(
   situation: Situation<never>,
   action: GuardedAction,
@@ -360,10 +383,12 @@ function listForbidding(
 }
 
 /**
- * Returns the first condition that is known to forbid an action, ignoring the unexamined conditions.
+ * Returns the first condition that is known to forbid an action, ignoring the conditions that were not
+ * checked.
  *
- * Planners use this function, because they also explain the master's decisions on hosts that cannot see
- * everything. Its result permits nothing: the function that acts consults the table again.
+ * Planning code uses this function, because it also runs on hosts that cannot check every condition, to
+ * explain what the master will do. An undefined result is no permission: the function that performs the
+ * action checks the permissions table again.
  */
 export function predictRefusal(situation: Situation<never>, action: GuardedAction): Refusal | undefined {
   const forbidding = listForbidding(situation, action);
@@ -378,7 +403,10 @@ export function predictRefusal(situation: Situation<never>, action: GuardedActio
   return undefined;
 }
 
-/** Returns why an action is forbidden, counting unexamined conditions, or undefined if it is allowed. */
+/**
+ * Returns why an action is forbidden, or undefined if it is allowed. A forbidding condition that could not be
+ * checked is assumed to apply.
+ */
 export function findRefusal<Action extends GuardedAction>(
   situation: NoInfer<SituationFor<Action>>,
   action: Action,
@@ -391,7 +419,10 @@ export function findRefusal<Action extends GuardedAction>(
   return kind && { kind, text: `the condition "${kind}" could not be examined`, isUnknown: true };
 }
 
-/** Returns why an action is forbidden at the monotonic time `nowMs`, also refusing an expired situation. */
+/**
+ * Returns why an action is forbidden at the monotonic time `nowMs`. Unlike `findRefusal`, this function also
+ * forbids the action if the cluster's state was read too long ago.
+ */
 export function findRefusalAt<Action extends GuardedAction>(
   nowMs: number,
   situation: NoInfer<SituationFor<Action>>,
@@ -408,7 +439,7 @@ export function findRefusalAt<Action extends GuardedAction>(
   return { kind: 'age', text: 'the last observation of the cluster is too old' };
 }
 
-/** Whether the permissions table allows an action, regardless of the situation's age. */
+/** Whether the permissions table allows an action, however long ago the cluster's state was read. */
 export function isAllowed<Action extends GuardedAction>(
   situation: NoInfer<SituationFor<Action>>,
   action: Action,
@@ -416,7 +447,10 @@ export function isAllowed<Action extends GuardedAction>(
   return findRefusal(situation, action) === undefined;
 }
 
-/** Returns the refusal's kind if it is one that the caller explains itself, and `not-allowed` otherwise. */
+/**
+ * Returns the condition that forbids an action if it is one of `known`, for which the caller has its own
+ * messages. Returns the generic `not-allowed` for any other reason.
+ */
 export function narrowRefusalKind<Kind extends Condition>(
   refusal: Refusal,
   ...known: readonly Kind[]
@@ -424,7 +458,10 @@ export function narrowRefusalKind<Kind extends Condition>(
   return known.find((kind) => kind === refusal.kind) ?? 'not-allowed';
 }
 
-/** Returns the situation for an action that is due because one of the nodes in `causes` has failed. */
+/**
+ * Returns a copy of the permission context that names the nodes whose failure causes the action. Observe mode
+ * allows recovery actions if one of these nodes is confirmed to be off.
+ */
 export function withFailedNodes<Given extends Situation<never>>(
   situation: Given,
   ...causes: readonly (string | undefined)[]
@@ -432,12 +469,15 @@ export function withFailedNodes<Given extends Situation<never>>(
   return { ...situation, causes };
 }
 
-/** Returns the situation for an action that serves the recovery of any fenced node. */
+/**
+ * Returns a copy of the permission context that names all fenced nodes as the cause of the action, for
+ * recovery actions that do not belong to one particular node.
+ */
 export function withAnyFencedNode<Given extends Situation<never>>(situation: Given): Given {
   return withFailedNodes(situation, ...situation.fenced);
 }
 
-/** Returns the situation with `exception` in force if `applies` is true, and unchanged otherwise. */
+/** Adds an exception, which waives one forbidding condition, to a permission context if `applies` is true. */
 export function withException<Given extends Situation<never>>(
   situation: Given,
   exception: Exception,
@@ -447,7 +487,8 @@ export function withException<Given extends Situation<never>>(
 }
 
 /**
- * Whether observe mode forbids an automatic action. Hooks and settings use this, as they know only the tags.
+ * Whether observe mode is on and forbids an automatic action. This check is for callers, such as hooks, that
+ * know only the cluster tags and not the rest of the cluster's state.
  */
 export function isForbiddenByMode(clusterTags: readonly string[], action: GuardedAction): boolean {
   return isObserveOnly(clusterTags) && PERMISSIONS[action].automatic?.includes('observe-only') !== false;
