@@ -18,12 +18,13 @@ export type DaemonProgress =
 interface DaemonHeartbeat {
   /** The daemon's process, in the format of `formatProcessIdentity`. */
   readonly owner: string;
-  /** The uptime by which the next heartbeat is due. */
+  /** The host's uptime by which the daemon must write its next heartbeat. */
   readonly dueMs: number;
 }
 
 /**
- * Writes the daemon's heartbeat, which says that it will finish its pass or look for work within `withinMs`.
+ * Writes the maintenance daemon's heartbeat file. The daemon is considered stuck unless it writes the next
+ * heartbeat within `withinMs`.
  */
 export function writeDaemonHeartbeat(env: Env, owner: string, withinMs: number): void {
   const nowMs = readUptimeMs(env);
@@ -32,7 +33,10 @@ export function writeDaemonHeartbeat(env: Env, owner: string, withinMs: number):
   }
 }
 
-/** Returns whether the maintenance daemon works. Reads only small files, as each master monitor calls it. */
+/**
+ * Returns whether the maintenance daemon runs and makes progress. Reads only small files, because each
+ * monitor operation of the master role calls this function.
+ */
 export function readDaemonProgress(env: Env): DaemonProgress {
   const owner = env.files.read(MAINTD_PID_FILE);
   if (owner.kind !== 'ok') return { kind: 'none' };
@@ -55,12 +59,10 @@ export function readDaemonProgress(env: Env): DaemonProgress {
 
 const RESTART_WINDOW_MS = 600_000;
 
-/**
- * The number of restarts within `RESTART_WINDOW_MS` that is reported as a problem. Fewer may be accidents.
- */
+/** The number of daemon restarts within `RESTART_WINDOW_MS` from which a problem is reported. */
 const TOO_MANY_RESTARTS = 3;
 
-/** Returns the uptime of each recent restart of the daemon. */
+/** Returns the times of the maintenance daemon's recent restarts, as the host's uptime in milliseconds. */
 function readRestarts(env: Env): readonly number[] {
   const stored = readStateFile<{ atMs: number[] }>(env, MAINTD_RESTARTS_FILE, { atMs: Array.isArray });
   return stored?.atMs.filter((ms) => (readUptimeMs(env) ?? 0) - ms < RESTART_WINDOW_MS) ?? [];

@@ -1,18 +1,23 @@
-// The instance tags in which repairs record what an instance has left behind, for `gnt-ha readmit`.
+// The instance tags that record which nodes an instance had to leave in a repair, and which volumes remain
+// there. `gnt-ha readmit` reads these tags when such a node returns.
 
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 
 /**
- * The prefix of `…:NUMBER:NODE`, which names a node that the instance had to leave. NUMBER counts failures.
+ * The prefix of the tag `…:NUMBER:NODE`, which names a node that the instance had to leave. NUMBER increases
+ * with each such move, and so gives their order.
  */
 const FROM_PREFIX = 'ocf:repair:from:';
 
-/** The prefix of `…:NODE`, which names an offline node whose DRBD copy was replaced by one of the primary. */
+/**
+ * The prefix of the tag `…:NODE`, which names an offline node whose DRBD copy of the instance was replaced by
+ * a new copy, made from the primary node's data.
+ */
 const REPLACED_PREFIX = 'ocf:repair:replaced:';
 
 /**
- * The tag that protects an instance's old volumes, which may hold the only copy of data that a repair gave
- * up.
+ * The tag that keeps an instance's old volumes from being removed. After a repair that accepted a loss of
+ * data, those volumes may be the only place where the data still exist.
  */
 export const KEEP_VOLUMES_TAG = 'ocf:repair:keep-volumes';
 
@@ -39,15 +44,17 @@ function readDepartures(tags: readonly string[]): DepartureTag[] {
 }
 
 /**
- * Returns a departure tag, truncated if necessary, because a tag that Ganeti refuses would stop the failover.
+ * Returns the tag which records that an instance had to leave `node`. The tag is truncated to Ganeti's
+ * maximum length, because an invalid tag would make the failover job fail.
  */
 function formatFrom(number: number, node: string): string {
   return `${FROM_PREFIX}${number}:${node}`.slice(0, MAX_TAG_LENGTH);
 }
 
 /**
- * Returns the tag of an instance's departure from `node`, followed by the tags of its later departures.
- * All of them are obsolete once the instance is back there. The list is empty if it never had to leave.
+ * Returns the tag which records that an instance had to leave `node`, followed by the tags for the nodes that
+ * it left later. All these tags are obsolete once the instance is back on `node`. The list is empty if the
+ * instance never had to leave that node.
  */
 export function findDeparturesSince(tags: readonly string[], node: string): readonly string[] {
   const departures = readDepartures(tags);
@@ -62,12 +69,16 @@ export function isDisplaced(tags: readonly string[], primary: string): boolean {
   return readDepartures(tags).length > 0 && findDeparturesSince(tags, primary).length === 0;
 }
 
-/** Returns the tags to set and to remove when an instance has to leave `node`. No node gets a second tag. */
+/**
+ * Returns the instance tags to set and to remove when an instance has to leave `node`. The instance keeps at
+ * most one tag for each node that it has left.
+ */
 export function planDepartureTags(
   tags: readonly string[],
   node: string,
 ): { readonly set: readonly string[]; readonly remove: readonly string[] } {
-  // The node already has a tag if somebody has moved the instance back, or if this is a second attempt.
+  // The instance already has a tag for this node if somebody has moved it back there by hand, or if this is a
+  // second attempt to move it away.
   const [recorded, ...outdated] = findDeparturesSince(tags, node);
   if (recorded !== undefined) return { set: [], remove: outdated };
 

@@ -106,7 +106,8 @@ function listNodes(entry: LogEvent): readonly string[] {
 }
 
 /**
- * Describes an entry with only names, codes and numbers, because its free text may quote a script or a user.
+ * Describes a log entry with only names, codes and numbers. The free text is left out, because it may quote a
+ * script or a user and so be confidential.
  */
 export function describeRedactedEntry(entry: LogEvent): string {
   if (!Object.hasOwn(EVENT_TEXTS, entry.event)) return addSubject(entry, entry.event);
@@ -117,7 +118,10 @@ export function describeRedactedEntry(entry: LogEvent): string {
   return describeLogEntry(redacted).replace(/:? $/, '');
 }
 
-/** Returns a substitute for the free text of those events that would say nothing without it. */
+/**
+ * Returns a harmless replacement for an event's redacted free text, if the event would be meaningless without
+ * any text.
+ */
 function findNeutralText(entry: LogEvent): string {
   switch (entry.event) {
     case 'problem':

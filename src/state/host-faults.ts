@@ -9,7 +9,8 @@ import { findRepeatedRestarts } from './daemon-progress.ts';
 import { readRunState } from './run-state.ts';
 
 /**
- * The parts whose failure makes a host unfit as master. `/var/lib` is first, as it also spoils Ganeti's vote.
+ * The file systems and the daemon whose failure makes a host unfit as master. `/var/lib` comes first because
+ * its failure is the worst: it also disturbs Ganeti's master vote.
  */
 export const HOST_FAULT_PARTS = ['/var/lib', '/run', '/var/log', 'ganeti-maintd'] as const;
 
@@ -46,11 +47,15 @@ export function findUnwritableFolder({ files }: Env): HostFault | undefined {
 }
 
 /**
- * The age at which the daemon's state file shows that it finishes no pass: three times the normal interval.
+ * The age of the repair state file from which the maintenance daemon is assumed to finish no more repair
+ * passes. The value is three times the normal interval between those passes.
  */
 const NO_PASS_MS = 60_000;
 
-/** Returns why this host is unfit to be the master, if it is. Starts no process, as each monitor calls it. */
+/**
+ * Returns why this host is unfit to be the master, if it is. Starts no process, because each monitor
+ * operation calls this function.
+ */
 export function findHostFault(env: Env): HostFault | undefined {
   const diskFault = findUnwritableFolder(env);
   if (diskFault !== undefined) return diskFault;
@@ -58,7 +63,8 @@ export function findHostFault(env: Env): HostFault | undefined {
   const isDaemonRestarting = readRunState(env) === 'started' && findRepeatedRestarts(env) !== undefined;
   if (!isDaemonRestarting) return undefined;
 
-  // A daemon that finishes passes between its restarts still repairs instances.
+  // Frequent restarts are not a fault of the host as long as the daemon finishes repair passes between them,
+  // because instances are then still repaired.
   // Scenario: `a-maintenance-daemon-that-is-killed-fifty-times-repairs-each-instance-once`.
   const state = env.files.stat(REPAIR_STATE_FILE);
   const hasRecentPass = state.kind === 'file' && Math.abs(env.clock.now() - state.mtimeMs) < NO_PASS_MS;

@@ -5,8 +5,8 @@ export const FAULT_STATUSES = ['live-repair', 'evacuate', 'evacuate-failover'] a
 
 /**
  * The reactions that a faulty node can request. `fence` stands for `evacuate-failover` with `"fence": true`,
- * for guests that hang in writes to lost storage. They cannot migrate, and even after they are killed the
- * kernel keeps those writes and sends them when the storage is back.
+ * and is meant for guests that hang in writes to lost storage. Such guests cannot migrate. Killing them is
+ * not enough either, because the kernel would still send their writes when the storage is back.
  */
 export const INCIDENT_ACTIONS = [...FAULT_STATUSES, 'fence'] as const;
 
@@ -24,8 +24,9 @@ export interface FaultReport {
   /** The JSON object that the script printed. */
   readonly original: Readonly<Record<string, unknown>>;
   /**
-   * Whether the node still reported the fault when asked again, which for an evacuation is a minute later.
-   * An unconfirmed report may be a mistake, or may predate a repair after which the tag was removed.
+   * Whether the node reported the same fault again when asked a second time (a minute later, for an
+   * evacuation). A single report is not trusted: it may be a mistake, or may date from before an
+   * administrator fixed the fault and removed the incident's tag.
    */
   readonly isConfirmed: boolean;
 }
@@ -41,22 +42,28 @@ export interface Incident {
   readonly node: string;
   /** Ganeti's UUID of the node, which is absent until luxid has been queried. */
   readonly nodeUuid?: string | undefined;
-  /** The diagnose script that reported the fault, which is absent whenever `original` is. */
+  /** The diagnose script that reported the fault, or undefined if the report (`original`) was not kept. */
   readonly script?: string | undefined;
-  /** The requested reaction, or undefined if only the final tag is left, which does not name it. */
+  /**
+   * The reaction that the node requested. It is undefined if the incident has ended and is known only from
+   * its node tag, which no longer names the reaction.
+   */
   readonly action: IncidentAction | undefined;
   readonly status: IncidentStatus;
   /** The last JSON object that the node reported, or undefined if no master candidate has kept it. */
   readonly original: Readonly<Record<string, unknown>> | undefined;
   /** The ids of the jobs that were submitted for this incident. */
   readonly jobs: readonly number[];
-  /** The tag that the node has, or will have in case of success. */
+  /** The node tag that records this incident, or the tag that the node will get if the reaction succeeds. */
   readonly tag: string;
   /** One sentence that tells the administrator what the incident waits for, or what to do. */
   readonly text: string;
 }
 
-/** Describes the progress of an incident. The text quotes no script, so the status page may show it. */
+/**
+ * Describes the progress of an incident. The text contains no output of a diagnose script, which only root
+ * may see, so it is safe for the status page.
+ */
 export function describeIncidentProgress({ uuid, status }: Pick<Incident, 'uuid' | 'status'>): string {
   const isLive = isLiveRepairId(uuid);
   const texts: Readonly<Record<IncidentStatus, string>> = {
@@ -86,7 +93,10 @@ export function describeFault(incident: Pick<Incident, 'script' | 'original'>): 
 /** The prefix of all incident tags, which are set on the node that reported the fault. */
 const PREFIX = 'maintd:';
 
-/** The status for each keyword of a final tag. The keywords come from Ganeti's design document. */
+/**
+ * Maps the keyword in the node tag of an ended incident to the incident's status. The keywords come from
+ * Ganeti's doc/design-repaird.rst.
+ */
 const FINAL_WORDS = {
   repairready: 'completed',
   repairfailed: 'failed',
@@ -121,8 +131,8 @@ export function formatFinalTag(word: FinalWord, uuid: string): string {
 }
 
 /**
- * Returns one parsed tag for each incident of a node, sorted so that every pass sees the same order.
- * Tags in an unknown format are ignored, and so are those that `findObsoleteTags` returns.
+ * Returns one parsed tag for each incident of a node, in a stable order. Tags in an unknown format are
+ * ignored, and so are those that `findObsoleteTags` returns.
  */
 export function readIncidentTags(tags: readonly string[] = []): readonly IncidentTag[] {
   const obsolete = findObsoleteTags(tags).map(({ tag }) => tag);
@@ -130,8 +140,8 @@ export function readIncidentTags(tags: readonly string[] = []): readonly Inciden
 }
 
 /**
- * Returns the pending tags of incidents that also have a final tag.
- * A node gets both if an incident is cancelled before its first tag is written.
+ * Returns the "in progress" tags of incidents that another tag already marks as ended. A node gets both tags
+ * if an incident is cancelled before its "in progress" tag has been written.
  */
 export function findObsoleteTags(tags: readonly string[] = []): readonly IncidentTag[] {
   const all = parseIncidentTags(tags);
@@ -171,8 +181,9 @@ export function listOpenEvacuations(tags?: readonly string[]): readonly OpenInci
 }
 
 /**
- * Formats a hash as an incident ID, a UUID of the free-form version 8 (RFC 9562, section 5.8).
- * The fourth group begins with `b` for a live repair, because a final tag contains nothing but the ID.
+ * Formats a hash as an incident ID, a UUID of the free-form version 8 (RFC 9562, section 5.8). The fourth
+ * group begins with `b` for a live repair. The ID must carry this distinction, because the tag of an ended
+ * incident does not name the reaction.
  */
 export function formatIncidentId(hex: string, action: IncidentAction): string {
   const variant = action === 'live-repair' ? 'b' : '8';
@@ -193,8 +204,8 @@ export function hasEvacuationIncident(tags?: readonly string[]): boolean {
 }
 
 /**
- * Returns the incidents that keep an offline node offline. A successful live repair does not, and neither
- * does a fault that an administrator has chosen to ignore.
+ * Returns the incidents that forbid setting an offline node online again: all except successful live repairs
+ * and the incidents that an administrator has cancelled.
  */
 export function findUnfixedFaults(tags?: readonly string[]): readonly IncidentTag[] {
   return readIncidentTags(tags).filter(

@@ -9,11 +9,11 @@ import { formatProcessIdentity, isSameProcessRunning } from '../env/process.ts';
 const POLL_MS = 50;
 
 /**
- * Runs `work` while no other pass runs on this host. Without the lock, a notification and a start that arrive
- * together would both submit the same job.
+ * Runs `work` while no other node pass (the check for failed nodes) runs on this host. Without the lock,
+ * Pacemaker's `notify` and `start` actions could run at the same time and submit the same job twice.
  *
- * @returns Undefined if the lock is not free within `waitMs`. The other pass then does the same work, and the
- * next monitor starts a new one.
+ * @returns Undefined if the lock is not free within `waitMs`. Nothing is lost then: the lock's holder does
+ * the same work, and the next monitor operation repeats it.
  */
 export function withPassLock<T>(env: Env, waitMs: number, work: () => Promise<T>): Promise<T | undefined> {
   return withLock(env, NODE_PASS_LOCK_FILE, waitMs, work);
@@ -77,7 +77,7 @@ function removeAbandonedLock(env: Env, file: string): boolean {
     return false;
   }
 
-  // Check again under the guard, because another process may have taken the lock by now.
+  // Check again while holding the guard file, because another process may have taken the lock by now.
   const isStillAbandoned = isAbandoned(env, file);
   if (isStillAbandoned) env.files.remove(file);
 

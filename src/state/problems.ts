@@ -14,13 +14,16 @@ import { hasFields, isNumber, readStateFile } from './state-file.ts';
  */
 export type ProblemSource = `own-${string}` | `node-${string}`;
 
-/** The source under which `ganeti-node` publishes on each node where it runs, even if all is well. */
+/**
+ * The name under which the `ganeti-node` agent publishes its problems. If all is well, the agent publishes an
+ * empty list.
+ */
 export const NODE_MONITOR_SOURCE: ProblemSource = 'own-ganeti-node';
 
-/** The problems that one source has published. */
+/** The problems that one component, such as a resource agent, has published. */
 export interface PublishedProblems {
   readonly source: string;
-  /** The uptime after which the source counts as gone, and its problems as unknown. */
+  /** The host's uptime at which this list of problems expires, unless its component publishes it again. */
   readonly untilMs: number;
   readonly problems: readonly Problem[];
 }
@@ -45,7 +48,9 @@ export function addFirstSeenTimes(
   }));
 }
 
-/** Replaces what this source has published. An empty list says that all is well. */
+/**
+ * Replaces the list of problems that the component `source` has published. An empty list means all is well.
+ */
 export function publishProblems(
   env: Env,
   source: ProblemSource,
@@ -62,13 +67,16 @@ export function publishProblems(
   env.files.write(`${PROBLEMS_DIR}/${source}.json`, toAsciiJson(publication));
 }
 
-/** Removes everything that a source has published. */
+/** Removes the list of problems that the component `source` has published. */
 export function withdrawProblems({ files }: Env, source: ProblemSource): void {
   const file = `${PROBLEMS_DIR}/${source}.json`;
   if (files.stat(file).kind === 'file') files.remove(file);
 }
 
-/** How long a one-time problem stays published: enough to reach the master and be notified, even by cron. */
+/**
+ * How long a problem about a one-time event stays published. The time is enough for the master to collect the
+ * problem and for a notification to be sent, even if a cron job sends it.
+ */
 const EVENT_MS = 180_000;
 
 /** Logs and publishes a one-time problem, which no later check would find again. */
@@ -86,7 +94,7 @@ export function areKnownProblems(list: unknown): boolean {
   return Array.isArray(list) && list.every((problem) => hasFields(problem, { code, remedy }));
 }
 
-/** Returns the publications on this host that have not expired. */
+/** Returns the lists of problems that components have published on this host, except the expired ones. */
 export function readPublishedProblems(env: Pick<Env, 'files'>): readonly PublishedProblems[] {
   const publications: PublishedProblems[] = [];
   for (const file of env.files.list(PROBLEMS_DIR)) {

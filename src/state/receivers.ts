@@ -5,13 +5,18 @@ import type { Env } from '../env/env.ts';
 import { NOTIFY_DIR } from '../env/paths.ts';
 import { checkSafeToRun, readText } from '../env/process.ts';
 
-/** The valid names of receivers. As in run-parts(8), they exclude the backups of editors and of dpkg. */
+/**
+ * The valid file names of notification scripts. As in run-parts(8), backups of editors and dpkg are excluded.
+ */
 const VALID_NAME = /^[\w-]+$/;
 
 /** The names of hidden files and backups, which are skipped silently because nobody expects them to run. */
 const IGNORED_NAME = /^\.|(?:~|\.(?:bak|orig|old|disabled|dpkg-\w+|rpm\w+))$/;
 
-/** Returns the names of the receivers that root may safely run, and a sentence about each rejected file. */
+/**
+ * Returns the names of the notification scripts that root may safely run, and the reason for each rejected
+ * file.
+ */
 export function listReceivers(env: Env): { receivers: string[]; refusals: string[] } {
   const receivers: string[] = [];
   const refusals: string[] = [];
@@ -38,7 +43,8 @@ function checkReceiver(env: Env, name: string): Attempt {
 }
 
 /**
- * Describes a receiver for a message: by its address if `gnt-ha setup` wrote it, and otherwise by its path.
+ * Describes a notification script for a message: by its mail address or webhook host if `gnt-ha setup` wrote
+ * the script, and otherwise by its path.
  */
 export function describeReceiver(env: Pick<Env, 'files'>, name: string): string {
   const path = `${NOTIFY_DIR}/${name}`;

@@ -12,9 +12,11 @@ import { isFlag, isNumber, isObject, isOptional, isText, readStateFile } from '.
 
 /** The result of the maintenance daemon's last repair pass, which the agents and `gnt-ha status` show. */
 export interface RepairState {
-  /** When the pass ran. All times in this state are in milliseconds since the epoch. */
+  /** When the repair pass ran. All times in this state are in milliseconds since the epoch. */
   readonly atMs: number;
-  /** Whether a tag has switched repairs off, in which case nothing is known about them. */
+  /**
+   * Whether a cluster tag has switched repairs off. The other fields then say nothing about needed repairs.
+   */
   readonly off?: true;
   /** Whether any repair is running or about to start. */
   readonly open: boolean;
@@ -29,16 +31,22 @@ export interface RepairState {
   readonly waits: readonly WaitingInstance[];
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
-  /** What balancing does or waits for, in names and numbers only. The field is absent if balancing is off. */
+  /**
+   * A text that says what the cluster balancing does or waits for. The text quotes only names and numbers,
+   * and is absent if balancing is off.
+   */
   readonly balancing?: string | undefined;
-  /** When each task of the daemon last succeeded, by its name. This field is also updated between passes. */
+  /**
+   * When each periodic task of the daemon last succeeded, by task name. This field is also updated between
+   * repair passes.
+   */
   readonly taskSuccesses?: Readonly<Record<string, number>>;
 }
 
 /** An instance that is down, or whose repair has not ended. */
 export interface WaitingInstance {
   readonly instance: string;
-  /** When a pass first found the instance in this state. */
+  /** When a repair pass first found the instance down or under repair. */
   readonly sinceMs: number;
   /** Whether the instance should run but was not seen running. If false, it runs and is under repair. */
   readonly isAbsent: boolean;
@@ -50,7 +58,10 @@ export interface WaitingInstance {
  */
 const WAIT_LIMIT_MS = { absent: 120_000, repair: 3_600_000 } as const;
 
-/** Returns the time at which an instance's wait becomes a problem, in milliseconds since the epoch. */
+/**
+ * Returns the time from which an instance that is still down or under repair is reported as a problem, in
+ * milliseconds since the epoch.
+ */
 export function findWaitDeadlineMs({ sinceMs, isAbsent }: WaitingInstance): number {
   return sinceMs + WAIT_LIMIT_MS[isAbsent ? 'absent' : 'repair'];
 }

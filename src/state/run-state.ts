@@ -1,4 +1,4 @@
-// The marker files that record which roles were started or given up on this host.
+// The files that record whether the master role and the node role were started or stopped on this host.
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env, Files } from '../env/env.ts';
@@ -28,8 +28,8 @@ export function isVotingDisabled({ files }: { readonly files: Files }): boolean 
 }
 
 /**
- * Makes luxid and wconfd vote again at their next start. Only removes files, which works on a full disk and
- * fits into the one second that a stop has for it.
+ * Makes luxid and wconfd hold Ganeti's master vote again at their next start. The function only removes
+ * files, so it works on a full disk, and within the one second that the agent's `stop` action allows for it.
  */
 export function restoreVoting({ files }: { readonly files: Files }): Attempt {
   const results = [NO_VOTING_ENV_FILE, NO_VOTING_FILE].map((file) => files.remove(file));
@@ -37,13 +37,16 @@ export function restoreVoting({ files }: { readonly files: Files }): Attempt {
 }
 
 /**
- * What the agent has done with the master role since the last boot. The state is kept in /run, because after
- * a reboot Ganeti's files on this node may be outdated.
+ * What the resource agent has done with the master role since the last boot. The state is kept in /run, so
+ * that a reboot clears it: another node may have become the master while this one was down.
  */
 export type RunState =
-  /** The agent has taken or confirmed the role. */
+  /** The resource agent has made this node the master, or has confirmed that it is the master. */
   | 'started'
-  /** The agent has given the role up, although Ganeti's files may still name this node. */
+  /**
+   * The resource agent has given the master role up, although Ganeti's files may still name this node as
+   * master.
+   */
   | 'stepped-down'
   | 'none';
 
@@ -59,9 +62,9 @@ export function markMasterStarted(env: Env): Attempt {
 }
 
 /**
- * Records whether the master IP is still missing after this node has taken or confirmed the master role.
- * Ganeti's failover continues without the address if another host still has it after 30 s, and luxid at boot
- * does not wait for it at all.
+ * Records whether the master IP is still missing after this node has taken or confirmed the master role. A
+ * master can start without the IP: Ganeti's master failover continues if another host still has the address
+ * after 30 s, and luxid at boot does not wait for the address at all.
  */
 export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): void {
   if (hasMasterIp) {
@@ -91,8 +94,8 @@ export function isMasterIpMissing(env: Env): boolean {
  * Records that this node has given up the master role. To get the role back, it must win Ganeti's vote.
  */
 export function markSteppedDown(env: Env): Attempt {
-  // Remove files first, which works on a full disk.
-  // Without `master.started`, the next monitor asks the peers.
+  // Remove files before writing one, because removing works even on a full disk. If the write then fails, the
+  // missing `master.started` still makes the next monitor ask the other nodes who the master is.
   const removed = env.files.remove(MASTER_STARTED_FILE);
   const restored = restoreVoting(env);
   const written = env.files.write(MASTER_STEPPED_DOWN_FILE, `${env.clock.now()}\n`);
@@ -111,14 +114,15 @@ export function isMasterRoleStarting(env: Env): boolean {
 }
 
 /**
- * Whether Pacemaker has started the node role here. Without this marker a monitor would report "running"
- * after a stop, so Pacemaker would treat every node as active and `ocf-tester` would reject the agent.
+ * Whether Pacemaker has started the `ganeti-node` resource here, according to a file that `start` writes and
+ * `stop` removes. Without that file the monitor would report "running" after a stop, so Pacemaker would treat
+ * the resource as active on every node, and `ocf-tester` would reject the agent.
  */
 export function isNodeStarted(env: Env): boolean {
   return env.files.stat(NODE_STARTED_FILE).kind === 'file';
 }
 
-/** Checks that the node role's marker can be read, so that the result of `isNodeStarted` can be trusted. */
+/** Checks that the file behind `isNodeStarted` is accessible, so that its result can be trusted. */
 export function checkRunStateReadable(env: Env): Attempt {
   const stat = env.files.stat(NODE_STARTED_FILE);
   return stat.kind === 'unreadable' ? { kind: 'failed', message: stat.message } : { kind: 'done' };
@@ -148,7 +152,10 @@ export function markPromotableStopped(env: Env): Attempt {
   return env.files.remove(PROMOTABLE_STARTED_FILE);
 }
 
-/** Records that neither the promotable clone nor the master role runs here, which every stop must achieve. */
+/**
+ * Records that neither the promotable clone nor the master role runs here, as required after each `stop`
+ * action.
+ */
 export function markAllStopped(env: Env): Attempt {
   const steppedDown = markSteppedDown(env);
   const inactive = markPromotableStopped(env);
@@ -156,9 +163,9 @@ export function markAllStopped(env: Env): Attempt {
 }
 
 /**
- * Runs `start` while a marker file tells this host's node agent that the master role is being taken.
- * The other candidates name the old master until they have loaded the new configuration, so without the
- * marker the node agent would take this node for a master with a stale configuration.
+ * Runs `start` while a file tells this host's node agent that the master role is being taken. The other
+ * master candidates name the old master until they have loaded the new configuration. Without the file, the
+ * node agent would conclude from their answers that this node is a master with a stale configuration.
  */
 export async function withStartMarker<T>(env: Env, start: () => Promise<T>): Promise<T> {
   env.files.write(MASTER_STARTING_FILE, formatProcessIdentity(env));
@@ -175,8 +182,9 @@ const OFFLINE_FILE: PersistentFile = {
 };
 
 /**
- * Records that this node's configuration is outdated until it reaches `serial`, unless a higher serial is
- * already recorded. The record survives a reboot, because the outdated configuration does.
+ * Records that this node's Ganeti configuration is outdated until its serial number reaches `serial`, unless
+ * a higher number is already recorded. The record is kept on disk, because the configuration is still
+ * outdated after a reboot.
  */
 export function markConfigOutdated({ files }: Env, serial: number): void {
   const isRecorded = Number(readText({ files }, KNOWN_OFFLINE_FILE)) >= serial;
@@ -192,7 +200,8 @@ export function clearConfigOutdated({ files }: Env): void {
 }
 
 /**
- * How long the consent to an old configuration lasts: enough for the current failure, but not a later one.
+ * How long an administrator's consent to start the master with a possibly outdated Ganeti configuration
+ * lasts. The time is enough to handle the current failure, but too short to cover a later one.
  */
 const OLD_CONFIG_ACCEPTED_MS = 600_000;
 

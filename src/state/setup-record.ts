@@ -5,26 +5,39 @@ import type { Env } from '../env/env.ts';
 import { SETUP_FILE, SETUP_RECORD_FILE } from '../env/paths.ts';
 import { parseAs, parseJson } from '../ganeti/json.ts';
 
-/** The paths of the files that setup copies to all nodes. The pattern is strict, as commands include them. */
+/**
+ * Matches the paths of the files that setup copies to all nodes. The pattern is strict, because these paths
+ * become part of command lines.
+ */
 export const COPIED_FILE_PATTERN =
   /^\/etc\/ganeti-ha\/(?:setup\.yaml|(?:bmc|second)-password|bmc-password\.[\w.:%[\]-]+|(?:fence|second)-options|webhook-[\w.-]*[0-9a-f]{8})$/;
 
-/** The schema of the setup record. Each node has the record of the last setup that reached it. */
+/** The schema of the file in which each node stores what `gnt-ha setup` last applied to it. */
 export const SETUP_RECORD_SCHEMA = v.object({
   /**
-   * The cluster's name at its first setup, which reveals a record that a node brought from another cluster.
+   * The cluster's name at its first setup. A different name shows that a node has brought its setup record
+   * from another cluster.
    */
   cluster: v.string(),
-  /** The time of the last change, which always increases and so reveals a node that has missed one. */
+  /**
+   * When setup last changed the configuration. The value always increases, so a node with a lower value than
+   * the others has missed a change.
+   */
   timeMs: v.number(),
   /** The source file and the hash of each copied file, by its destination path. */
   copies: v.record(
     v.pipe(v.string(), v.regex(COPIED_FILE_PATTERN)),
     v.object({ source: v.string(), hash: v.string() }),
   ),
-  /** All fence device options that the configuration file has ever set. An administrator owns any others. */
+  /**
+   * The names of all fence device options that the configuration file has ever set. Setup leaves any other
+   * option alone, because an administrator has set it by hand.
+   */
   optionNames: v.pipe(v.array(v.string()), v.readonly()),
-  /** The cluster tags that store the configuration file's settings. Any other value of a setting is drift. */
+  /**
+   * The cluster tags in which setup has stored the configuration file's settings. If the cluster's current
+   * tags give a setting another value, that setting was changed outside setup.
+   */
   tags: v.pipe(v.array(v.string()), v.readonly()),
 });
 

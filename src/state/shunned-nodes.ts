@@ -1,15 +1,22 @@
-// This host's list of shunned nodes. Each node has a copy, and any two copies can be merged.
+// This host's list of shunned nodes, whose traffic the firewall drops as a substitute for powering them off.
+// Each node has a copy of the list, and any two copies can be merged.
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { SHUNNED_NODES_FILE } from '../env/paths.ts';
 import { hasFields, isNumber, isText, readStateFile, replacePersistentFile } from './state-file.ts';
 
-/** Whether one node is shunned. The entry outlives `power-on`, so that an older list cannot shun it again. */
+/**
+ * Whether one node is shunned, which means cut off by the firewall. After `power-on` the entry is kept with
+ * the state `free`, so that merging an older list cannot shun the node again.
+ */
 export interface ShunEntry {
   /** Ganeti's name of the node. */
   readonly node: string;
-  /** The node's IP addresses, which the firewall needs before Ganeti starts and after the node is removed. */
+  /**
+   * The node's IP addresses. They are stored here because the firewall also needs them when Ganeti cannot
+   * supply them: early at boot, and after the node was removed from the cluster.
+   */
   readonly addresses: readonly string[];
   /** The node's state. `shunned-up` means that it still answered when shunned, so its guests probably run. */
   readonly state: 'shunned' | 'shunned-up' | 'free';
@@ -27,8 +34,8 @@ export function isShunEntry(value: unknown): value is ShunEntry {
 }
 
 /**
- * Reads this host's shun list. The list is empty if the file is missing or damaged, until the maintenance
- * daemon sends the other nodes' list.
+ * Reads this host's list of the nodes that the firewall cuts off. A missing or damaged file gives an empty
+ * list, until the maintenance daemon restores the file from the other nodes' copies.
  */
 export function readShunEntries(env: Pick<Env, 'files'>): readonly ShunEntry[] {
   return listEntries(readStateFile(env, SHUNNED_NODES_FILE, {}));
@@ -65,7 +72,10 @@ export function isShunListDamaged(env: Pick<Env, 'files'>): boolean {
   return readStateFile(env, SHUNNED_NODES_FILE, { entries: areValidEntries }) === undefined;
 }
 
-/** Whether a node was still up when it was shunned. Its silence is then no sign that it is dead. */
+/**
+ * Whether a node still answered when the firewall cut it off. If so, its lack of answers since then does not
+ * show that it is dead.
+ */
 export function isShunnedWhileUp(env: Pick<Env, 'files'>, node: string): boolean {
   return readShunEntries(env).some((entry) => entry.node === node && entry.state === 'shunned-up');
 }

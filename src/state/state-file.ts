@@ -24,8 +24,9 @@ export function readStateFile<T extends object>(
 }
 
 /**
- * A JSON file below /var/lib, which a newer version may have written before a downgrade. Files below /run
- * need no such care, because each version recreates them from what it observes.
+ * A JSON state file below /var/lib. After a downgrade it may have content from a newer version, which must be
+ * backed up before the file is replaced. Files below /run need no backup, because each version recreates
+ * them.
  */
 export interface PersistentFile {
   readonly path: string;

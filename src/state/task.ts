@@ -17,26 +17,30 @@ export interface Task<Pass = unknown> {
   /** The time after which a run is reported as hanging. The default is `RUN_LIMIT_MS`. */
   readonly limitMs?: number;
   /**
-   * Whether the task should run now. The daemon asks once or twice a second between passes, even during a
-   * run, so this method may read small files but must not block.
+   * Whether the task should run now. Between repair passes the daemon calls this method once or twice a
+   * second, even while the task runs, so the method may read small files but must not block.
    */
   isDue(last: LastRun): boolean;
   /**
-   * Returns the things, such as nodes, on which the task works independently. Each of these subjects gets a
-   * run of its own, so that a slow one delays no other.
+   * Returns the names of the items, such as nodes, on which the task works independently. The daemon calls
+   * `run` separately for each item, so that a slow one delays no other.
    */
   listSubjects?(): readonly string[];
   /**
-   * Does the work for one subject, which is empty without `listSubjects`. Runs for a subject never overlap.
+   * Does the task's work for one item from `listSubjects`, such as a node. `subject` is the empty string if
+   * the task has no such method. Two runs for the same item never overlap.
    *
    * @returns False if the work could not be done, for example because luxid did not answer.
    */
   run(subject: string): Promise<boolean>;
   /** Receives the outcome of each repair pass. This method only stores data; slow work belongs in `run`. */
   follow?(pass: PassOutcome<Pass>): void;
-  /** The problems that the task currently sees. A change starts a pass, which publishes them. */
+  /**
+   * The problems that the task currently sees. When the list changes, the daemon starts a repair pass, which
+   * publishes the problems.
+   */
   readonly problems?: readonly Problem[];
-  /** A counter that the task increases to request a pass for any other reason. */
+  /** A counter that the task increases to make the daemon start a repair pass. */
   readonly changes?: number;
 }
 
