@@ -1,4 +1,5 @@
-// The master's changes to the DRBD records: giving up writes with consent, and removing orphaned records.
+// The master's changes to the CIB's records of which DRBD copy is ahead: accepting the loss of a copy's
+// writes, and removing the records of disks that no longer exist.
 
 import {
   EXEMPT_PROPERTY,
@@ -20,8 +21,9 @@ import type { BadCopy } from './facts.ts';
 import type { InstancesSnapshot } from './observe.ts';
 
 /**
- * Gives up the writes that an old copy lacks, so that DRBD will promote it. The caller must have the consent.
- * The record stays, marked as given up, so that reports and advice can say which copy has the lost writes.
+ * Accepts the loss of the writes that an outdated DRBD copy lacks, so that DRBD will promote that copy. The
+ * caller must have the consent of an administrator or of a policy tag. The other copy's ahead record stays in
+ * the CIB, marked as given up, so that reports can say where the lost writes are.
  * Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
  *
  * @param aheadNode The node whose copy has the writes.
@@ -60,8 +62,9 @@ export async function giveUpWrites(
 }
 
 /**
- * Removes the records of disks that are gone or have left their node, and updates the list of exempt volumes.
- * The nodes need that list, because only the master knows the instances' tags.
+ * Removes the ahead records of DRBD disks that no longer exist on their node. Also updates the CIB's list of
+ * exempt volumes, which may be written without a peer even if no record can be stored. The nodes need that
+ * list, because it follows from instance tags that only the master knows.
  * Scenario: `a-record-goes-away-with-its-disk`.
  *
  * @param exemptInstances The names of the instances that prefer availability.
@@ -82,7 +85,8 @@ export async function maintainDrbdRecords(
   );
   await deleteProperties(env, orphaned.map(toAheadPropertyName), CIB_TIMEOUT_MS);
 
-  // A node that is cut off keeps using the old list, so a volume leaves it only while its mirror is in sync.
+  // Remove a volume from the exempt list only while its mirror is in sync. A node that is cut off still uses
+  // the old list, and may be writing to the volume alone without recording that.
   const isExempt = ({ instance, volume }: DrbdDisk): boolean =>
     exemptInstances.has(instance) ||
     (records.exempt.includes(volume) && instances.get(instance)?.mirror !== 'in-sync');
@@ -95,8 +99,9 @@ export async function maintainDrbdRecords(
 }
 
 /**
- * Marks a copy as outdated, as soon as its node answers, if it once wrote alone and its peer has replaced it.
- * Such a copy remembers that its peer was outdated, so DRBD would promote it without asking the handler.
+ * Sets DRBD's `Outdated` flag on each copy that was once ahead, but whose instance has since continued on the
+ * other copy. The flag is set as soon as the copy's node answers. Without it DRBD would promote the copy
+ * without calling the fence-peer handler, because its metadata still say that the peer is outdated.
  * Drill: `drbd-fencing`.
  */
 export async function outdateReplacedCopies(

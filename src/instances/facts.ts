@@ -39,14 +39,19 @@ export interface Guest {
   readonly hasTwoPrimaries?: boolean | undefined;
 }
 
-/** One end of a DRBD disk. */
+/** What one node reports about its side of a DRBD disk. */
 export interface DrbdEnd {
   /** The DRBD device, or undefined if it does not exist on the node, as after a reboot. */
   readonly device: Device | undefined;
   readonly history: ConnectionHistory | undefined;
-  /** When the node began to write alone, if it has not been able to store a record of that. */
+  /**
+   * When the node began to write without its DRBD peer, if it has not been able to record that in the CIB.
+   */
   readonly unrecordedSinceMs?: number | undefined;
-  /** The on-disk state of a copy without a device, if it forbids a promotion. See `inspectIdleCopies`. */
+  /**
+   * The disk state in DRBD's metadata, if no device is active and that state forbids a promotion. See
+   * `inspectIdleCopies`.
+   */
   readonly storedDisk?: 'Inconsistent' | 'Outdated' | undefined;
 }
 
@@ -62,15 +67,20 @@ export type NodeAnswer =
       readonly poweredOff?: readonly string[] | undefined;
       /** The instances in `poweredOff` that were started with `reboot_behavior=exit`. */
       readonly exitsAtReboot?: readonly string[] | undefined;
-      /** The node's end of each of its DRBD disks, by data volume. The map is empty if it could not tell. */
+      /**
+       * The state of each DRBD disk on the node, by data volume. The map is empty if that query has failed.
+       */
       readonly drbd: ReadonlyMap<string, DrbdEnd>;
     }
-  /** The node does not answer and `isDead` holds, so nothing runs there. */
+  /** The node does not answer and is considered dead (see `isDead`), so no guest runs there. */
   | { readonly kind: 'dead' }
   | {
       readonly kind: 'no-reply';
       readonly message: string;
-      /** Whether the node has left the cluster cleanly and shows no sign of life, which is not a proof. */
+      /**
+       * Whether the node seems to be powered off: it has left the cluster cleanly and shows no sign of life.
+       * Unlike fencing, this does not prove that its guests have stopped.
+       */
       readonly isOff?: true;
       /** Whether noded runs on the node, but rejects this master. */
       readonly isRefused?: true;
@@ -82,7 +92,7 @@ export type NodeAnswer =
 export interface CleanupPlan {
   /** The node that runs the guest and must become its primary node. */
   readonly adopt: string | undefined;
-  /** Nodes whose processes must end. None of them runs the guest. */
+  /** The nodes on which a leftover QEMU process must be killed. None of these processes runs the guest. */
   readonly kill: readonly string[];
 }
 
@@ -108,9 +118,9 @@ export type InstanceState =
     }
   /** QEMU has paused the guest. `frozenOn` names its node if one of our migrations has left it paused. */
   | { readonly kind: 'paused'; readonly because: string; readonly frozenOn?: string }
-  /** A job for the instance is running or queued. With `isGuestAbsent`, the guest should run but does not. */
+  /** A job for the instance is running or queued. `isAbsent` is true if the guest should run but does not. */
   | { readonly kind: 'busy'; readonly because: string; readonly job?: number; readonly isAbsent?: boolean }
-  /** A migration has lost its job, or a failed start has left a process. */
+  /** A migration's Ganeti job has died before finishing, or a failed start has left a QEMU process behind. */
   | {
       readonly kind: 'interrupted';
       readonly because: string;
@@ -148,7 +158,8 @@ export interface BadCopy {
    */
   readonly kind: 'outdated' | 'doubtful' | 'incomplete' | 'failed';
   /**
-   * The time since which writes are missing, in milliseconds since the epoch, unless a reboot has erased it.
+   * Since when this DRBD copy lacks writes, in milliseconds since the epoch. The time is undefined if a
+   * reboot has erased the node's connection history.
    */
   readonly sinceMs?: number | undefined;
 }
@@ -156,9 +167,9 @@ export interface BadCopy {
 /** The state of an instance's DRBD mirror, summarized over all its disks. */
 export interface ObservedMirror {
   readonly mirror: MirrorState;
-  /** The copies on which the guest cannot run alone. The field is absent if there are none. */
+  /** The DRBD copies that are outdated or damaged, or may be. The field is absent if there are none. */
   readonly badCopies?: readonly BadCopy[] | undefined;
-  /** The copy with writes that an administrator or a tag has given up. */
+  /** The DRBD copy that has writes whose loss was accepted, by an administrator or by a policy tag. */
   readonly givenUp?: { readonly node: string; readonly sinceMs: number };
   /** Why DRBD will not reconnect although both nodes answer: a device is missing, or has stopped trying. */
   readonly apart?: 'no-device' | 'stand-alone';
@@ -178,7 +189,8 @@ export interface ObservedInstance extends ObservedMirror {
   /** The nodes that did not answer, and on which the instance may have a process. */
   readonly unseenOn: readonly string[];
   /**
-   * Whether a silent node would block a failover: a failed migration's target, or the other side of a fork.
+   * Whether a failover would be blocked because the guest might also run on a node that does not answer: the
+   * target of a failed migration, or a node that obeys another master.
    */
   readonly mayRunOnSilentNode?: true;
 }

@@ -1,5 +1,6 @@
-// Reads what the instance hook needs for its decision. The hook delays every start of a guest, so this module
-// reads only local files and must not import the gate.
+// Reads the facts from which our Ganeti pre-hook decides whether an instance opcode needs the full safety
+// check in gate.ts. The hook delays every start of a guest, so this module reads only local files and must
+// not import gate.ts.
 
 import type { Env, Files } from '../env/env.ts';
 import {
@@ -29,7 +30,8 @@ export function readInstanceHookFacts(
   const instance = readLockedInstance(env);
   const migrated = env.files.read(`${MIGRATIONS_DIR}/${name}`).value;
 
-  // An unknown uptime makes every assessment count as expired.
+  // If the uptime is unknown, use infinity, so that the daemon's stored assessment of the instance is treated
+  // as expired.
   const nowMs = readUptimeMs(env) ?? Number.POSITIVE_INFINITY;
 
   return {
@@ -54,7 +56,9 @@ export function readLockedInstance({ vars, files }: Pick<Env, 'files' | 'vars'>)
   };
 }
 
-/** Returns this node's name if the node is shutting down and would have the guest after the hook's opcode. */
+/**
+ * Returns this node's name if the hook's opcode would put the guest on this node while it is shutting down.
+ */
 export function findTargetGoingDown({ vars, files }: Pick<Env, 'files' | 'vars'>): string | undefined {
   const target = vars.GANETI_NEW_PRIMARY ?? vars.GANETI_TARGET_NODE ?? vars.GANETI_INSTANCE_PRIMARY;
   if (!target) return undefined;
@@ -71,7 +75,10 @@ function readMasterRole(files: Files): InstanceHookFacts['masterRole'] {
   return readText({ files }, CIB_FILE).includes('type="ganeti-master') ? 'not-held' : 'unmanaged';
 }
 
-/** Reads what `writeGateFile` has written about an instance, unless an earlier daemon wrote the file. */
+/**
+ * Reads the maintenance daemon's assessment of an instance from the file that `writeGateFile` writes. Returns
+ * undefined unless the current daemon process has written that file.
+ */
 function readAssessment(files: Files, name: string, primary: string): DaemonAssessment | undefined {
   const [header = '', ...lines] = readText({ files }, GATE_FILE).split('\n');
   const [pid, processStart, beganSeconds] = header.split(' ');

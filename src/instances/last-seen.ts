@@ -1,5 +1,5 @@
-// Stores when each guest was last seen running on its primary node. The daemon writes the file, and the gate
-// and the commands read it.
+// Stores when each guest was last seen running on its primary node. The maintenance daemon writes the file,
+// and our Ganeti pre-hook and the `gnt-ha` commands read it.
 
 import type { Env } from '../env/env.ts';
 import { GUESTS_LAST_SEEN_FILE } from '../env/paths.ts';
@@ -9,7 +9,8 @@ import type { Guest } from './facts.ts';
 import { isRunningOnlyOnPrimary, type LastSeen } from './rules/jobs.ts';
 
 /**
- * Reads the stored entries, by instance name. A new master has none before its first pass, so all jobs count.
+ * Reads when each guest was last seen running, by instance name. On a new master the map is empty until the
+ * first repair pass, so any job in the queue is assumed to have possibly moved or stopped a guest.
  */
 function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
   const stored = readStateFile<{ guests: Record<string, LastSeen> }>(env, GUESTS_LAST_SEEN_FILE, {
@@ -19,7 +20,8 @@ function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
 }
 
 /**
- * Returns the stored entries, updated with the nodes' latest answers. The file is not written.
+ * Returns when each guest was last seen running, from the stored file and the nodes' latest answers. The file
+ * is not written.
  *
  * @param lastJob The id of the newest job at the time before the nodes were asked.
  */
@@ -38,14 +40,18 @@ export function updateLastSeen(
     const guests = guestsOf.get(name) ?? [];
     const lastSeen = isRunningOnlyOnPrimary(guests, primary, haveAllAnswered) ? now : before.get(name);
 
-    // A transfer can begin just after its job has died. Dropping the entry makes that job count again.
+    // Forget when a migrating guest was last seen. QEMU's transfer can begin just after the migration job has
+    // died, and that job would be ignored if the guest had been seen running in between.
     const isMoving = guests.some(({ activity }) => ['sending', 'sent', 'postcopy'].includes(activity));
     if (lastSeen !== undefined && !isMoving) updated.set(name, lastSeen);
   }
   return updated;
 }
 
-/** Stores when each guest was last seen. A failed write is safe: the older file only lets more jobs count. */
+/**
+ * Stores when each guest was last seen running. A failed write is safe: with older times, more jobs are
+ * suspected of having moved or stopped a guest.
+ */
 export function writeLastSeen({ files }: Env, lastSeen: ReadonlyMap<string, LastSeen>): void {
   files.write(GUESTS_LAST_SEEN_FILE, JSON.stringify({ guests: Object.fromEntries(lastSeen) }));
 }

@@ -1,4 +1,5 @@
-// Cleans up after migrations without using a job: transfers to dead nodes, leftover processes, frozen guests.
+// Cleans up after migrations without a Ganeti job: aborts transfers to dead nodes, kills leftover QEMU
+// processes, and resumes guests that were left paused.
 
 import { type Attempt, failure } from '../env/attempt.ts';
 import { completeMigration, endGuest, sendGuestsHookOrder } from '../permissions/nodes.ts';
@@ -29,7 +30,8 @@ export async function endTransfersToDeadNodes(
   const addresses = deadNodes.map(({ secondaryIp }) => secondaryIp);
 
   const pending = selected.map(async ({ name: instance }): Promise<InstanceEvent | undefined> => {
-    // A second process would be a target that is alive.
+    // Act only if the sending QEMU is the instance's only process. A second one means that the target is
+    // alive.
     const [source, ...others] = instances.get(instance)?.guests ?? [];
     if (source?.activity !== 'sending' || others.length > 0) return undefined;
 
@@ -56,7 +58,8 @@ export async function endTransfersToDeadNodes(
 }
 
 /**
- * Resumes the guests that one of our migrations has left paused. A failure is logged; the next pass retries.
+ * Resumes the guests that a migration by ganeti-ha has left paused. A failure is logged, and the next repair
+ * pass tries again.
  */
 export async function wakeFrozenGuests(
   { instances, access }: InstancesSnapshot,
@@ -87,8 +90,9 @@ export async function wakeFrozenGuests(
 }
 
 /**
- * Kills the leftover processes of a cleanup plan, and stops at the first that survives. Ganeti's own cleanup
- * must wait for `isDone`: with two processes it kills the running guest and resumes the stale one.
+ * Kills the QEMU processes that an interrupted migration has left behind, and gives up at the first failure.
+ * The caller may submit Ganeti's migration cleanup only if `isDone` is true: if two processes remain, that
+ * cleanup kills the running guest and resumes the stale source.
  * Scenario: `a-migration-that-loses-its-master-is-adopted-on-its-target`.
  */
 export async function killLeftoverProcesses(
@@ -104,7 +108,8 @@ export async function killLeftoverProcesses(
   const source = guests.find(({ activity, hasRuntime }) => activity === 'sent' && hasRuntime === true);
   if (adopt !== undefined && source !== undefined) {
     const copied = await copyRuntime(access, situation, instance, source.node, adopt);
-    // Continue after a failure: the guest runs without its runtime file, and a resumable source is worse.
+    // Kill the source even if the runtime file was not copied. The guest runs on the target without that
+    // file, whereas a surviving source process could be resumed with stale memory.
     if (copied.kind === 'failed') warn(`${adopt} did not get its runtime file: ${copied.message}`);
   }
 

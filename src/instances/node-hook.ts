@@ -1,5 +1,5 @@
-// The node's side of the guests hook, which answers the queries about guests and DRBD copies that noded
-// lacks.
+// The hook that runs on each node to answer the master's requests about guests and DRBD copies, for which
+// noded has no RPC of its own.
 
 import { acceptOutdatedCopies, inspectCopies, markCopiesOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
@@ -86,7 +86,7 @@ async function probeNode(env: Env, node: string): Promise<string | null> {
  * of them, because it ignores a shutdown after the power button.
  */
 function listPoweredOff({ files }: Env): string[] {
-  // A shutdown by Ganeti removes the runtime file.
+  // Consider only the instances that still have a KVM runtime file, because a shutdown by Ganeti removes it.
   const names = files
     .list(`${KVM_DIR}/conf`)
     .map((file) => /^(.+)\.runtime$/.exec(file)?.[1])

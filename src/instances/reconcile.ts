@@ -36,7 +36,7 @@ export interface ReconcileRequest extends Omit<ObserveRequest, 'reachability'> {
   /** The instances to reconcile. */
   readonly instances: readonly ConfiguredInstance[];
   readonly situation: Situation;
-  /** The names of the instances whose repairs no tag has suspended. */
+  /** The names of the instances that may be repaired, because no tag suspends their repairs. */
   readonly repairable: ReadonlySet<string>;
   /** Receives each event immediately, so that none is lost if luxid fails later. */
   log(events: readonly InstanceEvent[]): void;
@@ -49,16 +49,18 @@ interface ReconcileJob {
   readonly adopt?: string | undefined;
 }
 
-/** The maximum number of jobs submitted in one pass. More would delay the repairs. */
+/** The maximum number of jobs that `reconcileInstances` submits at once. More would delay the repair jobs. */
 const MAX_JOBS = 100;
 
-/** The retry delay below which a job counts as under way, so that the passes stay frequent. */
+/**
+ * The longest remaining retry delay of a job for which the daemon is asked to run its next repair pass soon.
+ */
 const SOON_MS = 60_000;
 
 /**
  * Cleans up interrupted migrations, reconnects mirrors and records shutdowns, without waiting for any job.
  *
- * @returns Whether work is under way, so that the next pass should come soon.
+ * @returns Whether work is under way, so that the next repair pass should come soon.
  * @throws LuxiError
  */
 export async function reconcileInstances(
@@ -106,12 +108,16 @@ function situationFor(
   return withFailedNodes(situation, primary, ...secondaries);
 }
 
-/** The longest time for which jobs wait for a running fencing. Most fence devices need less. */
+/**
+ * The longest time for which new jobs are postponed while a node is being fenced. Most fence devices finish
+ * sooner.
+ */
 const QUICK_FENCING_MS = 10_000;
 
 /**
- * Whether a fencing has just begun, so that a new job would only delay the failovers. luxid copies each job
- * to the master candidates and waits 5 s for a dead one, whereas after the fencing that call fails at once.
+ * Whether a node is being fenced and that should finish within seconds, so that new jobs are better
+ * postponed. luxid copies each new job to the master candidates and waits 5 s for a dead one, which would
+ * delay the failovers. After the fencing, calls to the dead node fail at once.
  * Scenario: `instances-of-a-fenced-node-are-repaired-only-as-their-tags-allow`.
  */
 async function isFencingAboutToEnd({ env, membership }: ReconcileRequest): Promise<boolean> {
@@ -137,7 +143,8 @@ async function planMirrorJobs(
     (instance) => instance.template === 'drbd' && !jobsOf.has(instance.name) && isReachable(instance),
   );
 
-  // Past moves matter only for a mirror that has stopped connecting, which a failed migration can cause.
+  // Query past migrations and failovers only for `StandAlone` mirrors, to learn whether a failed migration
+  // has caused that state.
   const standAlone = idle
     .map(({ name }) => name)
     .filter((name) => instances.get(name)?.apart === 'stand-alone');
@@ -193,7 +200,8 @@ function createReachableTest(snapshot: InstancesSnapshot): (instance: Configured
 }
 
 /**
- * Queries the earlier jobs that did not help, and returns a function that gives each next job's delay in ms.
+ * Queries the earlier jobs that did not fix their instance, and returns a function that tells how many
+ * milliseconds a retry still has to wait.
  */
 async function loadRetryDelays(
   call: LuxiCall,
@@ -212,7 +220,8 @@ async function loadRetryDelays(
       source === formatReconcileSource(kind) && instances.includes(name);
     if (kind !== 'reconnect') return findRetryDelayMs(failed.filter(isEarlierAttempt), nowMs);
 
-    // Even a successful reconnection did not help if the mirror has been behind ever since.
+    // Even a reconnect job that succeeded increases the retry delay if the DRBD copy has been outdated ever
+    // since.
     const sinceMs = snapshot.instances.get(name)?.badCopies?.[0]?.sinceMs ?? 0;
     const earlier = activations.filter((job) => isEarlierAttempt(job) && (job.endedMs ?? nowMs) >= sinceMs);
     return findRetryDelayMs(earlier, nowMs);
@@ -220,13 +229,14 @@ async function loadRetryDelays(
 }
 
 /**
- * The delay before the second snapshot, in which a target can start its guest and luxid can show a job's end.
+ * The delay before an interrupted migration is checked a second time. It gives the migration's target time to
+ * start the guest, and luxid time to show that a job has ended.
  */
 const SECOND_LOOK_AFTER_MS = 1_000;
 
 /**
- * Cleans up interrupted migrations. No Ganeti lock protects these steps, so all nodes are asked again, even
- * those that count as dead, and a cleanup runs only if both snapshots call for the same one.
+ * Cleans up interrupted migrations. No Ganeti lock protects this work, so all nodes are first asked a second
+ * time, even those considered dead. A cleanup runs only if both rounds of answers lead to the same plan.
  */
 async function settleMigrations(
   call: LuxiCall,

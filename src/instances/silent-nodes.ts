@@ -1,4 +1,5 @@
-// Finds the nodes for which Ganeti's cleanup of a migration would fail.
+// Finds the online nodes that do not answer, and that would therefore make `gnt-instance migrate --cleanup`
+// fail.
 
 import { listGuestsOn } from '../ganeti/noded.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
@@ -28,7 +29,8 @@ export async function listSilentNodes(
     const answer = answers.get(node);
     if (answer !== undefined) return answer.kind !== 'answered';
 
-    // A node that is not vm_capable is asked only if a cleanup may be due. If off, it would delay each pass.
+    // Ask a node that is not vm_capable only if a migration may need a cleanup. Asking every time would delay
+    // each repair pass while that node is off.
     if (!needsCleanup || access === undefined) return false;
     return !(await canListGuests(access, node));
   };

@@ -17,7 +17,10 @@ import type { NodeAnswer } from './facts.ts';
 /** The interval between polling rounds. With the daemon's one-second tick, each node is asked within 10 s. */
 const ROUND_MS = 8_000;
 
-/** Which nodes answered the daemon's last poll. A pass uses this to avoid waiting for nodes that are down. */
+/**
+ * Which nodes answered the daemon's last poll. A repair pass uses this to avoid waiting for nodes that are
+ * down.
+ */
 export interface Reachability {
   /** The nodes that did not answer the last poll, with the reason. */
   readonly noReply: ReadonlyMap<string, NodeAnswer>;
@@ -28,18 +31,22 @@ export interface Reachability {
 interface Fingerprint {
   readonly text: string;
   /**
-   * Whether the node has returned this fingerprint and the same full answer in two rounds. One round proves
-   * nothing, because a mirror may change between the two queries.
+   * Whether this fingerprint of the node's guests and DRBD devices came with the same full answer in two
+   * polls, so that it can stand for that answer. One poll is not enough, because a device may change between
+   * the query for the fingerprint and the full query.
    */
   readonly isConfirmed: boolean;
 }
 
 type PassAnswers = Pick<InstanceQueryResults, 'access' | 'answers'>;
 
-/** Polls the nodes and counts changes. The task decides nothing: a change starts a pass, which asks again. */
+/**
+ * Polls the nodes for changes in their guests and DRBD devices. The task takes no action itself: a change
+ * makes the daemon start a repair pass, which queries the nodes again.
+ */
 export class InstancePollTask implements Task<{ readonly instancesSnapshot: PassAnswers }>, Reachability {
   readonly name = 'instances';
-  /** A counter that increases with each round in which an answer differs from the previous one. */
+  /** A counter that increases after each polling round in which the answer of any node has changed. */
   changes = 0;
   readonly noReply = new Map<string, NodeAnswer>();
   readonly returned = new Set<string>();
@@ -52,7 +59,7 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
   #isNewRing = false;
   #hasUncountedChange = false;
   #wasMigrating = false;
-  /** Whether a node that is not proven dead failed to answer the last pass. */
+  /** Whether a node that is not proven dead failed to answer during the last repair pass. */
   #hasSilentNode = false;
   #ring: ReturnType<typeof readRingFingerprint> | undefined;
 
@@ -61,7 +68,8 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
   }
 
   /**
-   * Adopts the configuration and the answers of a pass, so that later polls are compared with what it saw.
+   * Stores the Ganeti configuration and the nodes' answers from a repair pass, as the baseline with which
+   * later polls are compared.
    */
   follow(pass: PassOutcome<{ readonly instancesSnapshot: PassAnswers }>): void {
     if (pass.kind !== 'ok') return;
@@ -103,9 +111,11 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
   }
 
   /**
-   * Counts the end of a migration as a change while a node is silent. A failed migration may change no
-   * answer, but it leaves a doubt that only a pass can clear, and that pass must come before the guest
-   * crashes.
+   * Requests a repair pass when a migration ends while some node does not answer.
+   *
+   * After a failed migration the guest might be on that node, until a repair pass has seen it running on its
+   * primary node. If the guest crashed before then, it could not be restarted. Polling alone would not start
+   * that repair pass, because a failed migration may change no node's answer.
    * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
    */
   #watchMigrations(): void {
@@ -117,14 +127,18 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
     this.#wasMigrating = isMigrating;
   }
 
-  /** Polls one node. Each query costs a TLS connection, so an unchanged fingerprint ends the poll. */
+  /**
+   * Polls one node. To save TLS connections, the full queries are skipped if the fingerprint of the node's
+   * guests and DRBD devices is unchanged.
+   */
   async #poll(access: NodeAccess, node: GuestNode): Promise<void> {
     const { name } = node;
     const mayBeUnchanged = !this.#isNewRing && !node.offline && !this.noReply.has(name);
     const usesFingerprint = mayBeUnchanged && isFingerprintCheaper(access, node);
     const fingerprint = usesFingerprint ? await askFingerprint(access, node) : undefined;
 
-    // Waiting for a dead node a second time would delay the changes that its peers report.
+    // Skip the full query if the node did not answer the fingerprint query. A second timeout would prolong
+    // the polling round, and so delay the reaction to changes on other nodes.
     if (fingerprint?.kind === 'no-reply') {
       this.#recordAnswer(node, fingerprint);
       return;
@@ -145,8 +159,11 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
   }
 
   /**
-   * Ends the poll of one node, and counts a change once the round is over. The peer of a dead node answers
-   * first, and a pass that began at that moment would wait for the dead node and delay its failovers.
+   * Ends the poll of one node. A change is reported to the daemon only when all nodes have answered or are
+   * known to be unreachable.
+   *
+   * When a node dies, its DRBD peer reports a change before the poll of the dead node times out. A repair
+   * pass that began at that moment would wait for the dead node itself, which would delay the failovers.
    */
   #finishPoll(node: string): void {
     this.#beingAsked.delete(node);

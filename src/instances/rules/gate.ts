@@ -7,7 +7,7 @@ import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { ObservedInstance } from '../facts.ts';
 import { describeBadCopy, findBadCopy, isUsableWithConsent } from './mirror.ts';
 
-/** What an opcode does with a guest. `failover` is any change of the primary node that moves no memory. */
+/** What an opcode does with a guest. `failover` is any change of the primary node other than a migration. */
 export type GuestOperation = 'start' | 'failover' | 'migrate' | 'cleanup';
 
 /** Returns what an opcode does with its guest, or undefined if it neither starts nor moves one. */
@@ -40,14 +40,15 @@ export interface GateFacts extends Omit<ObservedInstance, 'state'> {
   readonly skipsPrimary: boolean;
 }
 
-/** A reason for the gate to refuse an operation. */
+/** A reason to refuse starting or moving a guest, such as the risk of running it twice. */
 export interface Danger {
-  /** The danger as a clause for the administrator, without the instance's name. */
+  /** Why the operation is unsafe, as a clause for the administrator that does not name the instance. */
   readonly because: string;
-  /** The silent node whose fencing would remove the danger. */
+  /** The unreachable node that may still run the guest. Fencing this node would remove that risk. */
   readonly unproven?: string;
   /**
-   * What to do about a bad copy. Overriding the gate does not help then, because DRBD refuses the copy too.
+   * The advice to show if the guest would get an outdated or damaged DRBD copy. It replaces the usual advice
+   * to force the job, which would not help because DRBD refuses such a copy too.
    */
   readonly remedy?: Remedy;
 }
@@ -64,8 +65,9 @@ export function findDanger(facts: GateFacts): Danger | undefined {
 }
 
 /**
- * Returns why an operation is dangerous while Pacemaker does not answer. No node can be proven dead then, and
- * the DRBD records cannot be read, so the administrator is trusted about the primary and the `offline` nodes.
+ * Returns why an operation is dangerous while Pacemaker does not answer. No node can be proven dead then, so
+ * the administrator is trusted that the guest does not run on an unreachable node which is its primary or is
+ * `offline`. The DRBD copies are not checked, because their ahead records are in the CIB.
  * Scenario: `the-gate-refuses-a-second-copy-without-pacemaker`.
  * Scenario: `without-pacemaker-the-gate-waits-for-the-silent-target-of-a-migration`.
  */
@@ -73,7 +75,10 @@ export function findDangerWithoutPacemaker(facts: GateFacts, offline: readonly s
   return findSecondWriter(facts, excludeNodes(facts.unseenOn, facts.instance.primary, ...offline));
 }
 
-/** Finds a reason why the guest could run twice. `unseenOn` lists the silent nodes that count for a start. */
+/**
+ * Finds a reason why the guest could run twice. `unseenOn` lists the unreachable nodes that may be running
+ * it.
+ */
 function findSecondWriter(facts: GateFacts, unseenOn: readonly string[]): Danger | undefined {
   if (facts.operation === 'cleanup') {
     return findCleanupDanger(facts);
@@ -90,7 +95,10 @@ function findSilentNode(facts: GateFacts): Danger | undefined {
   return { because: `it may still run on ${unproven}, which does not answer and is not fenced`, unproven };
 }
 
-/** Finds the dangers that follow from the processes that the nodes have reported. */
+/**
+ * Finds a reason to refuse the operation in the guest's existing processes: one that Ganeti would overlook,
+ * or one with stale memory.
+ */
 function findProcessDanger(facts: GateFacts): Danger | undefined {
   const { operation, instance, guests } = facts;
 
@@ -111,8 +119,9 @@ function isHandledByGaneti(node: string, { operation, instance, skipsPrimary }: 
 }
 
 /**
- * Finds the danger in cleaning up a migration whose guest may have arrived. With two processes, Ganeti kills
- * the target and resumes the source (instance_migration.py, _ExecCleanup).
+ * Returns a reason to refuse `migrate --cleanup` if the guest may already run on the migration's target. When
+ * Ganeti finds two processes, it kills the target and resumes the stale source (instance_migration.py,
+ * _ExecCleanup).
  */
 function findCleanupDanger({ guests, instance }: GateFacts): Danger | undefined {
   const { primary } = instance;
@@ -126,22 +135,24 @@ function findCleanupDanger({ guests, instance }: GateFacts): Danger | undefined 
 }
 
 /**
- * Finds the danger that the guest would be put on a bad DRBD copy. Ganeti checks the mirror only if the disks
- * are marked active. With inactive disks it changes the primary node before it finds that DRBD refuses.
+ * Returns a reason to refuse an operation that would put the guest on an outdated or damaged DRBD copy.
+ * Ganeti checks the mirror itself only if the disks are marked active. With inactive disks it changes the
+ * primary node first, and only then finds that DRBD refuses the promotion.
  * Scenario: `the-gate-refuses-a-failover-to-an-outdated-copy`.
  */
 function findCopyDanger(facts: GateFacts): Danger | undefined {
   const { operation, instance, mirror, guests } = facts;
 
-  // Ganeti always checks the mirror before a live migration, and `gnt-ha maintenance` retries if that fails.
+  // Leave a live migration to Ganeti, which always checks the mirror first. `gnt-ha maintenance` retries a
+  // migration that fails Ganeti's check.
   // Scenario: `a-rehearsal-fences-a-node-and-repairs-nothing`.
   if (operation === 'migrate' && guests.length > 0) return undefined;
 
   const bad = findBadCopy(facts, operation === 'start' ? instance.primary : instance.secondaries[0]);
   if (bad === undefined) return undefined;
 
-  // A guest can start on an incomplete, failed or syncing copy if DRBD reaches the peer. If it does not, DRBD
-  // refuses and nothing has changed.
+  // Allow a start on an inconsistent, diskless or syncing copy, because DRBD then reads from the peer. If the
+  // peer is unreachable, DRBD refuses the promotion and no harm is done.
   if (operation === 'start' && (!isUsableWithConsent(bad) || mirror === 'syncing')) return undefined;
 
   const update = advise(
@@ -154,7 +165,10 @@ function findCopyDanger(facts: GateFacts): Danger | undefined {
   return { because: describeBadCopy(bad), remedy: [...update, ...accept] };
 }
 
-/** Whether `findDanger` could object to an operation on the instance that does not skip its primary node. */
+/**
+ * Whether starting or moving the instance may be unsafe even if Ganeti can check its primary node: a process
+ * is in an unexpected place or state, a possible host does not answer, or a DRBD copy may be outdated.
+ */
 export function needsGateCheck({ guests, unseenOn, mirror }: ObservedInstance, primary: string): boolean {
   const hasUnexpectedProcess = guests.some(
     ({ node, activity, isUnlisted }) =>

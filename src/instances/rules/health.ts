@@ -23,7 +23,7 @@ export function toShownState(state: InstanceState): InstanceState['kind'] {
   return state.kind === 'unknown' && state.isNodeOff === true ? 'down' : state.kind;
 }
 
-/** Whether the instance should run, but no node reports it running. Interrupted migrations do not count. */
+/** Whether the instance should run, but no node reports it running. False after an interrupted migration. */
 export function isGuestAbsent(state: InstanceState): boolean {
   if (state.kind === 'busy') return state.isAbsent === true;
   return state.kind === 'down' || state.kind === 'paused' || state.kind === 'unknown';

@@ -10,15 +10,16 @@ import type { InstanceStateFacts, JobBehindPause } from './state.ts';
 
 /** The last moment at which a guest was seen running on its primary node. */
 export interface LastSeen {
-  /** The id of the newest job just before the guest was seen. */
+  /** The id of Ganeti's newest job just before the query that found the guest running. */
   readonly job: number;
-  /** The time just before the guest was seen, in milliseconds since the epoch. */
+  /** The time just before the query that found the guest running, in milliseconds since the epoch. */
   readonly atMs: number;
 }
 
 /**
- * Whether the guest runs on its primary node, has no other process, and is not being migrated. A hypervisor
- * that only lists its guests does not show a migration, so each possible target must then have answered.
+ * Whether the guest runs on its primary node, has no other process, and is not being migrated. Hypervisors
+ * other than KVM do not report an outgoing migration, so with them all nodes must have answered to rule out a
+ * second process.
  */
 export function isRunningOnlyOnPrimary(
   guests: readonly Guest[],
@@ -35,9 +36,9 @@ export function isRunningOnlyOnPrimary(
 const SHUTDOWN_MS = 180_000;
 
 /**
- * Returns the jobs that may have moved or stopped the guest since it was last seen running.
- * A job is dropped only if both its id and its time are old: a clock may be set back, and a new master may
- * reuse the last ids.
+ * Returns the jobs that may have moved or stopped the guest since it was last seen running. A job is left out
+ * only if both its id and its end time are from before that moment. Neither is reliable alone: the clock may
+ * be set back, and a new master may reuse the last ids.
  * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
  */
 export function listJobsSince(
@@ -64,8 +65,9 @@ function wasRefused({ error = '' }: InstanceJob): boolean {
 const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANCE_MOVE'];
 
 /**
- * Returns the first migration that has failed since the last successful move. Its target is undefined if
- * later failed migrations had other targets. A job that Ganeti refused does not hide the migration before it.
+ * Returns the first migration that has failed since the instance last moved successfully. `target` is
+ * undefined if the failed migrations had different targets. Jobs that Ganeti refused before they began are
+ * ignored.
  * Scenario: `a-refused-migration-does-not-hide-the-target-of-the-one-before`.
  */
 export function findFailedMigration(
@@ -103,9 +105,9 @@ export function isUnrelatedWaitingJob({ isWaiting, source, opcodes, tagsOnly }: 
 }
 
 /**
- * Returns the id of the job that stopped the guest with `--no-remember`, as `gnt-cluster epo` does, which
- * leaves the admin state `up`.
- * A new master finds the job too, because each candidate has a copy of the queue.
+ * Returns the id of the job that stopped the guest with `--no-remember`, as `gnt-cluster epo` does. Such a
+ * shutdown leaves the admin state `up`, so only the job distinguishes it from a crash. This also works after
+ * a master failover, because each master candidate has a copy of the job queue.
  * Scenario: `a-shutdown-without-remembering-is-kept-by-the-next-master`.
  */
 export function findNoRememberShutdown(oldestFirst: readonly InstanceJob[]): number | undefined {
@@ -133,15 +135,17 @@ function mayHaveStartedOrStopped(job: InstanceJob): boolean {
   // Scenario: `a-failover-that-waits-does-not-undo-a-shutdown`.
   if (opcodes.includes('OP_INSTANCE_FAILOVER')) return isWaiting !== true;
 
-  // A failed export may never have begun, so an earlier stop still counts.
+  // An export with a shutdown starts the guest afterwards. Ignore a waiting or failed export, which may never
+  // have begun, so that a guest which was stopped earlier stays stopped.
   if (restartsForExport === true) return isWaiting !== true && status !== 'failed';
 
   return status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id));
 }
 
 /**
- * The time after one of our migrations during which a paused guest is blamed on that migration. Later, an
- * administrator has more likely paused it, and a new master cannot know whether the guest ran in between.
+ * How long after a migration by ganeti-ha a paused guest is assumed to have been left paused by that
+ * migration, and is resumed. After this time an administrator has more likely paused the guest. A time limit
+ * is needed because a new master does not know whether the guest has run since the migration.
  */
 const WAKE_WITHIN_MS = 600_000;
 
@@ -161,7 +165,8 @@ export function findJobBehindPause(
   if (last === undefined || !isOwnJob(last) || last.wantsPause === true) return undefined;
   const { id: job, opcodes, status, error = '', endedMs = nowMs } = last;
 
-  // A migration that could not start the instance had fallen back to a failover.
+  // The error "Could not start instance" shows that a migration job fell back to a failover, so such a job is
+  // treated as a failed start.
   const isMigration = opcodes.includes('OP_INSTANCE_MIGRATE') && !error.includes('Could not start instance');
   if (!isMigration) return status === 'failed' ? { kind: 'failed-start', job } : undefined;
 
@@ -177,7 +182,8 @@ function mayHaveReplacedProcess(job: InstanceJob): boolean {
   const hasDoneNothing = status === 'canceled' || untouched || wasRefused(job);
   if (hasDoneNothing || source === formatReconcileSource('cleanup')) return false;
 
-  // A successful start proves nothing, because Ganeti also reports success if it finds an existing process.
+  // Consider a start by ganeti-ha only if it has failed. A successful start need not have created a process,
+  // because Ganeti also reports success if it finds an existing one.
   if (opcodes.includes('OP_INSTANCE_STARTUP') && status === 'failed' && isOwnJob(job)) return true;
 
   return wantsPause === true || opcodes.some((id) => REPLACING_OPCODES.includes(id));
@@ -189,7 +195,8 @@ function isOwnJob({ source, reasons = [] }: InstanceJob): boolean {
 }
 
 /**
- * The opcodes that wait for the resync of a new mirror and have work left afterwards, so we never end them.
+ * The opcodes that create a DRBD mirror and wait for its first resync. ganeti-ha never kills their jobs,
+ * because they have more work to do after the resync.
  */
 const MIRRORING_OPCODES = ['OP_INSTANCE_CREATE', 'OP_INSTANCE_SET_PARAMS'];
 

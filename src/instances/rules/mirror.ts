@@ -1,5 +1,5 @@
-// Decides whether a DRBD copy has all acknowledged writes, from DRBD's current state and the cluster's
-// records.
+// Decides whether a DRBD copy has all acknowledged writes, from DRBD's current state and from the CIB's
+// records of which copy is ahead.
 // See docs/internals/drbd-records.md.
 
 import { hasConnectedSinceBoot } from '../../drbd/rules/connection-history.ts';
@@ -25,15 +25,16 @@ export interface MirrorFacts {
   readonly isActive: boolean;
   /** The answer of each node, by node name. */
   readonly answers: ReadonlyMap<string, NodeAnswer>;
-  /** The DRBD records in the CIB, or undefined if they cannot be read. */
+  /** The CIB's records of which DRBD copies are ahead of their peers, or undefined if they cannot be read. */
   readonly records: DrbdRecords | undefined;
   /**
-   * Whether more than half of the nodes are present. A smaller group may have been down and missed a record.
+   * Whether more than half of the cluster's nodes are present. If not, all present nodes may have been down
+   * when a DRBD copy was recorded as ahead, so their CIB may lack that record.
    */
   readonly hasMajority: boolean;
 }
 
-/** The state of one copy, which is `unknown` if its node does not answer or the records cannot be read. */
+/** The state of one DRBD copy, which is `unknown` if its node does not answer or the CIB cannot be read. */
 type CopyState = Omit<BadCopy, 'node'> | { readonly kind: 'good' | 'unknown'; readonly sinceMs?: never };
 
 const GOOD = { kind: 'good' } as const;
@@ -55,7 +56,8 @@ const RANKS: readonly CopyState['kind'][] = [
 export function judgeCopy(facts: MirrorFacts, node: string): CopyState {
   const states = facts.volumes.map((volume) => judgeDisk(facts, volume, node));
 
-  // Among equally bad disks, the earliest loss of writes counts. An unknown time may be the earliest.
+  // Pick the disk in the worst state, and among equals the one that has lacked writes the longest. An unknown
+  // time sorts first, because it may be the earliest.
   const [worst] = states.sort(
     (left, right) =>
       RANKS.indexOf(right.kind) - RANKS.indexOf(left.kind) || (left.sinceMs ?? 0) - (right.sinceMs ?? 0),
@@ -63,7 +65,10 @@ export function judgeCopy(facts: MirrorFacts, node: string): CopyState {
   return worst ?? { kind: 'unknown' };
 }
 
-/** Judges the copy of one disk on `node`. Stronger evidence is checked first. */
+/**
+ * Judges whether the DRBD copy of one disk on `node` has all writes. The most reliable evidence is checked
+ * first.
+ */
 function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState {
   const { primary, secondary, records } = facts;
   const peerNode = node === primary ? secondary : primary;
@@ -75,13 +80,15 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   if (disk === 'Inconsistent') return { kind: 'incomplete' };
   if (disk !== undefined && hasDiskFailed(disk)) return { kind: 'failed' };
 
-  // A connection outranks any record, but both ends must report it: one may not have noticed a break yet.
+  // A connected, up-to-date copy is good whatever the CIB records. Both nodes must report the connection,
+  // because one of them may not have noticed a disconnection yet.
   const areBothConnected = [local, peer].every((end) => end?.device && isConnected(end.device));
   if (areBothConnected && disk === 'UpToDate') return GOOD;
 
   const peerRecord = records && findRecord(records, volume, peerNode);
   if (disk === 'Outdated' || isPeerAhead(local, peer, peerRecord)) {
-    // The mirror may have broken long before its record was stored, for example before the cluster was armed.
+    // Use the earliest known time. The mirror may have broken long before the peer was recorded as ahead, for
+    // example before our fence-peer handler was enabled.
     const sinceMs = findEarliest(peerRecord?.sinceMs, peer?.unrecordedSinceMs, local?.history?.connectedMs);
     return { kind: 'outdated', sinceMs };
   }
@@ -127,8 +134,9 @@ interface DiskCopyFacts {
 }
 
 /**
- * Judges a copy on the primary node, which is normally good: only that node gets writes, and each move to it
- * has passed `judgeCopy`. But a node that was down may have missed a failover.
+ * Judges the DRBD copy on the instance's primary node. That copy is normally good, because the guest writes
+ * there and `judgeCopy` approved each move to that node. It is doubtful only if the node was down, and the
+ * instance may have failed over meanwhile without this partition knowing.
  */
 function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
   const { volume, local, records, hasPeerAnswered } = copy;
@@ -147,15 +155,17 @@ function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState 
   const doubtful = { kind: 'doubtful', sinceMs: local.history?.connectedMs } as const;
   if (mayLackUnsentWrites(local, facts.isActive)) return doubtful;
 
-  // A guarded primary would have stored a record before writing alone, and there is none.
+  // The primary node has promised to record in the CIB that it is ahead before it writes without its peer.
+  // There is no such record, so the secondary copy is current.
   if (isGuarded(records, volume, facts.primary) && hasAllRecords(facts, facts.secondary)) return GOOD;
 
   return hasStayedConnected(local, facts.isActive, hasPeerAnswered) ? GOOD : doubtful;
 }
 
 /**
- * Whether acknowledged writes may have been lost with the primary node although the mirror was connected.
- * No guard covers such writes. Scenario: `an-asynchronous-mirror-fails-over-only-with-consent`.
+ * Whether the secondary copy may lack acknowledged writes because the mirror used the asynchronous protocol
+ * A. Such writes are lost while DRBD is still connected, so no ahead record shows them.
+ * Scenario: `an-asynchronous-mirror-fails-over-only-with-consent`.
  */
 function mayLackUnsentWrites(end: DrbdEnd, isActive: boolean): boolean {
   const wasStoppedCleanly = !isActive && end.history?.end === undefined;
@@ -164,8 +174,9 @@ function mayLackUnsentWrites(end: DrbdEnd, isActive: boolean): boolean {
 }
 
 /**
- * Whether this partition cannot have missed a record. Without a majority, `node` must have been connected to
- * a peer since it booted, or else the absent nodes may have run without it.
+ * Whether this partition's CIB is sure to have every record of a DRBD copy being ahead. That is so with a
+ * majority of the nodes, or if `node` has been connected to a DRBD peer since it booted. In any other case
+ * the absent nodes may have stored records while `node` was down.
  * Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
  */
 function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boolean {
@@ -175,20 +186,23 @@ function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boo
 }
 
 /**
- * Whether a secondary kept its connection until its peer was fenced or the guest was stopped, which is the
- * only evidence without a guard. Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
+ * Whether a DRBD secondary kept its connection until its peer was fenced or the guest was stopped. This is
+ * the only evidence that the copy is current if the primary was free to write alone without recording that.
+ * Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
  */
 function hasStayedConnected(end: DrbdEnd, isActive: boolean, hasPeerAnswered: boolean): boolean {
   const { device } = end;
   const history = end.history;
 
-  // A reboot erases the history, so the peer must then be there for DRBD to compare the two copies.
+  // Without a device, the copy is trusted only after a clean stop. If a reboot has erased the connection
+  // history, the peer must also be reachable, so that DRBD itself can compare the two copies.
   if (device === undefined) {
     const wasStoppedCleanly = !isActive && history?.end !== 'lost';
     return wasStoppedCleanly && (hasPeerAnswered || history?.connectedMs !== undefined);
   }
 
-  // Ganeti reconnects the device before each start, so `StandAlone` proves that the peer has not run since.
+  // A device that is still `StandAlone` after its peer was fenced proves that the guest has not run on the
+  // peer since, because Ganeti reconnects the device before each start.
   const isIdleSinceFencing = history?.end === 'fenced' && device.connection === 'StandAlone';
   return isConnected(device) || isIdleSinceFencing;
 }
@@ -285,7 +299,7 @@ export function findBadCopy(
   return badCopies?.find((copy) => copy.node === node);
 }
 
-/** Whether a guest can run on this copy once an administrator gives up the writes that it lacks. */
+/** Whether a guest can run on this DRBD copy if an administrator accepts losing the writes that it lacks. */
 export function isUsableWithConsent({ kind }: BadCopy): boolean {
   return kind === 'outdated' || kind === 'doubtful';
 }
@@ -306,7 +320,10 @@ export function describeBadCopy({ node, kind, sinceMs }: BadCopy): string {
   }
 }
 
-/** Describes writes that were given up. This clause precedes any advice that would overwrite their copy. */
+/**
+ * Describes the writes whose loss was accepted, and names the DRBD copy that still has them. The text is
+ * shown as a warning before any advice that would overwrite that copy.
+ */
 export function describeGivenUpWrites({ node, sinceMs }: NonNullable<ObservedMirror['givenUp']>): string {
   return `its writes since ${formatTime(sinceMs)} were given up, and only its old copy on ${node} has them`;
 }

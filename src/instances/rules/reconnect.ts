@@ -15,7 +15,7 @@ export type ReconcileKind =
 
 const SOURCE_PREFIX = 'gnt-ha:instances:';
 
-/** Returns the source for a job's reason trail, by which later passes recognize the job. */
+/** Returns the source for a job's reason trail, by which later repair passes recognize the job. */
 export function formatReconcileSource(kind: ReconcileKind): string {
   return SOURCE_PREFIX + kind;
 }
@@ -31,32 +31,37 @@ export interface MirrorJobFacts
   readonly primary: string;
   /** Whether Ganeti records the instance's disks as active. */
   readonly isActive: boolean;
-  /** Whether DRBD asks our handler before it promotes a copy without its peer. */
+  /** Whether DRBD calls our fence-peer handler before it promotes a copy without its peer. */
   readonly hasHandler: boolean;
   /** Whether a migration has failed since the instance last moved. */
   readonly hasFailedMigration: boolean;
 }
 
 /**
- * Decides the next job for the mirror of an instance that has no job, and whose nodes both answer.
- * Once the two ends are connected, DRBD decides which copy is newer.
+ * Decides which Ganeti job, if any, should reconnect the DRBD mirror of an instance. The caller must ensure
+ * that the instance has no unfinished job and that both its nodes answer. The direction of the resync is left
+ * to DRBD.
  * Scenario: `a-mirror-is-connected-before-its-guest-starts-on-an-outdated-copy`.
  */
 export function decideMirrorJob(facts: MirrorJobFacts): ReconcileKind | undefined {
   const { state, mirror, apart, badCopies = [], primary } = facts;
   const isRunning = state.kind === 'running';
 
-  // A failed activation marks the disks inactive. Ganeti would then fail over without checking the mirror.
+  // Activate the disks again if a failed activation has left those of a running guest marked as inactive.
+  // With inactive disks, Ganeti would fail over without checking the mirror.
   if (isRunning && mirror === 'in-sync' && !facts.isActive) return 'reconnect';
 
-  // Two copies that each have their own writes never connect again.
+  // No job helps if DRBD will reconnect by itself, or if one copy's writes were given up. In the latter case
+  // the copies have diverged, and DRBD never connects them again.
   if (apart === undefined || facts.givenUp !== undefined) return undefined;
 
-  // A failed migration may leave only one end in dual-primary mode, and DRBD refuses to connect such a pair.
-  // No other migration can come first and leave two processes: Ganeti refuses to migrate with such a mirror.
+  // A failed migration may leave only one node in dual-primary mode, and DRBD does not connect until Ganeti's
+  // migration cleanup resets that. The cleanup would be dangerous if another migration ran first and left two
+  // processes, but Ganeti refuses to migrate while the mirror is disconnected.
   if (isRunning && apart === 'stand-alone' && facts.hasFailedMigration) return 'cleanup';
 
-  // Ganeti would attach a failed disk again and, if that fails, mark a running guest's disks as inactive.
+  // Do not activate the disks if a backing disk has failed. Ganeti would attach that disk again and, if that
+  // fails, mark a running guest's disks as inactive.
   if (badCopies.some(({ kind }) => kind === 'failed')) return undefined;
 
   if (isRunning) return 'reconnect';
@@ -65,7 +70,8 @@ export function decideMirrorJob(facts: MirrorJobFacts): ReconcileKind | undefine
   const badPrimaryCopy = findBadCopy(facts, primary);
   if (badPrimaryCopy === undefined) return undefined;
 
-  // Ganeti promotes the primary copy before it has connected. Only the handler stops that for an old copy.
+  // When activating disks, Ganeti promotes the primary node's copy before DRBD has connected. If that copy
+  // may be outdated, activating is safe only with our fence-peer handler, which refuses the promotion.
   const isSafeToActivate = facts.hasHandler || !isUsableWithConsent(badPrimaryCopy);
   return isSafeToActivate ? 'reconnect' : undefined;
 }
@@ -75,7 +81,10 @@ const RETRY_MS = 15_000;
 
 const RETRY_FACTOR = 4;
 
-/** The age at which a job no longer lengthens the delay, which results in about five jobs an hour. */
+/**
+ * The age at which an unsuccessful job no longer increases the retry delay. With this value, a lasting fault
+ * causes about five jobs an hour.
+ */
 const FORGET_AFTER_MS = 3_600_000;
 
 /**

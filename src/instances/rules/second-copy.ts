@@ -4,7 +4,7 @@ import { type Attempt, DONE, failure } from '../../env/attempt.ts';
 import type { InstanceState } from '../facts.ts';
 import { describeState, formatStopCopyCommand } from './health.ts';
 
-/** The instance of which an administrator wants to stop one copy. */
+/** The facts about an instance that runs on two nodes, on one of which an administrator wants to stop it. */
 export interface SecondCopyFacts {
   readonly instance: string;
   readonly primary: string;
@@ -14,13 +14,15 @@ export interface SecondCopyFacts {
 }
 
 /**
- * Checks that the copy on `node` may be stopped: another copy must remain, and Ganeti must be able to use it.
+ * Checks that an instance which runs twice may be stopped on `node`. It must keep running on another node,
+ * which Ganeti must be able to use as its primary node.
  */
 export function checkStopCopy({ instance, primary, state, offline }: SecondCopyFacts, node: string): Attempt {
   if (state.kind !== 'twice') return failure(`${instance} does not run twice: ${describeState(state)}`);
   if (!state.nodes.includes(node)) return failure(`${instance} has no copy on ${node}: ${state.because}`);
 
-  // Ganeti cannot make an offline node the primary node, so ganeti-watcher would restart the stopped copy.
+  // Refuse to stop the guest on its primary node if it otherwise runs only on offline nodes. Ganeti cannot
+  // make those the primary node, so ganeti-watcher would start the stopped guest again.
   const others = state.nodes.filter((other) => other !== node);
   if (node === primary && others.every((other) => offline.has(other))) {
     return failure(

@@ -15,21 +15,28 @@ export interface InstanceStateFacts {
   readonly unanswered: readonly string[];
   /** The nodes that are offline in Ganeti, which no job reaches. */
   readonly offline: ReadonlySet<string>;
-  /** The nodes that are online in Ganeti but do not answer, which makes its migration cleanup fail. */
+  /**
+   * The nodes that are online in Ganeti but do not answer. Any such node makes Ganeti's migration cleanup
+   * fail.
+   */
   readonly missing: readonly string[];
   /** The id of an unfinished job that works on the instance and changes more than tags. */
   readonly job: number | undefined;
   /**
-   * A mark that a job has stopped the guest or its disks, although it should run. See `findNoRememberShutdown`.
+   * Present if a job has stopped the guest or deactivated its disks although its admin state is `up`. `stop`
+   * is the id of the `--no-remember` shutdown job, if there is one.
    */
   readonly endedByJob?: { readonly stop: number | undefined };
-  /** The first migration that has failed since the last move. An undefined target may be any node. */
+  /**
+   * The first migration that has failed since the instance last moved. If `target` is undefined, the guest
+   * may have been sent to any node.
+   */
   readonly failedMigration: { readonly job: number; readonly target: string | undefined } | undefined;
   /** The ganeti-ha job that may have left the guest paused. See `findJobBehindPause`. */
   readonly unfinished?: JobBehindPause | undefined;
 }
 
-/** A ganeti-ha job after which the guest should run, but has not been seen running. */
+/** A migration or failed start by ganeti-ha that may have left the guest paused. */
 export interface JobBehindPause {
   readonly kind: 'migration' | 'failed-start';
   readonly job: number;
@@ -43,19 +50,24 @@ export function toActivity({ status, migration = '' }: QemuState): GuestActivity
   if (status === 'inmigrate') return 'receiving';
   if (status === 'finish-migrate' || TRANSFER_STATUSES.includes(migration)) return 'sending';
 
-  // A paused guest is in `postmigrate` after a failed migration too, but has then run on no other node.
+  // Require a completed migration, because QEMU also shows `postmigrate` after the failed migration of a
+  // paused guest, which has run on no other node.
   if (status === 'postmigrate' && migration === 'completed') return 'sent';
 
   return status === 'running' ? 'running' : 'paused';
 }
 
-/** Whether a process is the end of a migration that does not hold the guest, so it may be killed unasked. */
+/**
+ * Whether a process is a migration's target that has not received the guest yet, or a source that has already
+ * sent it. Neither runs the guest, so it may be killed without an administrator's consent.
+ */
 export function isMigrationLeftover({ activity }: Guest): boolean {
   return activity === 'receiving' || activity === 'sent';
 }
 
 /**
- * Returns the processes that hold the guest or may hold it, which are all but the leftovers of a migration.
+ * Returns the processes that may have the guest's current memory: all except a migration's unfinished target
+ * and its finished source.
  */
 function listOwners({ guests }: InstanceStateFacts): readonly Guest[] {
   return guests.filter((guest) => !isMigrationLeftover(guest));
@@ -84,7 +96,8 @@ export function decideInstanceState(facts: InstanceStateFacts): InstanceState {
     return findOpenMirror(guest, facts) ?? { kind: 'running', hasRuntime: guest.hasRuntime !== false };
   }
 
-  // A frozen guest does not count as busy: a backup or a new mirror could keep it waiting for hours.
+  // A guest that our migration has left paused is reported as `paused` even while it has a job. As `busy` it
+  // would not be resumed until that job ends, which can take hours for a backup or a resync.
   const isFrozenOnPrimary = isOnlyOnPrimary && isFrozen(guest, facts);
   if (job !== undefined && !isFrozenOnPrimary) {
     return { kind: 'busy', because: `job ${job} works on it`, job, isAbsent: isUnexpectedlyDown(facts) };
@@ -178,7 +191,8 @@ function findOpenMirror(
 }
 
 /**
- * Returns `interrupted` with `plan`, or without it while a silent online node would fail Ganeti's cleanup.
+ * Returns the state `interrupted` with the cleanup `plan`. The plan is left out while an online node does not
+ * answer, because Ganeti's migration cleanup would then fail.
  */
 function planCleanup(because: string, plan: CleanupPlan, silentNodes: readonly string[]): InstanceState {
   const [node] = silentNodes;
@@ -198,7 +212,7 @@ function planCleanup(because: string, plan: CleanupPlan, silentNodes: readonly s
 function isRunningTwice(owners: readonly Guest[], { job, offline }: InstanceStateFacts): boolean {
   if (owners.length < 2) return false;
 
-  // No job reaches an offline node, so none explains a process there.
+  // A second process on an offline node cannot be part of a running job, because jobs skip offline nodes.
   if (owners.some(({ node }) => offline.has(node))) return true;
 
   return job === undefined && owners.filter(isExecuting).length > 1;
@@ -237,8 +251,9 @@ function explainSilentNode(
 }
 
 /**
- * Returns the silent nodes on which the instance may have a process. The primary node counts even if the
- * instance is marked as down, because `shutdown --ignore-offline` stops nothing.
+ * Returns the nodes that do not answer and on which the instance may have a process. The primary node is
+ * included even if the instance is marked as down, because `shutdown --ignore-offline` sets that state
+ * without stopping the guest.
  */
 export function listSilentPossibleHosts(facts: InstanceStateFacts): readonly string[] {
   const possible = listPossibleNodes(facts, listOwners(facts));
@@ -246,8 +261,8 @@ export function listSilentPossibleHosts(facts: InstanceStateFacts): readonly str
 }
 
 /**
- * Whether the guest's state would be unknown if its primary node died, because another possible host is
- * silent.
+ * Whether the guest could not be failed over if its primary node died now, because it might then be running
+ * on another node that does not answer.
  * Scenario: `a-silent-target-of-a-migration-ends-the-protection`.
  * Scenario: `a-node-that-may-serve-another-master-ends-the-protection`.
  */
@@ -260,7 +275,7 @@ function listPossibleNodes(facts: InstanceStateFacts, owners: readonly Guest[]):
   const { instance, answers, unanswered } = facts;
   if (owners.length > 0) return [instance.primary];
 
-  // The other side of a fork may run any guest that was not found.
+  // A node that obeys another master, after a split of the cluster, may run any guest that was not found.
   const forked = unanswered.filter((node) => {
     const answer = answers.get(node);
     return answer?.kind === 'no-reply' && answer.servesOtherMaster === true;
@@ -277,8 +292,8 @@ function listKnownPlaces({
 }: InstanceStateFacts): readonly string[] {
   const { primary, secondaries, adminState, template } = instance;
 
-  // Only a migration moves a guest without Ganeti's knowledge. Without a trace of one, an unrelated node that
-  // is switched off must not hold up the failover.
+  // Only a migration can move a guest without Ganeti's knowledge. If nothing points to a migration, only the
+  // primary node matters, so that an unrelated node which is switched off does not block the failover.
   const mayHaveMigrated = guests.length > 0 || failedMigration !== undefined;
   if (!mayHaveMigrated) return adminState === 'up' ? [primary] : [];
 
@@ -292,7 +307,8 @@ function decideInterruptedMigration(facts: InstanceStateFacts, owners: readonly 
   const processes = guests.map(({ node, detail }) => `${detail} on ${node}`).join(', ');
   const because = `a migration has lost its job: ${processes}`;
 
-  // Kill the target first. If it started later, the guest would run where nobody expects it.
+  // Kill the migration's target before its source. A surviving target could still start the guest, on a node
+  // where Ganeti does not expect it.
   const targets = guests.filter(({ activity }) => activity === 'receiving');
   const sources = guests.filter(({ activity }) => activity === 'sent');
   const kill = [...targets, ...sources].map(({ node }) => node);
@@ -321,8 +337,9 @@ function decideInterruptedMigration(facts: InstanceStateFacts, owners: readonly 
 }
 
 /**
- * The time after which a transfer without a job is aborted. Waiting costs nothing, because the guest keeps
- * running, but a guest that changes its memory quickly may never arrive.
+ * The time after which a migration that continues without its Ganeti job is aborted. The limit is generous,
+ * because the guest keeps running meanwhile. It is needed because the migration of a guest that changes its
+ * memory quickly may never finish.
  */
 const MAX_TRANSFER_MS = 600_000;
 
