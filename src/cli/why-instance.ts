@@ -181,8 +181,8 @@ function describeNextFailure(name: string, primary: string, health: WhyFacts['he
   if (!isAtRisk(protection)) return lines;
 
   const ofRisk = new Map(Object.entries(RISK_REMEDIES)).get(protection);
-  // Leave the placeholder NODE unfilled in the advice for a missing secondary node, because there it stands
-  // for a new secondary, not for the primary.
+  // Leave the placeholder NODE unfilled in the advice for a secondary node that is not online, because there
+  // it stands for that secondary, not for the primary.
   const node = protection === 'no-secondary' ? undefined : primary;
   const remedy = fillPlaceholders(ofRisk ?? advise('See', 'gnt-ha check --fail NODE'), {
     INSTANCE: name,
