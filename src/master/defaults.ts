@@ -12,9 +12,11 @@ import type { Problem } from '../problems/problem.ts';
 export const GANETI_DEFAULTS_FILE = '/etc/default/ganeti';
 
 /**
- * The lines that make daemon-util read two files: `NO_VOTING_FILE` lets luxid and wconfd skip the vote, and
- * `DAEMON_UTIL_HOOK_PATH` ends the jobs after `stop-master`. The block has no `=`, because systemd reads the same
- * file as a list of assignments. It ends with status 0, because daemon-util runs under `set -e`.
+ * The lines in /etc/default/ganeti that make daemon-util source two files: `NO_VOTING_FILE` lets luxid and
+ * wconfd skip the master vote, and `DAEMON_UTIL_HOOK_PATH` ends running jobs after `stop-master`.
+ *
+ * The block must not contain `=`, because systemd parses the same file for assignments. It must end with
+ * status 0, because daemon-util runs under `set -e`.
  */
 export const GANETI_DEFAULTS_BLOCK = `# BEGIN ganeti-ha
 if [ -r ${NO_VOTING_FILE} ]; then . ${NO_VOTING_FILE}; fi
@@ -22,7 +24,10 @@ if [ -r ${DAEMON_UTIL_HOOK_PATH} ]; then . ${DAEMON_UTIL_HOOK_PATH}; fi
 # END ganeti-ha
 `;
 
-/** Appends our block to /etc/default/ganeti unless it is already there. Removing the package deletes it. */
+/**
+ * Appends `GANETI_DEFAULTS_BLOCK` to /etc/default/ganeti unless it is already there. The block stays until
+ * the ganeti-ha package is removed.
+ */
 export function addDefaultsBlock(env: Env): Attempt {
   const found = env.files.read(GANETI_DEFAULTS_FILE);
   if (found.kind === 'unreadable') {
@@ -34,7 +39,8 @@ export function addDefaultsBlock(env: Env): Attempt {
     return DONE;
   }
 
-  // Writing would replace a link, or a file of another owner, with a plain file of root.
+  // Refuse a symlink or another user's file, because the write would replace it with a plain file owned by
+  // root.
   const stat = env.files.lstat(GANETI_DEFAULTS_FILE);
   const isOwnFile = stat.kind === 'file' && stat.uid === env.host.uid;
   if (stat.kind !== 'missing' && !isOwnFile) {

@@ -1,4 +1,4 @@
-// Makes a node that has missed a change of master follow the working master.
+// Makes a node that has missed a master failover accept the node on which Pacemaker runs the master role.
 
 import { askPeers, readOwnConfigSerial } from '../cluster/peers.ts';
 import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
@@ -28,9 +28,9 @@ import type { OwnNodeIdentity } from './rules/role.ts';
 const PACEMAKER_TIMEOUT_MS = 5_000;
 
 /**
- * Records the working master in this node's ssconf and stops the master daemons here, if `mustFollowRoleHolder`
- * requires it. Afterwards this node votes for that master, and neither a boot nor Ganeti's watcher can start
- * a master here. The configuration of this node stays as it is.
+ * Makes this node accept the master that Pacemaker runs, if `mustFollowRoleHolder` requires it: writes that
+ * master's name to the local ssconf, and stops the local master daemons. This node then votes for that
+ * master, and neither a boot nor ganeti-watcher can start a master here. config.data is not changed.
  *
  * @returns Whether the name was changed and no master daemon is left.
  */
@@ -50,8 +50,8 @@ export async function followWorkingMaster(
     return false;
   }
 
-  // Even if the configuration here has the higher serial, it must not become the master's when the holder
-  // fails.
+  // Mark the local configuration as outdated even if its serial is the higher one, so that this node does not
+  // take over with it when the current master fails.
   const holderSerial = listReportedMasters(holder.peerAnswers)[0]?.serial ?? 0;
   markConfigOutdated(env, Math.max(holderSerial, (readOwnConfigSerial(env) ?? 0) + 1));
 
@@ -69,7 +69,8 @@ export async function followWorkingMaster(
 
 /**
  * Sets or deletes the node attribute which declares that neither guests nor master daemons run here. The
- * working master needs it after a fork, when this node rejects its certificate and so cannot be asked.
+ * master relies on the attribute when the two configurations have diverged, because the local noded then
+ * rejects the master's certificate and cannot be queried.
  *
  * @param ownNode This node's entry in Pacemaker, if it is known.
  */
@@ -89,7 +90,8 @@ export async function publishIdleAfterFork(
 }
 
 /**
- * Runs `publishIdleAfterFork` from a probe, the only action that Pacemaker calls in standby or maintenance mode.
+ * Updates the node attribute which declares that neither guests nor master daemons run here, during a probe.
+ * A probe is the only action that Pacemaker calls in standby or maintenance mode.
  * Scenario: `a-forked-node-that-boots-in-standby-keeps-no-guest-down`.
  */
 export async function publishIdleAfterForkInProbe(context: ActionContext): Promise<void> {
@@ -116,8 +118,8 @@ async function isIdle(env: Env, { me, ssconf }: OwnNodeIdentity): Promise<boolea
     }
   }
 
-  // Only a master candidate may call noded, and after a boot noded may not run yet. KVM's pid files show the
-  // same.
+  // Fall back to KVM's pid files to find running guests. noded accepts calls only from master candidates, and
+  // may not be running yet after a boot.
   const hasOnlyKvm = listSsconfLines(env.files, 'hypervisor_list').join() === 'kvm';
   return hasOnlyKvm && env.files.list(`${KVM_DIR}/pid`).length === 0;
 }

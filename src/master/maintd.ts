@@ -11,8 +11,8 @@ import { type DaemonProgress, recordDaemonRestart } from '../state/daemon-progre
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 
 /**
- * How long `ganeti-maintd` may take to go into the background. A timeout also kills the daemon, so with a
- * short one it would never start on an overloaded node.
+ * How long `ganeti-maintd` may take to go into the background. The value is generous, because the daemon is
+ * killed when the timeout expires, and so might never start on an overloaded node.
  */
 const START_TIMEOUT_MS = 20_000;
 
@@ -23,11 +23,12 @@ const SKIP_VOTE_ARGS = ['--no-voting', '--yes-do-it'];
 export async function startMaintenanceDaemon({ env, call }: ActionContext): Promise<Attempt> {
   if (isMaintenanceDaemonRunning(env)) return DONE;
 
-  // A full monitor needs the rest of its time for Ganeti's daemons.
+  // Use at most a quarter of the action's timeout, because the monitor may still have to check Ganeti's
+  // daemons.
   const timeoutMs = Math.min(START_TIMEOUT_MS, call.timeoutMs / 4);
   const outcome = await env.run({ program: 'ganeti-maintd', args: SKIP_VOTE_ARGS, timeoutMs });
 
-  // The daemon exits with 11 if this node is not the master, which means here that the role has just moved.
+  // Exit code 11, "not the master", is no error: the master role has just moved, so the daemon is not needed.
   const isFine = outcome.kind === 'exited' && (outcome.code === 0 || outcome.code === 11);
   return isFine ? DONE : failure(describeOutcome(outcome));
 }
@@ -44,7 +45,8 @@ export async function replaceMaintenanceDaemon(
   stopMaintenanceDaemon(env);
   const started = await startMaintenanceDaemon(context);
 
-  // Without a pid file, the last daemon was stopped on purpose, or it crashed before writing that file.
+  // Count this start as a restart after a failure, unless there was no pid file and the daemon now runs. A
+  // missing pid file alone could mean a deliberate stop, but also a daemon that crashes before writing it.
   const isRegularStart = progress.kind === 'none' && isMaintenanceDaemonRunning(env);
   if (!isRegularStart) recordDaemonRestart(env);
 
@@ -57,8 +59,8 @@ export async function replaceMaintenanceDaemon(
 }
 
 /**
- * Tells the maintenance daemon to exit by removing its pid file. There is no need to wait for the exit,
- * because a pass does no harm during a switchover.
+ * Tells the maintenance daemon to exit by removing its pid file. Does not wait for the exit, because it is
+ * harmless if the daemon finishes its current round of repairs while the master role moves.
  */
 export function stopMaintenanceDaemon({ files }: Env): void {
   files.remove(MAINTD_PID_FILE);

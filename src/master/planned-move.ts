@@ -34,8 +34,8 @@ import {
 import { getOwnPacemakerName, getResourceName } from './score.ts';
 
 /**
- * Whether Pacemaker can promote another node. The score alone does not prove that: if all nodes shut down
- * together, they still have their scores.
+ * Whether Pacemaker can promote another node. A positive promotion score is not enough, because nodes still
+ * have their scores while the whole cluster shuts down.
  */
 function hasOtherCandidate(context: ActionContext, { nodes }: ClusterState): boolean {
   const scoreAttribute = `master-${getResourceName(context)}`;
@@ -70,9 +70,9 @@ export function recordSwitchover(env: Env): void {
 }
 
 /**
- * Undrains the previous master's queue after a failed promote, because in standby no agent runs there to do
- * so. If another node can still take the role, the queue stays drained for up to 5 minutes, so that no new
- * jobs start which the next failover would interrupt.
+ * Undrains the previous master's job queue after a failed promote here. The previous master may be in
+ * standby, where no agent runs to undrain it. If a third node can still take the role, the queue stays
+ * drained for up to 5 minutes, so that the next failover interrupts no new jobs.
  */
 export async function undrainAfterFailedPromote(context: ActionContext): Promise<void> {
   if (!hasBegunSwitchover(context.env)) return;
@@ -86,7 +86,10 @@ export async function undrainIfOverdue(context: ActionContext): Promise<void> {
   if (isOverdue(context.env)) await undrainCurrentMaster(context);
 }
 
-/** Whether the switchover to this node has exceeded its timeout. A damaged record counts as overdue. */
+/**
+ * Whether the switchover to this node has exceeded its timeout. Also true if its stored start time is
+ * damaged.
+ */
 function isOverdue(env: Env): boolean {
   const ageMs = env.clock.now() - (Number(readText(env, SWITCHOVER_BEGUN_FILE)) || 0);
   return ageMs < 0 || ageMs >= SWITCHOVER_TIMEOUT_MS;
@@ -98,9 +101,9 @@ async function isLastCandidate(context: ActionContext): Promise<boolean> {
 }
 
 /**
- * Undrains the queue of the current master through its noded, like Ganeti's failover does on the new master.
- * Does so only if our agent drained the queue: it writes a text into the drain flag. The flag of an
- * administrator is empty.
+ * Undrains the job queue of the current master through its noded, as Ganeti's failover does on a new master.
+ * A drain by an administrator is left alone. It is recognized by an empty drain file, since our agent writes
+ * a text into that file.
  */
 async function undrainCurrentMaster(context: ActionContext): Promise<void> {
   const { env, call } = context;
@@ -116,7 +119,7 @@ async function undrainCurrentMaster(context: ActionContext): Promise<void> {
 
   const undrained = await undrainRemotely(env, ssconf);
   if (undrained.kind === 'failed') {
-    // If the master is dead, every monitor repeats the attempt, so only promote logs a warning.
+    // Log a warning only in promote. Every monitor retries, and would flood the log while the master is dead.
     const level = call.action === 'promote' ? 'warning' : 'debug';
     env.log(level, `GNH115 the queue of ${masterNode} may still be drained: ${undrained.message}`);
     return;
@@ -144,7 +147,8 @@ async function undrainRemotely(env: Env, { masterNode, primaryIps }: Ssconf): Pr
   // If the role has moved again, that failover has undrained the queue.
   if (named !== masterNode) return { kind: 'nothing' };
 
-  // An empty flag means that an administrator drained the queue.
+  // Leave an administrator's drain alone. Its drain file is empty, whereas our agent writes a text into the
+  // file.
   const noded = { env, address, timeoutMs: NODED_TIMEOUT_MS };
   const size = await readFileSizeOn(noded, DRAIN_FLAG_FILE);
   if (size === 'missing' || size === 0) return { kind: 'nothing' };
@@ -163,9 +167,9 @@ const QUORUM_TIMEOUT_MS = 1_500;
 const MAX_JOB_START_MS = 3_000;
 
 /**
- * Waits until no job runs any more. A job that waits for locks counts as running. Queued jobs are not waited
- * for, unless luxid is about to start them. Every candidate has a copy of them, and luxid on the next master
- * runs them.
+ * Waits until no job is running or waiting for locks. Queued jobs are waited for only if luxid is about to
+ * start them. The other queued jobs survive the switchover, because every master candidate has a copy of the
+ * queue.
  */
 async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt | 'quorum-lost'> {
   const ring = readRingFingerprint(env);
@@ -175,7 +179,8 @@ async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt |
     const jobs = await withLuxi(env, LUXI_TIMEOUT_MS, (call) => queryUnfinishedJobs(call, []));
     if (jobs.kind === 'failed') return jobs;
 
-    // A dead wconfd may be the reason for this demote.
+    // Stop waiting if wconfd is dead, which may be why Pacemaker demotes this node: no job can finish without
+    // it.
     const wconfd = await probeWconfd(env, LUXI_TIMEOUT_MS);
     if (wconfd.kind === 'dead') return failure(`${wconfd.message}; no job ends without wconfd`);
 
@@ -198,7 +203,7 @@ async function awaitRunningJobs(env: Env, deadline: Deadline): Promise<Attempt |
 
 /** Whether this node still has the quorum that it had in the given Corosync ring. */
 async function hasKeptQuorum(env: Env, ring: string | undefined): Promise<boolean> {
-  // A loss of quorum changes the ring, so an unchanged ring saves starting a process.
+  // Quorum cannot be lost without a new Corosync ring, so skip the query while the ring is unchanged.
   if (readRingFingerprint(env) === ring) return true;
 
   const answer = await queryQuorum(env, QUORUM_TIMEOUT_MS);
@@ -217,8 +222,8 @@ function reportRunningJobs(env: Env, running: readonly UnfinishedJob[]): void {
 const SWITCHOVER_CRM_MON_TIMEOUT_MS = 5_000;
 
 /**
- * The length of a wait for jobs from which the time in the drain record is renewed. A shorter wait takes only
- * a small part of the time that the next master has.
+ * The duration of a wait for running jobs beyond which the switchover timeout is restarted. The timeout runs
+ * from the draining of the queue, so a long wait would leave the next master too little time to take over.
  */
 const LONG_WAIT_MS = 20_000;
 
@@ -260,14 +265,16 @@ export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadli
 }
 
 /**
- * Restarts the timeout of the drain after a long wait for jobs, so that the next master gets its full time.
+ * Resets the stored time of the queue drain after a long wait for jobs, so that the next master has the whole
+ * `SWITCHOVER_TIMEOUT_MS` to take over before the queue is undrained.
  */
 async function renewDrainRecord(context: ActionContext): Promise<void> {
   const { env } = context;
   const drainRecord = readDrainRecord(env);
   if (drainRecord === undefined) return;
 
-  // The node that could take over before the wait may no longer be available.
+  // Check again that another node can take the master role, since that may have changed during the wait for
+  // jobs.
   let { leaving } = drainRecord;
   if (leaving) {
     const answer = await queryClusterState(env, SWITCHOVER_CRM_MON_TIMEOUT_MS);

@@ -1,7 +1,8 @@
-// When a node that has missed a change of master must follow the working master.
+// Decides when a node that has missed a master failover must accept another node as its master.
 //
-// Configuration serials cannot decide this. After both nodes have been master in turn, their serials count
-// the changes of different histories. Pacemaker knows which master is working, so the other node gives way.
+// Configuration serials cannot decide this: after two nodes have been master in turn, their configurations
+// may have diverged, and the serials are not comparable. The node on which Pacemaker runs the master role
+// wins.
 
 import { rejectsOwnMaster } from '../../cluster/rules/forks.ts';
 import { listReportedMasters, type PeerReplies } from '../../cluster/rules/votes.ts';
@@ -22,13 +23,17 @@ export interface RoleHolder extends PeerReplies {
   readonly isMonitored: boolean;
 }
 
-/** Whether the holder's configuration has this node offline. */
+/**
+ * Whether this node is marked offline in the configuration of the node on which Pacemaker runs the master
+ * role.
+ */
 function isOfflineThere({ role }: RoleHolder): boolean {
   return role.kind === 'ok' && role.value.role === 'offline';
 }
 
 /**
- * Whether this node must record the holder of the role as its master, and stop its own master daemons.
+ * Whether this node must accept the node on which Pacemaker runs the master role as its master, and stop its
+ * own master daemons.
  * Scenario: `a-returning-master-with-its-voter-follows-the-working-master-of-a-fork`.
  */
 export function mustFollowRoleHolder(
@@ -39,7 +44,8 @@ export function mustFollowRoleHolder(
   const noded = holder.noded.get(holder.node);
   const [configuration] = listReportedMasters(holder.peerAnswers);
 
-  // After a manual failover, Pacemaker shows the role on the previous master until its next monitor.
+  // Do not follow a node that itself names another master. After a manual failover, Pacemaker shows the role
+  // on the previous master until its next monitor.
   const namedMaster = noded?.kind === 'names' ? noded.master : configuration?.master;
   const hasHandedOver = namedMaster !== undefined && namedMaster !== holder.node;
   if (hasHandedOver) {
@@ -50,7 +56,8 @@ export function mustFollowRoleHolder(
     return true;
   }
 
-  // A holder without noded does not learn of a manual failover, so its claim to the role may be outdated.
+  // Follow Pacemaker's master only if its noded answers. Without noded, it would not have learned of a manual
+  // failover, and may no longer be the master.
   const isNodedUp = noded !== undefined && noded.kind !== 'no-reply';
   const isRival = occasion === 'claim' && ssconf.masterNode === me;
   const hasBeenAway = occasion !== 'routine' || rejectsOwnMaster(ssconf);

@@ -16,26 +16,29 @@ import type { Problem } from '../../problems/problem.ts';
 import { filterVoters } from './no-voting.ts';
 
 /**
- * How long a master must be sick before it hands over, so that a briefly full disk does not move the role.
+ * How long a local fault must last before the master hands its role over, so that a briefly full disk does
+ * not move the role.
  */
 const SICK_FOR_MS = 35_000;
 
 /**
- * How long a handover waits for running jobs, which it would kill. On a read-only disk they may never end.
+ * How long the handover of the master role waits for running jobs, which it would kill. The wait is limited,
+ * because on a read-only disk the jobs may never end.
  */
 const WAIT_FOR_JOBS_MS = 600_000;
 
-/** How long a node that has given up the role, or was offered it, is not offered it again. */
+/** How long a node is not offered the master role after it has given the role up or last been offered it. */
 const REST_MS = 900_000;
 
 /**
- * How many nodes may take part in a series of handovers: the first master and two successors. Each attempt
- * leaves the cluster without a master for a while.
+ * How many nodes may take part in successive handovers of the master role: the first master and two
+ * successors. The number is limited, because each attempt leaves the cluster without a master for a while.
  */
 const MAX_NODES = 3;
 
 /**
- * What the master does about its role: nothing yet, keep it although it is sick, or offer it to other nodes.
+ * What a master with a local fault does about its role: nothing yet, keep it anyway, or offer it to other
+ * nodes.
  */
 export type HandoverDecision =
   | { readonly kind: 'wait' }
@@ -69,8 +72,9 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   const obstacle = findHandoverObstacle(facts, successors);
   if (obstacle !== undefined) return stay(obstacle);
 
-  // Only taking the role shows whether the maintenance daemon works on a node. While it keeps crashing,
-  // earlier attempts therefore do not expire.
+  // Skip the nodes that recently had the master role or were offered it. While the maintenance daemon keeps
+  // crashing, they stay excluded: only a master runs the daemon, so nothing shows that it would now work
+  // there.
   // Scenario: `a-daemon-that-crashes-on-every-node-moves-the-role-only-twice`.
   const sinceMs = (sick.word === 'ganeti-maintd' ? sick.atMs : nowMs) - REST_MS;
   const tried = cluster.states
@@ -81,7 +85,8 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
     return stay(`a handover was attempted recently between ${tried.join(', ')}`);
   }
 
-  // The guests of a dead node are more urgent than any job.
+  // Do not wait for running jobs if a node is fenced, because its guests need a working master to be
+  // restarted.
   const waitsForJobs =
     findNodesWithState(cluster, 'fenced').size === 0 && nowMs - sick.atMs < WAIT_FOR_JOBS_MS;
   return { kind: 'offer', to: untried, waitsForJobs };
@@ -95,7 +100,8 @@ function findHandoverObstacle(
   if (successors.able.length === 0)
     return `no node can take the role (${describeSuccessorObstacles(successors)})`;
 
-  // The vote is never skipped while the old master is up.
+  // A successor must be able to win Ganeti's vote, because `--no-voting` is never used while the old master
+  // is up.
   // Scenario: `a-sick-master-stays-if-its-successor-would-lose-the-vote`.
   const voters = filterVoters([...findNodesWithState(cluster, 'member')], cluster, ssconf);
   if (!canWinVote(ssconf.nodeList.length, voters.size)) {
@@ -113,15 +119,15 @@ function findHandoverObstacle(
   return undefined;
 }
 
-/** Returns the problem to report when a sick master keeps its role. */
+/** Returns the problem to report when a master with a local fault cannot hand its role over. */
 export function describeBlockedHandover(master: string, why: string): Problem {
   const text = `${master} cannot do the work of the master, but keeps the role: ${why}.`;
   return { code: Reason.masterFault, node: master, text };
 }
 
 /**
- * Returns the problems of nodes with unwritable disks, and of a sick master that cannot hand over. They are
- * derived from the node attributes, because a node with a full /run cannot publish its own problems.
+ * Returns the problems of nodes with unwritable disks, and of a faulty master that cannot hand its role over.
+ * They are derived from node attributes, because a node with a full /run cannot publish its own problems.
  */
 export function listSickNodeProblems(
   facts: HandoverFacts,

@@ -27,7 +27,10 @@ import type { OwnNodeIdentity } from './role.ts';
  */
 export type NoVotingDecision =
   | { readonly kind: 'not-needed' }
-  /** The vote must be skipped. First the `strayVoters`, live nodes without a vote, must name this node. */
+  /**
+   * Ganeti's vote must be skipped. Before that, the `strayVoters` (running nodes that are offline or outdated
+   * in Ganeti) must be made to name this node as master.
+   */
   | { readonly kind: 'needed'; readonly because: string; readonly strayVoters?: readonly string[] }
   | { readonly kind: 'refused'; readonly reason: Problem };
 
@@ -82,7 +85,8 @@ export function decideNoVoting(
     .filter(({ node, state }) => node !== me && state !== 'member' && state !== 'fenced')
     .map(({ node }) => node);
 
-  // A member that has given way in a fork rejects our certificate, but has declared that it runs no master.
+  // Do not query a member whose node attribute already declares that it runs no master. Its configuration has
+  // diverged from ours, so its noded would reject our certificate.
   // Scenario: `the-working-master-of-a-fork-can-restart-its-daemons`.
   const toAsk = nonVoters.filter(
     (node) => !hasGivenWayToMaster(findNode(cluster, node), me, ssconf.masterNode),
@@ -93,14 +97,15 @@ export function decideNoVoting(
 }
 
 /**
- * Whether a node must be fenced before the vote is skipped, because asking it cannot rule out a master there.
+ * Whether a node might be running as master without our being able to find out by asking it. Such a node must
+ * be fenced before Ganeti's vote is skipped.
  */
 function mayBeHiddenMaster({ node, state }: ClusterNode, ssconf: Ssconf): boolean {
   if (state === 'fenced') return false;
   if (node === ssconf.masterNode) return true;
 
-  // A node that is offline in Ganeti cannot be master. Pacemaker may not know it any more, so nobody could
-  // fence it.
+  // A node that is offline in Ganeti cannot be master, and so need not be fenced. Requiring that could block
+  // forever, because the node may have been removed from Pacemaker.
   return state !== 'member' && state !== 'left' && !ssconf.offlineNodes.includes(node);
 }
 
@@ -137,21 +142,25 @@ export function filterVoters(
   return new Set(nodes.filter((node) => node === me || getsUpdates(node)));
 }
 
-/** Nodes that have no vote, but may still run Ganeti's master daemons. */
+/** The nodes that cannot be counted on to vote for this node, but may still run Ganeti's master daemons. */
 interface NodesWithoutVote {
   /**
-   * Members without a vote: see `filterVoters`. If the ssconf here is old, such a node may be the master now.
+   * The cluster members that would not vote for this node (see `filterVoters`). They must be queried, because
+   * one of them may be the master if the local ssconf is outdated.
    */
   readonly nonVoters: readonly string[];
   /** Those of `nonVoters` that cannot store the name of a new master. */
   readonly unwritable: readonly string[];
-  /** Nodes outside the cluster that are not proven dead. Master daemons survive a clean stop of Pacemaker. */
+  /**
+   * The nodes that are outside the Pacemaker cluster but not fenced. They may still run master daemons, which
+   * survive a clean stop of Pacemaker.
+   */
   readonly nonMembers: readonly string[];
   /** All members, and this node. */
   readonly living: ReadonlySet<string>;
 }
 
-/** What ConfD and noded on a node without a vote have answered. */
+/** The answers of ConfD and noded on a node that is not counted as a voter for this node. */
 interface VoterReport extends PeerAnswer {
   /** The master that the node's noded names. */
   readonly noded: MasterAnswer;
@@ -169,12 +178,17 @@ const BRING_NEWEST = advise('Bring the newest master back.');
 /** The timeout for noded on nodes outside the cluster. It is short, because most of them are switched off. */
 const NON_MEMBER_TIMEOUT_MS = 1_000;
 
-/** Returns the nodes that have no vote but may be up, and so must be asked before the vote is skipped. */
+/**
+ * Returns the nodes that are not counted as voters for this node but may be up. Before Ganeti's vote is
+ * skipped, they must be asked who is master.
+ */
 export function listExcludedVoters(proposal: NoVotingProposal): readonly string[] {
   return proposal.kind === 'needed' ? [...proposal.nonVoters, ...proposal.nonMembers] : [];
 }
 
-/** Returns the questions for the nodes without a vote, one of which may be the master. */
+/**
+ * Returns the ConfD and noded queries that check whether a node not counted as a voter is acting as master.
+ */
 export function listVoterQuestions(proposal: NoVotingProposal): readonly PeerQuestion[] {
   if (proposal.kind !== 'needed') {
     return [];
@@ -187,13 +201,13 @@ export function listVoterQuestions(proposal: NoVotingProposal): readonly PeerQue
   ];
 }
 
-/** What the nodes without a vote have answered to the node that wants to skip the vote. */
+/** The answers of the nodes that are not counted as voters, collected before Ganeti's vote is skipped. */
 export type VoterPoll = Omit<PeerPoll, 'role'>;
 
 /**
- * Completes the proposal with the answers of the nodes that have no vote. The vote is skipped only if each
- * offline node that is up obeys this node. Both a start and the prediction of `gnt-ha check` decide with this
- * function.
+ * Makes the final decision on `--no-voting`, from the preliminary one and the answers of the nodes that are
+ * not counted as voters. The vote is skipped only if every running offline node accepts RPCs from this node.
+ * Both the start of the master role and its prediction in `gnt-ha check` use this function.
  * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
  */
 export function checkExcludedVoters(
@@ -233,9 +247,9 @@ function toVoterReport(peer: string, { peerAnswers, noded }: VoterPoll): VoterRe
 }
 
 /**
- * Returns the answers of ConfD, without configurations that their own nodes have given up. Such a node
- * follows the master of this node's history, although its configuration names another master, so its serial
- * belongs to another history.
+ * Returns the answers of ConfD, except from nodes whose ssconf names this node or its master while their
+ * config.data names a different one. Such a node has abandoned its diverged configuration, whose serial must
+ * not be compared with the local one.
  */
 export function dropAbandonedConfigurations(
   poll: VoterPoll,
@@ -267,7 +281,8 @@ function findNewerVoter(
     return undefined;
   }
 
-  // An offline node must not take the role. It may be an old master, with changes that reached no other node.
+  // Advise moving the role to the node with the newer configuration only if it is online in Ganeti. An
+  // offline node may be an old master, with changes that reached no other node.
   const { peer, what } = newest;
   const remedy = listInService(proposal, self).includes(peer)
     ? advise(`Let ${peer} take the role.`)
@@ -311,7 +326,10 @@ function findVoterObjection(
   return what === undefined ? undefined : { code: Reason.oldMasterMayRun, what, remedy };
 }
 
-/** Objects to a member that names a live rival as master but reports no serial, since that may be newer. */
+/**
+ * Returns a reason not to skip Ganeti's vote if a member names another running node as master and does not
+ * report its configuration serial. Its configuration could be newer than the local one.
+ */
 function findMemberObjection(voter: VoterReport, living: ReadonlySet<string>): string | undefined {
   const master = masterNamedIn(voter);
   const namesLivingRival = [...living].some((node) => node === master);
@@ -322,12 +340,12 @@ function findMemberObjection(voter: VoterReport, living: ReadonlySet<string>): s
 }
 
 /**
- * Returns why a node outside the cluster prevents skipping the vote, or undefined if it does not.
+ * Returns why a node outside the Pacemaker cluster prevents skipping Ganeti's vote, or undefined if it does
+ * not.
  *
- * Nodes outside the cluster need not answer, because most of them are switched off. But no answer may name
- * one of them as master, not even with an older configuration: this node may have a newer one only because it
- * changed it while isolated. The exception is an offline node that reports its serial and obeys, because it
- * will be stopped.
+ * Silence is accepted, because most such nodes are switched off. An answer that names a non-member as master
+ * is an obstacle even with a lower serial, since this node may have raised its own serial while isolated. The
+ * exception is an offline node whose ConfD and noded both answer, because its master daemons will be stopped.
  */
 function findNonMemberObjection(voter: VoterReport, inService: readonly string[]): string | undefined {
   const { peer, report, noded } = voter;
@@ -351,8 +369,8 @@ function masterNamedIn({ report, noded }: VoterReport): string | undefined {
 }
 
 /**
- * Finds a dead node that would win Ganeti's vote when it boots, through members that cannot store another
- * name.
+ * Returns a reason not to skip Ganeti's vote if a dead former master would win that vote when it boots. Its
+ * votes would come from members that still name it as master because their /var/lib is unwritable.
  * Scenario: `a-full-disk-of-a-voter-ends-the-protection-on-the-master`.
  */
 function findPossibleWinner(

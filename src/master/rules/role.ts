@@ -1,4 +1,4 @@
-// What is known about the master role on this node, and what can be done with it.
+// The types shared by the rules for the master role: their input facts, this node's status, and stop actions.
 
 import type { MissingMasterParts } from '../../cluster/own-daemons.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
@@ -24,13 +24,15 @@ export type UnknownOwnIdentity =
   /** ssconf cannot be read, or none of its nodes matches this host. */
   | { readonly kind: 'unreadable' | 'name-unknown'; readonly message: string };
 
-/** Facts from small files of this host. They are read again before each decision. */
+/**
+ * The facts about the master role that are cheap to read from local files, and are reread for each decision.
+ */
 export interface LocalRoleFacts {
   /** The current time by the monotonic clock. */
   readonly nowMs: number;
   /** Whether an administrator has used `--accept-old-config` on this node. */
   readonly acceptsOldConfig: boolean;
-  /** The texts of the simulation files that are active. */
+  /** The message of each active fault simulation that affects the master role. */
   readonly simulated: {
     readonly [Name in 'votesUnreachable' | 'notCandidate' | 'fencingUnproven']?: string | undefined;
   };
@@ -75,15 +77,19 @@ export interface OnDemandRoleFacts {
   readonly recentCandidates: PeerPoll;
   /** The answers of noded on all other nodes. */
   readonly allNodes: PeerPoll;
-  /** The answers of the nodes that could object to a start here. */
+  /**
+   * The answers of the nodes that are checked for another master or a newer configuration before the role
+   * starts.
+   */
   readonly objectors: PeerPoll;
   /**
-   * The answers of the nodes without a vote, asked if some members turn out to vote for an earlier master.
+   * The answers of the nodes that would not vote for this node. They are asked in a second round, if some
+   * members turn out to have missed the last master failover.
    */
   readonly outdatedVoters: PeerPoll;
 }
 
-/** Everything on which start, stop, monitor and a pass decide about the master role. Plain data. */
+/** The facts from which the agents decide whether to start, stop or report the master role on this node. */
 export type RoleFacts = LocalRoleFacts & Partial<OnDemandRoleFacts>;
 
 /** A rule's request for a fact that must be observed before it can decide. */
@@ -100,7 +106,9 @@ export function isRoleFactRequest(decision: unknown): decision is RoleFactReques
   return typeof decision === 'object' && decision !== null && 'missing' in decision;
 }
 
-/** Whether this node is the master. In all cases but `other`, its ssconf says so. */
+/**
+ * Whether this node is really the master. In every case except `other`, the local ssconf names it as master.
+ */
 export type MasterStatus =
   | { readonly kind: 'other' }
   | { readonly kind: 'confirmed' }
@@ -111,7 +119,9 @@ export type MasterStatus =
 /** The status of a node whose ssconf names it as master, while other nodes name a different one. */
 export interface StaleMaster extends VotesForOtherMaster {
   readonly kind: 'stale';
-  /** True if luxid works on this node. It has won Ganeti's vote, so there is a split brain. */
+  /**
+   * Whether luxid works on this node although other nodes name a different master, which means a split brain.
+   */
   readonly luxidWorks: boolean;
   /** Whether the other master is the only node that contradicts this one. */
   readonly isSingleObjector: boolean;
@@ -122,7 +132,10 @@ export interface StaleMaster extends VotesForOtherMaster {
 /** The role of this node in Ganeti, as far as it is known. */
 export type OwnMasterStatus = (MasterStatus & OwnNodeIdentity) | UnknownOwnIdentity;
 
-/** Returns the situation for the permissions table. Pauses and the time do not affect the master role. */
+/**
+ * Builds the permission context, which determines what may be done to the master role. It omits an
+ * administrator's pauses and the current time, because neither restricts that role.
+ */
 export function situationFromRoleFacts({ clusterTags, cluster }: RoleFacts): SituationFrom<'cluster'> {
   return assessSituation('automatic', { clusterTags, cluster, nowMs: 0, observedMs: 0 });
 }

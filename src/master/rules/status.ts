@@ -27,7 +27,10 @@ import {
 
 const CONFIRMED: MasterStatus = { kind: 'confirmed' };
 
-/** The timeout for ConfD on possible new candidates. It is short, because most are none and never answer. */
+/**
+ * The timeout for ConfD on nodes that may have become master candidates while this node was down. It is
+ * short, because most of those nodes are still not candidates and will never answer.
+ */
 const RECENT_CANDIDATES_TIMEOUT_MS = 400;
 
 /** The timeout for a call to noded, which starts a process for each call and is slow on a busy node. */
@@ -46,9 +49,11 @@ export function requestPollOfAllNodes({ me, ssconf }: OwnNodeIdentity): RoleFact
 }
 
 /**
- * Whether a later master has marked this node offline. Ganeti's vote then proves nothing, because nodes that
- * were down with this one still vote for it. The result is false where Pacemaker runs the role, because the
- * other master may have appointed itself.
+ * Checks whether a later master has marked this node offline. Such a node is not master even if it wins
+ * Ganeti's vote, because nodes that were down together with it still vote for it.
+ *
+ * Always false while Pacemaker runs the master role here, since the other master may then have appointed
+ * itself.
  * Scenario: `an-old-master-that-boots-with-its-voter-starts-nothing`.
  * Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`.
  */
@@ -62,15 +67,18 @@ export function checkDeposed(
   return ownRole === undefined ? { missing: 'ownRole', ssconf, questions } : isDeposed(ownRole);
 }
 
-/** Whether a probe would report the role as running or as failed here. Pacemaker counts both as active. */
+/**
+ * Whether a probe would report the master role as running or as failed here, rather than as stopped.
+ * Pacemaker regards the resource as active in both cases.
+ */
 export function mayClaimRole(role: OwnMasterStatus): role is MasterStatus & OwnNodeIdentity {
   return role.kind === 'confirmed' || role.kind === 'doubtful' || (role.kind === 'stale' && role.luxidWorks);
 }
 
 /**
- * Whether a confirmed master that has booted counts as not running, so that it must pass the checks of a
- * start. Nobody confirms a sole candidate, and with too few online nodes Ganeti cannot start the daemons by
- * itself.
+ * Whether a probe on a freshly booted master without master daemons must report "not running", so that
+ * Pacemaker calls `start` with its safety checks. That is needed for a sole master candidate, which no other
+ * node can confirm, and when too few nodes are online for the daemons to win Ganeti's vote.
  * Scenario: `the-survivor-of-two-nodes-gets-its-luxid-back-after-a-boot`.
  */
 export function needsStartAfterBoot(ssconf: Ssconf, hasDaemons: boolean): boolean {
@@ -94,9 +102,9 @@ export function decideRole(facts: RoleFacts, isThorough: boolean): OwnMasterStat
 }
 
 /**
- * Decides whether this node is really the master. ssconf is not enough: after a failover in its absence, it
- * still names this node (Ganeti issue 1018). The other candidates decide, or else a working luxid, because it
- * has won Ganeti's vote.
+ * Decides whether this node is really the master. The local ssconf is not enough, because it still names this
+ * node after a failover in its absence (Ganeti issue 1018). The other candidates are asked first. If their
+ * answers are inconclusive, a working local luxid confirms this node, because it has won Ganeti's vote.
  *
  * @param isThorough Whether to ask noded on all nodes before trusting luxid.
  */
@@ -115,8 +123,9 @@ export function decideMasterStatus(
   if (candidates === undefined) return requestPollOfCandidates(self);
   const agreement = checkPeerAgreement({ me, ssconfMaster: me, ...candidates });
 
-  // Unless luxid has won Ganeti's vote, the known candidates may all be outdated. Once the recent candidates
-  // have been asked, their answers count even if luxid has come up meanwhile.
+  // The candidates in the local ssconf may all have missed a failover, so also ask the nodes that may have
+  // become candidates since. A running luxid has won Ganeti's vote and makes that unnecessary, but answers
+  // that were already fetched are still evaluated.
   const isVoteEnough = daemons.includes('ganeti-luxid') && facts.recentCandidates === undefined;
   if (agreement.kind !== 'contradicted' && !isVoteEnough) {
     const objection = checkRecentCandidates(facts, self, candidates);
@@ -151,7 +160,7 @@ function decideUnconfirmed(
 function describeUndecided({ unresponsive, confirming, contradicting }: PeerAgreement): string {
   if (unresponsive.length > 0) return `no answer from ${unresponsive.join(', ')}`;
 
-  // This node votes for itself.
+  // The `+ 1` is this node's vote for itself.
   return contradicting.length > confirming.length + 1
     ? 'most candidates name another master but have older configurations'
     : 'the votes are equal';
@@ -170,9 +179,9 @@ export function findPossibleCandidates({
 }
 
 /**
- * Checks nodes that may have become candidates while this node was down. Two old candidates that boot
- * together confirm each other, and only these nodes know that the role has moved. A node is ignored if its
- * noded names this node: former candidates keep an old copy of the configuration.
+ * Checks whether nodes that became master candidates while this node was down know of a newer master. Without
+ * this check, two old candidates that boot together would confirm each other. A ConfD answer is ignored if
+ * the same node's noded names this node as master, because former candidates keep an obsolete config.data.
  * Scenario: `two-old-candidates-that-rejoin-together-do-not-make-each-other-master`.
  */
 function checkRecentCandidates(
@@ -210,9 +219,9 @@ function checkRecentCandidates(
 /**
  * Decides whether this node is a stale master, given that other candidates name a different master.
  *
- * A rival that only names itself may be an old master that was isolated: its changes raised its serial, but
- * reached no other node. It is ignored if luxid works here and another candidate confirms this node, unless
- * most nodes name the rival or this node is deposed.
+ * A single candidate that names itself may be an old master that raised its serial while isolated. It is
+ * ignored if luxid works here and another candidate confirms this node, unless most nodes name that rival or
+ * a newer configuration marks this node offline.
  * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 function checkContradiction(
@@ -268,7 +277,8 @@ function checkLuxid(
     (majority === undefined ? undefined : { by: ['the vote of most nodes'], master: majority });
   if (against === undefined) return CONFIRMED;
 
-  // A rival that has answered over ConfD has no newer configuration, or that would have decided the vote.
+  // Ignore the other master if its ConfD has answered. Had its configuration been newer than the local one,
+  // `checkPeerAgreement` would already have found this node stale.
   const hasRivalAnswered = agreement.contradicting.includes(against.master);
   const isRivalClaimingRole = findMasterNamedByNoded(allNodes, against.master) === against.master;
   if (hasRivalAnswered || !isRivalClaimingRole) return CONFIRMED;
@@ -283,8 +293,8 @@ function checkLuxid(
 }
 
 /**
- * Returns the other master if more candidates name it than this node, which votes for itself. Only the number
- * of votes counts, because noded reports no serial.
+ * Returns another master if it has more votes among the candidates than this node, including this node's own
+ * vote. Configuration serials are not compared, because some votes come from noded, which reports none.
  */
 function findOtherMajority(
   { unresponsive, confirming, contradicting }: PeerAgreement,
