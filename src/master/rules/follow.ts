@@ -12,7 +12,7 @@ import type { OwnNodeIdentity } from './role.ts';
  * Why this node looks for the working master.
  * - `claim`: Pacemaker probes the master role here, and Ganeti's files would let this node claim it.
  * - `join`: this node has just joined the cluster, or an administrator readmits it.
- * - `routine`: any later pass.
+ * - `routine`: any later check of the cluster by `ganeti-node`.
  */
 export type FollowMasterTrigger = 'claim' | 'join' | 'routine';
 
