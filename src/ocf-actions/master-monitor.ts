@@ -11,15 +11,15 @@ import { findRepeatedRestarts, readDaemonProgress } from '../state/daemon-progre
 import { isVotingDisabled, readRunState } from '../state/run-state.ts';
 
 /**
- * Time kept free for the check of full mode and for the end of this process. A luxid that hangs takes 5 s of
- * it.
+ * The part of the monitor's timeout that is reserved for checking the master daemons and for exiting. The
+ * check takes 5 s if luxid hangs.
  */
 const FULL_CHECK_RESERVE_MS = 7_000;
 
 /**
- * Reports whether this node has the master role. A recurring monitor trusts the run state and ssconf if both
- * name this node. Otherwise, and in a probe, it asks the other nodes. If the answer stays unclear, the result
- * is an error, never 0 (running) or 7 (not running).
+ * Reports whether this node has the master role. A recurring monitor needs no network if the role is recorded
+ * as started here and ssconf names this node as master. Otherwise, and in a probe, it asks the other nodes.
+ * If their answers are inconclusive, the result is an error, never 0 (running) or 7 (not running).
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
@@ -31,7 +31,8 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   if (!isKnownMaster) {
     const { examineMasterRole } = await import('./master.ts');
 
-    // Each query has its own timeout. If together they exceeded Pacemaker's, the exit reason would be lost.
+    // Put one deadline on all queries. Their separate timeouts could add up to more than the action's
+    // timeout, and Pacemaker would then kill the monitor before it reports an exit reason.
     const deadline = startDeadline(env.clock, call.timeoutMs, FULL_CHECK_RESERVE_MS);
     const result = await examineMasterRole({ ...context, env: limitEnvToDeadline(env, deadline) }, state);
     if (result !== 'confirmed') return result;

@@ -15,7 +15,10 @@ import { appendEvents } from '../state/event-log.ts';
 import { markSteppedDown, readRunState } from '../state/run-state.ts';
 import { noteUnrecordedStop } from './publish.ts';
 
-/** Steps down as master, and stops the master daemons if they must not run on. Succeeds in every state. */
+/**
+ * Steps down as master, and stops the master daemons if leaving them running risks a split brain. Succeeds in
+ * every state of the host, because Pacemaker fences a node after a failed stop.
+ */
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const deadline = startDeadline(env.clock, call.timeoutMs);
@@ -24,7 +27,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 
   stopMaintenanceDaemon(env);
 
-  // Record the step-down before anything that can fail. The record works even on a full disk.
+  // Record the step-down first, before anything that can fail. `markSteppedDown` works even on a full disk.
   const stateBefore = readRunState(env);
   const steppedDown = markSteppedDown(env);
   if (steppedDown.kind === 'failed') noteUnrecordedStop(env, steppedDown.message);
@@ -35,7 +38,8 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
     if (stateBefore === 'started') appendEvents(env, 'master-stop', [{ event: 'master-stepped-down', text }]);
   };
 
-  // Log a full stop in advance, because a node without quorum may be fenced before its daemons have ended.
+  // If all master daemons are to be stopped, log the step-down first: a node without quorum may be fenced
+  // before they have exited.
   const fullStop = actions.find(({ parts }) => parts === 'all');
   if (fullStop !== undefined) logStepDown(fullStop.because);
 
@@ -50,7 +54,8 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   }
 
   if (fullStop === undefined) {
-    // A stop that may not touch the daemons has not checked the quorum, so it must not claim to have it.
+    // Log why the daemons keep running. If stopping them is forbidden, as in observe mode, quorum was never
+    // checked, so the message must not cite it.
     const refusal = findRefusal(assessSituationFromTags(env), 'control-master-daemons');
     const because = refusal?.text ?? 'this partition has quorum';
     logStepDown(`${because}; ${outcome || 'the daemons run until the next failover stops them'}`);

@@ -80,16 +80,16 @@ export async function examineMasterRole(
   context: ActionContext,
   state: RunState,
 ): Promise<ActionResult | 'confirmed'> {
-  // A probe also asks noded. luxid here may have won its vote just before the role moved to another node.
-  // ConfD does not show that if the clocks differ by more than 5 minutes.
+  // In a probe, ask noded on the other nodes as well as ConfD. The role may have moved just after the local
+  // luxid won its vote, and ConfD cannot report that if the clocks differ by more than 5 minutes.
   const role = await observeAndDecide(context, (facts) => decideRole(facts, context.call.probe));
 
   const hasLostClusterData =
     state === 'started' && (role.kind === 'not-installed' || role.kind === 'no-cluster');
   if (hasLostClusterData) return failMissingCluster();
 
-  // A returning master must give way in its probe. Any result but "not running" would make Pacemaker stop the
-  // role on the working master, too.
+  // A former master that rejoins must yield to the current one during its probe, and report "not running".
+  // Pacemaker would otherwise see the role active twice, and stop it on the current master too.
   const mayBeReturningMaster = context.call.probe && state !== 'started' && mayClaimRole(role);
   if (mayBeReturningMaster) {
     const { followWorkingMaster, publishIdleAfterForkInProbe } = await import('../master/follow.ts');
@@ -151,8 +151,8 @@ function monitorStaleMaster(
   { env }: ActionContext,
   role: Extract<OwnMasterStatus, { kind: 'stale' }>,
 ): ActionResult {
-  // luxid works here, so the role runs here, even if it also runs on another node. Never return 7 (not
-  // running).
+  // Other nodes name another master, but a working luxid means that the role is active here as well. Report a
+  // failure instead of 7 (not running), so that Pacemaker stops it.
   if (role.luxidWorks) {
     return actionFailure(
       Reason.masterDisputed,
@@ -171,26 +171,31 @@ function monitorStaleMaster(
   });
 }
 
-/** Adds our block to Ganeti's defaults and notes the returning candidates, once the role runs here. */
+/**
+ * Prepares a node on which the master role has just started: adds ganeti-ha's lines to /etc/default/ganeti,
+ * and records which candidates do not yet name this node as master.
+ */
 async function beginRole(env: Env, ssconf: Ssconf): Promise<void> {
   warnIfFailed(env, addDefaultsBlock(env));
   await trackReturningCandidates(env, ssconf, 'role-started');
 }
 
 /**
- * Records that the role runs here, so that later monitors take the fast path. Pacemaker does not call start
- * after a probe that finds the role running.
+ * Records that the master role runs here, so that later monitors need not ask other nodes. The monitor must
+ * do this itself, because Pacemaker does not call `start` after a probe that finds the role running.
  */
 function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
   warnIfFailed(env, markMasterStarted(env), 'GNH008 run state not written: ');
-  // An old master may still have the master IP. Then the next pass has to bring it here.
+  // Record whether the master IP is up here. If an old master still has it, `ganeti-node` moves it here
+  // later.
   saveMasterIpState(env, probeMasterIp(env, ssconf.masterIp).kind === 'ok');
 }
 
 /**
- * Whether luxid still runs here without quorum, after this node stepped down. Then no other node can take the
- * role and stop luxid. The probe of a restarted Pacemaker must not answer "not running", whoever is master.
- * Otherwise Pacemaker does not stop the role.
+ * Whether luxid runs here although this node has no quorum.
+ *
+ * No successor can stop such a luxid after this node has stepped down. The probe of a restarted Pacemaker
+ * must then report the role as active, whoever is master, so that Pacemaker calls `stop`.
  * Scenario: `a-master-whose-successor-died-is-stopped-when-pacemaker-restarts-without-quorum`.
  */
 async function isIsolated({ env }: ActionContext): Promise<boolean> {
@@ -242,7 +247,7 @@ async function monitorNonMaster(
   return NOT_RUNNING;
 }
 
-/** Time between two rounds of a start that waits. */
+/** The interval at which a waiting `start` action checks again whether it can take the master role. */
 const POLL_MS = 1_000;
 
 /** Longest wait for other nodes to confirm the role, or for the preconditions of a failover. */
@@ -250,7 +255,10 @@ const WAIT_TIMEOUT_MS = 30_000;
 
 const LEFTOVER_BUDGET_MS = 15_000;
 
-/** The time that a start needs to restart a dead luxid. With less, an unfinished restart would fail it. */
+/**
+ * The minimum time that must remain of the `start` action's timeout to restart a dead luxid. With less, no
+ * restart is attempted, because an unfinished one would fail the action.
+ */
 const MIN_RESTART_MS = 15_000;
 
 /**
@@ -313,7 +321,8 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   const applied = await applyStart(context, master, plan, deadline);
   if (applied.code !== ExitCode.success) return applied;
 
-  // Check that the role has not moved away meanwhile. A failover has just done that itself.
+  // Check that luxid still names this node as master. After a failover, `takeMasterRole` has already checked
+  // that.
   const checked = master.kind === 'other' ? SUCCESS : await checkStillMaster(context, master.me);
   if (checked.code !== ExitCode.success) return checked;
 
@@ -322,8 +331,9 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   saveMasterIpState(env, address.kind === 'ok');
   await beginRole(env, readSsconf(env.files).value ?? master.ssconf);
 
-  // A failed write matters only if the record of a step-down remains. With no record at all, the monitors ask
-  // the other nodes, so the role can come back to a node whose /run is full.
+  // Failing to record the start is fatal only if the node is still recorded as stepped down. With nothing
+  // recorded, monitors find the master by asking other nodes, so even a node with a full /run can hold the
+  // role.
   // Scenario: `the-role-returns-to-a-sick-master-if-its-successors-fail`.
   const marked = markMasterStarted(env);
   if (marked.kind === 'failed' && readRunState(env) === 'stepped-down') {
@@ -331,8 +341,8 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   }
   requireFullPass(env);
 
-  // The remaining steps must end before Pacemaker's timeout, or this start counts as failed. The next monitor
-  // does the rest.
+  // Cut the remaining work short before Pacemaker's timeout, which would fail the whole start. The next
+  // monitor completes whatever is left.
   const boundedContext = { ...context, env: limitEnvToDeadline(env, deadline) };
   const cluster = await runNewMasterPass(boundedContext, deadline.cap(10_000));
   await startMaintenanceDaemon(boundedContext);
@@ -342,9 +352,9 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
 }
 
 /**
- * Checks luxid once more, because it may have died during the pass. In partial mode no monitor notices that,
- * and the cluster would have a master without luxid. If the role has moved in the meantime, the next monitor
- * reports it.
+ * Restarts luxid if it has died during the last part of the `start` action. By default
+ * (`agents.master-mode: partial`) the monitor does not check luxid, so the master would be left without it.
+ * Does nothing if the role has moved meanwhile, which the next monitor reports.
  */
 async function recheckLuxid(context: ActionContext, me: string, deadline: Deadline): Promise<ActionResult> {
   const { env } = context;
@@ -359,7 +369,8 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
 }
 
 /**
- * Observes and decides until the plan no longer waits. Each kind of wait is limited from its first round on.
+ * Plans the start of the master role repeatedly, until the plan is to act or to refuse rather than to wait.
+ * Each reason for waiting has its own timeout, which begins when that reason first occurs.
  */
 async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promise<StartPlan> {
   const { env } = context;

@@ -27,7 +27,7 @@ import { checkRunStateReadable, isMasterIpMissing, isNodeStarted } from '../stat
 
 type OwnDaemons = DaemonProblems & { readonly me?: string };
 
-/** Checks the daemons of this node in full mode. Does nothing in partial mode. */
+/** Checks Ganeti's daemons on this node if `agents.node-mode` is `full`, and otherwise does nothing. */
 async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Promise<OwnDaemons> {
   const { env } = context;
   const self = isFullMode(readClusterTags(env.files), 'node') ? await readOwnNodeInfo(context) : undefined;
@@ -43,13 +43,15 @@ async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Prom
   return { ...essential, me, optional: [...essential.optional, ...optional] };
 }
 
-/** Time kept free for the last probe of a daemon and for the end of this process. */
+/** The part of the monitor's timeout that is reserved for a last probe of a daemon and for exiting. */
 const MARGIN_MS = 4_000;
 
 /**
- * Reports whether the node role is started here. Runs a pass, unless nothing has changed since the last one.
- * In partial mode only the run state can make it fail; other problems are shown as degraded. Without a pass
- * it then starts no process and loads no other module.
+ * Reports whether `ganeti-node` is started here, and runs the node pass (the full check of the cluster)
+ * unless its cached result is still valid.
+ *
+ * With `agents.node-mode: partial`, the monitor fails only if it cannot read its own state files, and reports
+ * other problems as degraded. With a valid cache, it then starts no process and loads no other module.
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
@@ -62,15 +64,17 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const simulated = simulations.active('monitor-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
 
-  // Only a healthy node reuses the result of its last pass. Without noded, for example, a node gets neither a
-  // new ssconf nor the order to stop its luxid.
+  // Only a healthy node reuses the cached result of its last check of the cluster. A faulty one can miss
+  // changes: without noded, for example, it receives neither a new ssconf nor a failover's request to stop
+  // luxid.
   const ssconfProblems = findSsconfProblems(context);
   const isNodedWorking = isDaemonActive(env, 'ganeti-noded');
   const sickness = findHostFault(env);
   const isHealthy = ssconfProblems.length === 0 && isNodedWorking && !sickness && !isMasterIpMissing(env);
   const unresolved = isHealthy ? readProblemsOfIdlePass(env) : undefined;
 
-  // The checks run in parallel. If a slow pass used up their time, healthy daemons would seem to hang.
+  // Check the daemons in parallel with the cluster. If a slow check of the cluster ran first, it could use up
+  // the deadline, and healthy daemons would seem to hang.
   const [passProblems, daemons] = await Promise.all([
     unresolved ?? runMonitorPass(context, sickness),
     checkOwnDaemons(context, deadline),
@@ -134,7 +138,9 @@ async function answerNotStarted(context: ActionContext): Promise<ActionResult> {
   return NOT_RUNNING;
 }
 
-/** Problems with this node's copy of ssconf. Reads only one file, because every monitor calls it. */
+/**
+ * Returns the problems with the local ssconf. Checks only ssconf_master_node, to keep every monitor cheap.
+ */
 function findSsconfProblems({ env }: ActionContext): readonly Problem[] {
   const master = readMasterNode(env.files);
   if (master.kind === 'ok') return [];

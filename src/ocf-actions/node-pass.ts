@@ -1,4 +1,5 @@
-// The pass of `ganeti-node` on every node. On the master it includes the pass over all nodes.
+// The node pass: the check of this node and the cluster that `ganeti-node` runs on every node in start,
+// monitor and notify. On the master it also handles failed and rejoined nodes.
 
 import { readClusterFingerprints, recordIdlePass, requireFullPass } from '../cluster/changes.ts';
 import { observeForAgent } from '../cluster/observe.ts';
@@ -60,15 +61,17 @@ import { stopMasterWithoutQuorum } from './master-stop.ts';
 interface PassOptions {
   readonly trigger: string;
   readonly notifiedFenced: readonly string[];
-  /** How long to wait for another pass on this host, in milliseconds. */
+  /** How long to wait for the lock held by a concurrent node pass on this host, in milliseconds. */
   readonly passWaitMs: number;
-  /** When the pass must end. Default: shortly before the timeout of this call. */
+  /** When the node pass must end. The default is shortly before the timeout of the OCF action. */
   readonly deadline?: Deadline;
   /** The local fault that keeps this node from working as master. Only a monitor checks for one. */
   readonly sickness?: HostFault | undefined;
 }
 
-/** What every step of the pass knows. */
+/**
+ * The context shared by the functions of the node pass: the OCF call, this node's identity, and the options.
+ */
 type NodePass = ActionContext & OwnNodeIdentity & PassOptions;
 
 type PartReport = Pick<NodePassReport, 'reasons' | 'needsRecheck'>;
@@ -99,7 +102,8 @@ export async function runNodePass(context: ActionContext, options: PassOptions):
 }
 
 /**
- * Returns the warning for a pass that ran out of time. Unchecked nodes are left alone until the next monitor.
+ * Returns the warning that the check of the cluster ran out of time, and that the next monitor will finish
+ * it.
  */
 function describeTimeout(timeoutMs: number): Problem {
   const text = `The check of the cluster did not end within the ${timeoutMs / 1000} s of this call; the next call does the rest.`;
@@ -136,7 +140,8 @@ async function runBoundedPass(
   if (me.kind === 'unknown') return [{ code: Reason.ownNameUnknown, text: me.text }];
   const pass = await catchUpWithMaster({ ...boundedContext, ...options, env, ssconf, me: me.value });
 
-  // The mirrors are disconnected in parallel with the pass, because guests wait for both.
+  // Disconnect DRBD from the fenced nodes in parallel with the node pass. Neither should wait for the other:
+  // local guests stall until DRBD disconnects, and the fenced nodes' guests are down until the pass has run.
   const disconnecting = disconnectMirrors(env, ssconf, notified);
   if (isOnRemoteNode(env) && !ssconf.masterCandidates.includes(me.value)) {
     await disconnecting;
@@ -147,7 +152,8 @@ async function runBoundedPass(
   const { reasons, needsRecheck, cluster: cluster } = report;
   await publishIdleAfterFork(env, pass, cluster && findNode(cluster, me.value).pacemaker);
 
-  // A notification names only one of two nodes that were fenced together.
+  // Disconnect DRBD from all fenced nodes, because a notification names only one of two that were fenced
+  // together.
   if (notified.length > 0 && cluster !== undefined) {
     await disconnectMirrors(env, ssconf, [...findNodesWithState(cluster, 'fenced')]);
   }
@@ -161,8 +167,8 @@ async function runBoundedPass(
 }
 
 /**
- * Follows the working master if this node may have missed its start. Returns the pass with the ssconf after
- * that.
+ * Makes this node accept the current master if it may have missed a master failover. Returns `pass` with the
+ * ssconf as it is afterwards.
  */
 async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
   const { env, me, ssconf, trigger } = pass;
@@ -181,7 +187,10 @@ async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
   return { ...pass, ssconf: readSsconf(env.files).value ?? ssconf };
 }
 
-/** Publishes whether this node is sick, and advances a handover of the master role if one is due or open. */
+/**
+ * Publishes whether this node has a local fault, such as an unwritable disk. On the master, also starts or
+ * continues handing the master role over to a healthy node.
+ */
 async function handleSickness(
   pass: NodePass,
   status: RoleInNodePass,
@@ -202,7 +211,7 @@ async function handleSickness(
   return { reasons: problem === undefined ? [] : [problem], needsRecheck: true };
 }
 
-/** Runs the pass that fits the role of this node, and checks the node itself. */
+/** Checks the cluster, as the master or as an ordinary node, and then checks this node itself. */
 async function runFullPass(pass: NodePass): Promise<NodePassReport> {
   const { ssconf, me } = pass;
   const role = await reconcileRole(pass);
@@ -210,7 +219,8 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
   const outcome = await runPassForRole(pass, role);
   const cluster = outcome.cluster;
 
-  // A node that cannot store Ganeti's updates has outdated tags, and must not fence or judge fencing by them.
+  // With /var/lib unwritable, the cluster tags in the local ssconf may be outdated. They configure fencing,
+  // so this node must then neither fence other nodes nor warn about the fencing settings.
   const clusterForFencing = pass.sickness?.part === '/var/lib' ? undefined : cluster;
   const missing = await handleMissingNodes(pass, status, clusterForFencing);
 
@@ -225,7 +235,8 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
   const sick = await handleSickness(pass, status, cluster);
   const votingProblems = await updateNoVoting(pass, status, cluster);
 
-  // A notification proves `notify=true` by arriving, and any further command would delay the jobs.
+  // Skip the check for `notify=true` in a notify action: the option is evidently set, and the extra command
+  // would delay the recovery jobs.
   const notifyProblems = pass.trigger === 'notify' ? [] : await checkNotifyEnabled(pass);
 
   const reasons = [
@@ -235,7 +246,8 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
     ...outcome.reasons,
     ...missing.reasons,
     ...offline,
-    // Warn before any node fails: without fencing, none is marked offline unless `evidence:lost` is set.
+    // Warn about disabled fencing before any node fails. By default, an unfenced node is never marked
+    // offline.
     ...findFencingModeMismatch(
       clusterForFencing?.answer,
       readRequiredEvidence(ssconf.clusterTags),
@@ -245,7 +257,8 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
     ...notifyProblems,
   ];
 
-  // The offline flag, ConfD and remote nodes can change unnoticed, so the next monitor must check them again.
+  // The offline flag, ConfD and remote nodes can change without invalidating the cached result of this pass.
+  // If any of them is involved, the next monitor must check again.
   const mayChangeUnnoticed =
     offline.length > 0 || confdProblems.length > 0 || hasRemoteNodes(cluster?.answer);
   const needsRecheck = mayChangeUnnoticed || [outcome, missing, sick].some((part) => part.needsRecheck);
@@ -268,8 +281,9 @@ function isUsableCandidate(
 }
 
 /**
- * Whether Pacemaker may try the master role on this node, which is not the master. Observe mode forbids that.
- * A node that cannot write its files is only the last resort, because a start that fails there costs minutes.
+ * Whether Pacemaker may start the master role on this node, which is not the master now. Observe mode
+ * normally forbids that. A node with an unwritable disk is eligible only if no other node is, because a
+ * failed start there would leave the cluster without a master for minutes.
  * Scenario: `a-sick-candidate-leaves-the-role-of-a-dead-master-to-another`.
  */
 async function mayTakeRole({ env, me, ssconf }: NodePass, cluster?: ClusterSnapshot): Promise<boolean> {
@@ -292,9 +306,9 @@ const PLACEMENT_TIMEOUT_MS = 5_000;
 const PRE_NOTIFY_MS = 3_000;
 
 /**
- * Disconnects the DRBD mirrors to a fenced master at the `pre` notification, which Pacemaker sends just after
- * the fencing. The `post` notification comes only after the next master has started. A `pre` notification
- * proves nothing, so the cluster is asked.
+ * Disconnects the local DRBD devices from a fenced master. This runs at the `pre` notification just after the
+ * fencing, because the `post` notification comes only after the next master has started. A `pre` notification
+ * does not prove that the node was fenced, so the cluster state is queried first.
  * Scenario: `a-fencing-of-the-master-ends-the-wait-of-drbd`.
  */
 export async function disconnectFencedMaster(context: ActionContext): Promise<void> {
@@ -317,8 +331,8 @@ async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly stri
 }
 
 /**
- * Has nodes fenced that stay missing without proof that they are off. This step runs outside the lock of the
- * pass, so that a failover never waits for a slow BMC.
+ * Requests the fencing of nodes that stay missing without proof that they are off. Runs without the lock that
+ * serializes node passes, so that a master failover never waits for a slow BMC.
  */
 async function handleMissingNodes(
   pass: NodePass,
@@ -334,8 +348,8 @@ async function handleMissingNodes(
     await recordLostMaster(env, pass, cluster);
   }
 
-  // Fencing is left to the monitor, except in a start without a master: the role comes next and needs the
-  // proof.
+  // Only the monitor requests fencing and waits for it. The exception is `start` while the master is absent:
+  // Pacemaker starts the master role next, which needs the old master to be fenced.
   const mayWaitForFencing = trigger === 'monitor' || (trigger === 'start' && masterState !== 'member');
   if (!mayWaitForFencing) {
     const isAnyNodeMissing = cluster.states.some(({ state }) => state !== 'member');
@@ -356,9 +370,9 @@ async function runPassForRole(pass: NodePass, role: LeftoverCleanupPlan): Promis
 }
 
 /**
- * Runs the reduced pass of a Pacemaker Remote node. It does not observe the cluster, or a hundred nodes would
- * fetch Pacemaker's whole state for each monitor. A master candidate needs the full pass, as it may run
- * master daemons.
+ * Runs the reduced node pass of a Pacemaker Remote node, which checks only that node. Checking the cluster
+ * too could make a hundred remote nodes fetch Pacemaker's whole state at each monitor. Remote nodes that are
+ * master candidates get the full pass instead, because they may run master daemons.
  */
 async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
   await publishCandidateAttribute(pass, false, undefined);
@@ -366,11 +380,15 @@ async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
   return await checkLocalNodeOffline(pass);
 }
 
-/** Returns the problem of a stale master, unless its offline flag already explains the stale ssconf. */
+/**
+ * Returns the problem that the local ssconf wrongly names this node as master. It is omitted if the node is
+ * already reported as offline and runs no working luxid.
+ */
 function describeStaleMaster(status: RoleInNodePass, offline: readonly Problem[]): readonly Problem[] {
   if (status.kind !== 'stale') return [];
 
-  // A fenced old master is offline when it rejoins, and `redist-conf` would not reach it.
+  // For an offline node, such as a fenced old master that has rejoined, report only a split brain. The advice
+  // for a merely stale ssconf is `gnt-cluster redist-conf`, which skips offline nodes.
   const isSplitBrain = status.contradiction?.luxidWorks;
   return isSplitBrain || offline.length === 0 ? [status.reason] : [];
 }
@@ -395,14 +413,14 @@ async function updateNoVoting(
 }
 
 /**
- * Finds the role of this node. If it is not master, deletes outdated records of that role and stops
- * leftovers.
+ * Determines whether this node is the master. If it is not, deletes the state files from its time as master,
+ * and stops leftover master daemons.
  */
 async function reconcileRole(pass: NodePass): Promise<LeftoverCleanupPlan> {
   const { files } = pass.env;
 
-  // Delete the records before asking other nodes, because a failover to this node could write new ones
-  // meanwhile.
+  // Delete the state files of a former master before the slow queries of other nodes. Deleting them
+  // afterwards could remove new files that a failover to this node has written meanwhile.
   if (pass.ssconf.masterNode !== pass.me) {
     for (const file of [MASTER_STEPPED_DOWN_FILE, MASTER_IP_MISSING_FILE, MASTER_TAKEOVER_FILE])
       files.remove(file);
@@ -410,8 +428,8 @@ async function reconcileRole(pass: NodePass): Promise<LeftoverCleanupPlan> {
 
   const plan = await observeAndDecide(pass, (facts) => decideRoleInNodePass(facts, pass));
 
-  // The role may have moved while this node was isolated or frozen. Removing the record of its start makes
-  // the next monitor of the master role ask the other nodes too.
+  // The master role may have moved while this node was isolated or frozen. Deleting `MASTER_STARTED_FILE`
+  // makes the next monitor of `ganeti-master` ask the other nodes, and so notice the move too.
   const hasRoleMoved = plan.master.kind === 'stale' && plan.master.contradiction !== undefined;
   if (hasRoleMoved) files.remove(MASTER_STARTED_FILE);
 
@@ -420,8 +438,8 @@ async function reconcileRole(pass: NodePass): Promise<LeftoverCleanupPlan> {
 }
 
 /**
- * The pass of a node that does not act as master. It reports problems of a lost master, because no master
- * can.
+ * Runs the node pass on a node that does not act as master. Reports problems with fencing or replacing a lost
+ * master, since there is then no master to report them.
  */
 async function runNonMasterPass(
   pass: NodePass,
@@ -430,8 +448,8 @@ async function runNonMasterPass(
 ): Promise<NodePassReport> {
   const { env, ssconf } = pass;
 
-  // After a step-down, Pacemaker regards the master role as stopped, so it would not react to a loss of
-  // quorum until it stops the node role, perhaps minutes later.
+  // Stop the master daemons if this node lost quorum after stepping down. Pacemaker regards the master role
+  // as stopped already, so they would run until it stops `ganeti-node`, perhaps minutes later.
   const hasSteppedDown = role.master.kind === 'switchover' && !isMasterRoleStarting(env);
   const hasLostQuorum = cluster.answer.kind === 'ok' && !cluster.answer.value.quorum;
   if (hasSteppedDown && hasLostQuorum) await stopMasterWithoutQuorum(pass);
@@ -445,8 +463,9 @@ async function runNonMasterPass(
 }
 
 /**
- * Updates the node attribute that says whether this node may become master. Pacemaker forgets transient
- * attributes when a node leaves, so every pass compares the value.
+ * Updates the node attribute that says whether this node may become master. The current value is taken from
+ * Pacemaker each time instead of being cached, because Pacemaker drops transient attributes when a node
+ * leaves.
  */
 async function publishCandidateAttribute(
   { env, call }: ActionContext,

@@ -18,7 +18,10 @@ import { formatProblem } from '../problems/problem.ts';
 import { isNodeStarted, markNodeStarted, markNodeStopped } from '../state/run-state.ts';
 import { noteUnrecordedStop } from './publish.ts';
 
-/** Starts the node role. In full mode it first restarts dead or hung daemons. Then it runs a pass. */
+/**
+ * Starts `ganeti-node` and runs its first check of the cluster. If `agents.node-mode` is `full`, a dead or
+ * hung noded or ConfD is restarted first.
+ */
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const simulated = simulations.active('start-fails');
@@ -68,7 +71,8 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   const simulated = simulations.active('stop-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
 
-  // The check for isolation is slow, so it runs only if luxid or wconfd has a pid file.
+  // Master daemons must stop if quorum is lost. The quorum check is slow, so it runs only if luxid or wconfd
+  // has a pid file.
   const mayRunMaster = VOTING_DAEMONS.some(
     (daemon) => env.files.stat(`${GANETI_RUN_DIR}/${daemon}.pid`).kind === 'file',
   );
@@ -86,15 +90,15 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 }
 
 /**
- * How long a notification waits for another pass on this host. When a master dies, the start of the new
- * master and the notification come almost together.
+ * How long a notify action waits for a concurrent node pass on this host to finish. Two passes typically
+ * overlap when a master dies, because the new master's `start` and the notification come almost together.
  */
 const PASS_WAIT_MS = 10_000;
 
 /**
- * Runs a pass over the whole cluster for every notification. The names in it are not enough: if two nodes are
- * fenced, Pacemaker names only one. Never fails, because Pacemaker ignores the error and does not repeat the
- * notification.
+ * Handles a clone notification. After a `post` notification all nodes are checked, not just the named ones,
+ * because Pacemaker names only one of two nodes that were fenced together. Never fails, since Pacemaker would
+ * ignore the error and not repeat the notification.
  */
 export async function notify(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
@@ -104,7 +108,8 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
   const master = readMasterNode(env.files);
   if (master.kind !== 'ok') return SUCCESS;
 
-  // A slow answer to a `pre` notification delays the event, so it runs no pass.
+  // Do not run the full check of the cluster for a `pre` notification, because Pacemaker holds back the
+  // announced operation until this action returns.
   if (notification.type === 'pre') {
     const isMasterStopping =
       notification.operation === 'stop' && notification.stop.some((node) => isSameNode(node, master.value));

@@ -10,10 +10,10 @@ import { isPromotableStarted, markPromotableStarted, readRunState } from '../sta
 import { monitor as monitorMaster } from './master-monitor.ts';
 
 /**
- * Reports whether this instance is promoted, unpromoted or stopped. It is promoted if this node has the
- * master role, which `ganeti-master` checks in the same way. Unpromoted comes from our own run state, because
- * Pacemaker does not pass the role that it expects. A recurring monitor also updates the promotion score, and
- * undrains the queue after an interrupted switchover.
+ * Reports whether this clone instance is promoted, unpromoted or stopped. It is promoted if the monitor of
+ * `ganeti-master` finds the master role here. Unpromoted and stopped are told apart by the agent's own state
+ * file, because Pacemaker does not pass the role that it expects. A recurring monitor also updates the
+ * promotion score, and undrains the job queue after an interrupted switchover.
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
@@ -37,7 +37,8 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
     }
   }
 
-  // Use the run state from before `monitorMaster`, which records any role that it finds running as started.
+  // Determine whether this instance was already promoted before calling `monitorMaster`, which records the
+  // master role as started whenever it finds it running.
   const isPromoted = isRecurring && state === 'started' && owner === 'ours';
   const result = await monitorMaster(context);
   return await toPromotableResult(context, result, isPromoted);
@@ -90,8 +91,9 @@ async function toPromotableResult(
 }
 
 /**
- * Undrains the queue if our agent drained it, whatever the check found. In full mode the drained queue can be
- * the problem that was found.
+ * Undrains the job queue if our agent drained it, and returns the monitor's result for a promoted instance.
+ * The queue is undrained even if `found` is degraded, because the drained queue may be the very problem
+ * reported.
  */
 async function undrainThenAnswer(context: ActionContext, found: ActionResult): Promise<ActionResult> {
   const mayUndrain = !context.call.probe && hasDrainRecord(context);

@@ -52,9 +52,9 @@ import { stop as stopOfMaster } from './master-stop.ts';
 import { noteUnrecordedStop } from './publish.ts';
 
 /**
- * Starts this instance as unpromoted, with a promotion score if the node is a master candidate. If ssconf
- * names this node as master, the node counts as stepped down. The master daemons keep running. A later
- * promote confirms them.
+ * Starts this clone instance as unpromoted, with a promotion score if the node is a master candidate. On
+ * Ganeti's current master, the node is recorded as stepped down, so that monitors report it as unpromoted.
+ * Its master daemons keep running, ready for a later promote.
  */
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, simulations } = context;
@@ -67,7 +67,8 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const role = await observeAndDecide(context, (facts) => decideRole(facts, true));
   if (!('me' in role)) return toActionFailure(describeUnknownIdentity(role, 'the resource was not started'));
 
-  // A stale old master is not recorded as stepped down, because ganeti-node must keep reporting it as stale.
+  // Record a step-down only if this node may really be the master. On a replaced master with a stale ssconf,
+  // a recorded step-down would keep `ganeti-node` from reporting that problem.
   if (role.kind === 'other') {
     deleteDrainRecord(env);
   } else if (role.kind !== 'stale') {
@@ -82,7 +83,8 @@ export async function start(context: ActionContext): Promise<ActionResult> {
     }
   }
 
-  // Clean up after a promote that was killed, if no monitor has done so.
+  // A promote that was killed may have left the previous master's queue drained. Undrain it if no monitor
+  // has.
   if (hasBegunSwitchover(env)) await undrainIfOverdue(context);
 
   const active = markPromotableStarted(env);
@@ -96,15 +98,16 @@ export async function start(context: ActionContext): Promise<ActionResult> {
 const SCORE_TIMEOUT_MS = 400;
 
 /**
- * The time allowed for undraining the queue in a stop. It exceeds the usual 1 s, because a drained queue
- * rejects every job. Only a luxid that hangs, or waits for a dead candidate, needs all of it.
+ * The time allowed for undraining the job queue in `stop`. A stop should normally take at most 1 s, but a
+ * queue left drained would reject every job. The full time is needed only if luxid hangs or waits for a dead
+ * candidate.
  */
 const STOP_UNDRAIN_TIMEOUT_MS = 3_000;
 
 /**
- * Stops the instance: steps down if demote has not done so, and deletes the promotion score. Undrains a queue
- * that demote drained, because no monitor runs here any more. If another node takes the role next, the queue
- * stays drained, because that failover undrains it.
+ * Stops this clone instance: steps down if demote has not done so, and deletes the promotion score. A job
+ * queue that demote drained is undrained now, because no later monitor here could do it. The exception is a
+ * node that leaves while another can take over: the queue is then left for that node's failover to undrain.
  */
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call } = context;
@@ -140,7 +143,7 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
   const isMaster = (await identifyMaster(context)) === 'ours';
 
-  // If this node is still master, undrain the queue first, because the pass at the end of start submits jobs.
+  // If this node is still master, undrain the queue first, because starting the master role may submit jobs.
   if (isMaster) await undrainQueue(context, UNDRAIN_TIMEOUT_MS);
 
   const adminDrains = isMaster ? [] : await findAdminDrains(context);
@@ -182,7 +185,10 @@ function recordUnfinishedFailover({ env }: ActionContext): void {
   warnIfFailed(env, marked, 'GNH115 the start of the failover could not be recorded: ');
 }
 
-/** Time kept free for stepping down. Without quorum this includes stopping the master daemons. */
+/**
+ * The part of demote's timeout that is reserved for stepping down after the wait for jobs. Without quorum,
+ * stepping down includes stopping the master daemons.
+ */
 const RESERVE_MS = 20_000;
 
 /**
@@ -211,7 +217,7 @@ export async function demote(context: ActionContext): Promise<ActionResult> {
   return result;
 }
 
-/** Runs an optional step. An internal error in it must not keep this node from stepping down. */
+/** Runs a nonessential part of demote, and only logs an exception, so that this node still steps down. */
 async function runOptionalStep({ env }: ActionContext, step: () => Promise<unknown>): Promise<void> {
   try {
     await step();

@@ -1,5 +1,5 @@
-// Publishes the problems that an action has found. Pacemaker itself keeps only one short line, and shows it
-// long after the problem has ended.
+// Stores the problems that an OCF action has found, for `gnt-ha` to show. Pacemaker's exit reason is not
+// enough: it holds only one short line, and stays visible long after the problem has ended.
 
 import type { Env } from '../env/env.ts';
 import type { OcfCall } from '../ocf/call.ts';
@@ -14,7 +14,10 @@ const PUBLISHED_ACTIONS = ['start', 'stop', 'monitor', 'promote', 'demote'];
  */
 const FAILURE_MS = 600_000;
 
-/** The minimum lifetime of published problems. The next monitor comes long before, even on a busy node. */
+/**
+ * The minimum time before published problems expire. It is long enough for the next monitor to renew them,
+ * even on a busy node.
+ */
 const MIN_VALID_MS = 90_000;
 
 type ResultPublisher = (env: Env, call: OcfCall, result: ActionResult) => void;
@@ -34,7 +37,8 @@ export function createResultPublisher(resource: 'ganeti-node' | 'ganeti-master')
       return;
     }
 
-    // Pacemaker stops a resource after each failure, so a stop must not withdraw the failure.
+    // On a stop, withdraw the resource's ordinary problems but keep a published failure. Pacemaker stops a
+    // resource after every failure, so the failure would otherwise vanish at once.
     const isStopped = action === 'stop' || action === 'demote' || result.code === ExitCode.notRunning;
     if (isStopped) {
       withdrawProblems(env, problemSource);
