@@ -17,8 +17,9 @@ import { type CheckFacts, listPacemakerNodes, type SimulatedFailure } from './ru
 type CibFacts = Pick<CheckFacts, 'snapshot' | 'votes' | 'placement'>;
 
 /**
- * The most failures that are simulated one by one. A run uses a core for 0.07 s with 6 nodes and for 2 s with
- * 32, however many of them fail (observed with Pacemaker 2.1.5).
+ * The most node failures that each get a scheduler run of their own. Beyond this number, nodes are simulated
+ * in groups to save CPU time: one run takes 0.07 s in a cluster of 6 nodes and 2 s in one of 32, regardless
+ * of how many nodes fail in it (observed with Pacemaker 2.1.5).
  */
 const MAX_SINGLE_RUNS = 4;
 
@@ -49,7 +50,7 @@ export async function simulateFailures(
   const results = await mapLimited(runs, atOnce, (run) => run());
   const answered = new Map(results.flat().map((failure) => [failure.failed.join(), failure]));
 
-  // A node for which the run of its group was inconclusive gets a run of its own.
+  // Simulate a node's failure separately if simulating it together with other nodes gave no clear result.
   return await mapLimited(
     failures,
     atOnce,
@@ -58,7 +59,8 @@ export async function simulateFailures(
 }
 
 /**
- * Simulates the failure of a whole group in one run, and returns the results that hold for each node alone.
+ * Simulates the failure of several nodes in one scheduler run, and derives what would happen if each failed
+ * alone. Nodes for which that cannot be derived are left out of the result.
  */
 async function askTogether(
   env: Env,
@@ -77,8 +79,9 @@ async function askTogether(
 }
 
 /**
- * Groups the nodes whose failure should affect nothing but themselves. Members and remote nodes form separate
- * groups, because the failure of a member also breaks the remote connections that it holds.
+ * Groups the nodes whose failures can be simulated together: those that are not the master, and whose loss
+ * keeps quorum. Members and remote nodes form separate groups, because the failure of a member also breaks
+ * its connections to remote nodes.
  */
 function groupPlainNodes(facts: CibFacts, nodes: readonly string[]): readonly (readonly string[])[] {
   if (facts.placement === undefined) return [];
@@ -94,9 +97,10 @@ function groupPlainNodes(facts: CibFacts, nodes: readonly string[]): readonly (r
 }
 
 /**
- * Derives the schedule for one node's failure from that of its whole group. Returns undefined unless the node
- * is fenced and the master keeps both roles, because another node of the group may have caused any other
- * result.
+ * Derives Pacemaker's reaction to one node's failure from a simulation in which several nodes failed.
+ *
+ * Returns a result only if the node is fenced, and both ganeti-master and ganeti-node keep running on the
+ * current master. Any other outcome may be due to one of the other failed nodes.
  */
 function selectPlainSchedule(
   facts: CibFacts,

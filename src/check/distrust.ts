@@ -1,4 +1,4 @@
-// Keeps Pacemaker from using the fence devices that a check has found to be wrong.
+// Bans the fence devices that `gnt-ha check` has found faulty, so that Pacemaker does not use them.
 
 import { askIfNodesAreUp } from '../cluster/peers.ts';
 import { ganetiNameOf } from '../cluster/rules/node.ts';
@@ -12,7 +12,8 @@ import { collectFencingFacts } from './rules/fencing-plan.ts';
 import { planDistrust } from './rules/wrong-devices.ts';
 
 /**
- * Updates the list of distrusted fence devices after a check on the master. Returns whether the list changed.
+ * Bans the fence devices that a check on the master has found faulty, and lifts the bans of corrected ones.
+ * Returns whether any ban has changed.
  */
 export async function updateDistrust(env: Env, facts: CheckFacts): Promise<boolean> {
   const { setup, snapshot } = facts;
@@ -22,7 +23,8 @@ export async function updateDistrust(env: Env, facts: CheckFacts): Promise<boole
   const nodes = listPacemakerNodes(snapshot).map(({ name }) => name);
   const { added, ended } = planDistrust(collectFencingFacts(facts, setup), nodes);
 
-  // New records come first, so that a device with another fault is not usable in between.
+  // Add the new bans before lifting old ones. Otherwise a device whose old fault has been replaced by a new
+  // one would briefly be usable.
   const stored = await Promise.all(added.map((record) => storeIfCertain(env, snapshot, record)));
   const deleted = await Promise.all(ended.map((record) => trustDevice(env, record)));
   return [...stored, ...deleted].includes(true);
@@ -36,8 +38,8 @@ async function storeIfCertain(env: Env, snapshot: NodesSnapshot, record: Distrus
 }
 
 /**
- * Whether a node has been running since the snapshot. A node that has just lost its power is still a member
- * for some seconds, and its device rightly says "off".
+ * Whether a node has kept running since the cluster state was read. Only then is a fence device that reports
+ * "off" faulty: a node that has just lost power remains a member for some seconds, although it really is off.
  * Scenario: `a-node-that-dies-during-a-check-is-fenced-by-its-bmc`.
  */
 async function hasStayedUp(env: Env, { cluster, ssconf }: NodesSnapshot, name: string): Promise<boolean> {

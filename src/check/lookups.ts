@@ -1,5 +1,5 @@
-// Finds the cluster's names that this node cannot resolve without DNS. Only files are read, so nothing
-// blocks.
+// Finds the host names of the cluster that this node cannot resolve without DNS. This module only reads files
+// and makes no lookup, so a dead name server cannot block it.
 
 import * as v from 'valibot';
 import {
@@ -54,7 +54,7 @@ export function reportDnsDependencies(
   }
 
   return {
-    // Each daemon, job and command of Ganeti begins with a lookup of `uname -n`.
+    // Include `uname -n`, because every Ganeti daemon, job and command resolves that name when it starts.
     names: findMissing([host.nodename, ...nodeList, cluster], masterIp),
     outdated,
     devices: findMissing(devices.map(({ options }) => options.ip ?? options.ipaddr ?? '')),

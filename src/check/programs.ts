@@ -15,7 +15,8 @@ export type MasterRoleObstacle = string | { readonly doubt: string };
 const TIMEOUT_MS = 15_000;
 
 /**
- * Starts each program that a master needs, and returns its obstacle, or undefined if it works.
+ * Test-starts each Ganeti program that a master needs. Returns one entry per program: why it did not start,
+ * or undefined if it did.
  *
  * @param mayRemember Whether a cached success of `gnt-cluster` may be used.
  */
@@ -52,12 +53,15 @@ interface Success {
   readonly hash: string;
 }
 
-/** How long a cached success is valid. The maintenance daemon renews it much sooner. */
+/**
+ * How long a successful test start of `gnt-cluster` may be reused. The maintenance daemon's periodic check
+ * normally repeats the test well before then.
+ */
 const SUCCESS_VALID_MS = 600_000;
 
 /**
- * The dependencies that Python's verbose output omits: the script, the interpreter and the system libraries.
- * The last three files stand in for the libraries, because installing any package changes one of them.
+ * The files that `gnt-cluster` depends on, besides the modules that PYTHONVERBOSE lists. The system libraries
+ * are not listed one by one: an update of any of them changes the linker cache or a package database.
  */
 const ALSO_LOADED = [
   '/usr/sbin/gnt-cluster',

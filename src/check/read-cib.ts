@@ -31,7 +31,10 @@ export interface PacemakerSetup {
   /** The remote nodes that setup has added, each with the address that setup copied from Ganeti. */
   readonly ownConnections: readonly { readonly name: string; readonly address: string }[];
   readonly hasStartupFencing: boolean;
-  /** Whether Pacemaker would stop retrying a fencing before the longest pause has ended. */
+  /**
+   * Whether `stonith-max-attempts` is so low that Pacemaker would give up a fencing that ganeti-ha keeps
+   * delaying while an administrator has paused it.
+   */
   readonly givesUpFencing: boolean;
   /** Whether a failed stop of ganeti-node gets its node fenced. */
   readonly fencesForNodeAgent: boolean;
@@ -67,7 +70,7 @@ interface ShortTimeout {
 
 /** Which of the documented constraints on the master role exist. */
 interface ConstraintSetup {
-  /** Whether the master role must run together with the node role. */
+  /** Whether a mandatory colocation ties the resource ganeti-master to ganeti-node. */
   readonly colocation: boolean;
   readonly order: 'none' | 'mandatory' | 'optional';
   /** Whether a rule keeps the master role off nodes that are not master candidates. */
@@ -173,8 +176,8 @@ function hasMonitor(resource: ConfiguredResource): boolean {
 const OPERATIONS: readonly string[] = ['start', 'stop', 'monitor', 'notify', 'promote', 'demote'];
 
 /**
- * Returns the seconds that each operation needs according to the installed agent, which may be another
- * version.
+ * Returns the timeout in seconds that the resource agent's metadata advertises for each operation. The values
+ * are queried rather than built in, because the installed agent may be of another version than this program.
  */
 async function queryAdvertisedTimeouts(
   env: Env,

@@ -1,5 +1,5 @@
-// The maintenance daemon's task that repeats `gnt-ha check` after each change, and every few minutes.
-// The health assessment reports an instance as protected only on the basis of such a check.
+// The maintenance daemon's task that repeats `gnt-ha check` after each change in the cluster, and every few
+// minutes. The health status relies on the result to say whether an instance would survive a node failure.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Env } from '../env/env.ts';
@@ -20,26 +20,30 @@ import { addHailAdvice, evaluateAndPublishCheck, listKnownProblems, observeForCh
 import type { CheckFacts } from './rules/facts.ts';
 
 interface CheckPace {
-  /** How long to wait after a change, because changes often come in groups. */
+  /** How long to wait between a change in the cluster and the check, so that one check covers a burst. */
   readonly settleMs: number;
-  /** The maximum age of the shared cluster status. The notification task renews it every 20 s. */
+  /**
+   * The maximum age at which the check reuses the daemon's cached cluster status. A value above 20 s saves a
+   * query, because the task that sends notifications refreshes the cache that often.
+   */
   readonly maxStatusAgeMs: number;
 }
 
 const NORMAL_PACE: CheckPace = { settleMs: 2_000, maxStatusAgeMs: 21_000 };
 
-/** The pace in a cluster without instances, where nobody is waiting to see them protected. */
+/** The slower timing of checks in a cluster without instances, where a current result is not urgent. */
 const IDLE_PACE: CheckPace = { settleMs: 30_000, maxStatusAgeMs: 60_000 };
 
 /**
- * The limits of the interval at which an unchanged cluster is checked. A new bad result is rechecked soonest.
+ * The limits of the interval between checks of an unchanged cluster. A good result is rechecked after `max`.
+ * A bad result is first rechecked after `min`, and then less often the longer it persists.
  */
 const ASK_AGAIN_MS = { min: 15_000, max: 240_000 } as const;
 
-/** The pause after a check: `min`, plus the duration of the check up to `max`. */
+/** The minimum gap between two checks: `min`, plus the duration of the last check capped at `max`. */
 const REST_MS = { min: 2_000, max: 8_000 } as const;
 
-/** The answers of the last full check, and the state of the cluster for which they are valid. */
+/** The facts that the last full check collected, with fingerprints that show whether they are still valid. */
 interface CachedAnswers {
   readonly facts: CheckFacts;
   readonly basis: string;
@@ -52,16 +56,20 @@ interface VerdictState {
   /** The fingerprint of the cluster's current state, from `fingerprintCluster`. */
   readonly basis: string;
   readonly last: CheckVerdict | null;
-  /** Whether the last verdict has the same basis, and is not yet due for a periodic recheck. */
+  /**
+   * Whether the last check result is for the current cluster state, and not yet due for a periodic recheck.
+   */
   readonly isRecent: boolean;
 }
 
-/** Keeps the published verdict of `gnt-ha check` up to date. */
+/** Runs `gnt-ha check` in the maintenance daemon, to keep the stored result up to date. */
 export class CheckTask implements Task<RepairSnapshot> {
   readonly name = 'check';
-  /** A counter that increases when the task needs a new repair pass. */
+  /**
+   * A counter that the task increments to make the daemon run a new repair pass, which rereads all instances.
+   */
   changes = 0;
-  /** The occasion for which the task last requested a repair pass. */
+  /** The cluster's fingerprint and the time of the last check, as of the last request for a repair pass. */
   #occasion: unknown;
   readonly #env: Env;
   readonly #getStatus: StatusCache;
@@ -70,11 +78,13 @@ export class CheckTask implements Task<RepairSnapshot> {
   #instanceBasis: string | undefined;
   /** The fingerprints of the instances, the CIB and the membership, by which the task detects changes. */
   #fingerprints: unknown;
-  /** The monotonic time of the first change since the last check. */
+  /** When the task first noticed a change in the cluster that it has not checked yet, in monotonic time. */
   #changedMs: number | undefined;
   #checkedStatus: ClusterStatus | undefined;
   #answers: CachedAnswers | undefined;
-  /** The findings of the last verdict, and the uptime since which they have been the same. */
+  /**
+   * A key made from the problems that the last check found, and the host's uptime when they first appeared.
+   */
   #findings = { key: '', sinceMs: 0 };
 
   constructor(env: Env, getStatus: StatusCache, isRecovering: () => boolean) {
@@ -83,16 +93,21 @@ export class CheckTask implements Task<RepairSnapshot> {
     this.#isRecovering = isRecovering;
   }
 
-  /** Publishes the states of the instances. */
+  /**
+   * Stores the instance states that a repair pass has observed, for the next check and for other processes.
+   */
   follow(pass: PassOutcome<RepairSnapshot>): void {
-    // If `gnt-ha repair` held the lock, this pass saw nothing, so keep the last list of instances.
+    // A repair pass that was skipped because `gnt-ha repair` is running has observed no instances. Keep the
+    // previous list in that case.
     if (pass.kind === 'refused' && pass.code === Reason.repairsAlreadyRunning) return;
 
     this.#pass = pass.value;
     this.#instanceBasis = writeInstanceList(this.#env, this.#pass);
   }
 
-  /** Whether a check may begin. None begins during a recovery, which needs the nodes' resources. */
+  /**
+   * Whether a check may begin now. No check begins during a failover, because its load would slow the nodes.
+   */
   isDue({ sinceEndMs, tookMs }: LastRun): boolean {
     const env = this.#env;
     const nowMs = this.#env.clock.monotonic();
@@ -111,7 +126,7 @@ export class CheckTask implements Task<RepairSnapshot> {
     return isIdle ? IDLE_PACE : NORMAL_PACE;
   }
 
-  /** Runs a check if one is needed. Returns whether the published verdict was confirmed or renewed. */
+  /** Runs a check if one is needed. Returns whether the stored check result is now up to date. */
   async run(): Promise<boolean> {
     const env = this.#env;
     const pass = this.#pass;
@@ -122,7 +137,8 @@ export class CheckTask implements Task<RepairSnapshot> {
     if (pass === undefined || status === this.#checkedStatus) return false;
     if (!status?.isSetUp || !status.snapshot.onMaster) return false;
 
-    // A recovery begins before the daemon has a record of it.
+    // Skip the check while a node is changing state. A recovery may then have begun, although the daemon has
+    // not recorded a failure yet.
     if (status.plan.nodes.some(isNodeChanging)) return false;
 
     const problems = listKnownProblems(status);
@@ -147,7 +163,8 @@ export class CheckTask implements Task<RepairSnapshot> {
   }
 
   /**
-   * Whether a verdict is due for a recheck. Tracks how long its findings have lasted, to back off gradually.
+   * Whether a check result is old enough to be rechecked. The longer the same problems persist, the longer
+   * the interval becomes.
    */
   #isOutdated({ basis, problems, isSettled, askedMs }: CheckVerdict): boolean {
     const key = JSON.stringify([basis.cluster, problems.map(toProblemKey), isSettled]);
@@ -159,8 +176,11 @@ export class CheckTask implements Task<RepairSnapshot> {
   }
 
   /**
-   * Requests one new repair pass per occasion, and returns whether the check has to wait for it. A pause or a
-   * drained queue triggers no pass, so the last pass may be unaware of it.
+   * Asks the daemon for a new repair pass, unless it was already asked with the same argument. Returns
+   * whether the check must wait for that pass.
+   *
+   * The check uses the facts of the last repair pass. Those may be stale, because pausing ganeti-ha or
+   * draining the job queue does not trigger a new pass.
    * Scenario: `the-protection-is-known-soon-after-each-change`.
    */
   #requestPass(occasion: readonly unknown[]): boolean {
@@ -183,7 +203,8 @@ export class CheckTask implements Task<RepairSnapshot> {
     const read = readNodeRequirements(env);
     const needs = JSON.stringify(read.kind === 'ok' && [...read.value.ofInstances]);
 
-    // The times differ if `gnt-ha check` has published a verdict since, which may rest on other answers.
+    // Reuse the cached facts only if their time is that of the stored check result. If the times differ, a
+    // manual `gnt-ha check` has stored a result since, from facts that may be different.
     const cached = this.#answers?.basis === basis ? this.#answers : undefined;
     if (isRecent && cached?.needs === needs && cached.atMs === last?.askedMs) return cached;
 
@@ -197,7 +218,7 @@ export class CheckTask implements Task<RepairSnapshot> {
   }
 }
 
-/** Completes the facts of a repair pass with the placement data that the prediction needs. */
+/** Adds the nodes' free resources to the facts of a repair pass, to predict where instances would start. */
 async function loadRepairFacts(
   env: Env,
   pass: RepairSnapshot,
@@ -207,7 +228,8 @@ async function loadRepairFacts(
 
   const facts = await loadPlacementFacts(env, pass);
 
-  // The choice of `hail` matters only if some node may lack what an instance needs.
+  // Ask `hail` only if some node may lack a bridge, file or storage that an instance needs. Otherwise the
+  // choice of the target node does not affect whether the instance would start.
   const isLacking = [...(master?.readiness.values() ?? [])].some(
     (answer) => answer.kind === 'unknown' || answer.value.missing.length > 0,
   );

@@ -25,7 +25,10 @@ export function advisePacemakerSetting(change: string): Remedy {
   ];
 }
 
-/** Returns the remedy for nodes that have not answered: the first specific one, or else to start noded. */
+/**
+ * Returns advice about nodes that have not answered. Uses the first advice that comes with one of the failed
+ * queries, and otherwise advises starting noded.
+ */
 export function adviseOnUnresponsiveNodes(answers: Iterable<Answer<unknown>>): Remedy {
   for (const answer of answers) {
     if (answer.kind === 'unknown' && answer.remedy !== undefined) return answer.remedy;

@@ -27,7 +27,7 @@ export interface CheckReport {
   readonly onlyOnMaster: readonly string[];
 }
 
-/** All checks, grouped by subject. */
+/** All checks, grouped by category. */
 export const CHECK_AREAS = {
   Fencing: FENCING_CHECKS,
   Failover: FAILOVER_CHECKS,
@@ -65,10 +65,10 @@ export interface CheckResultGroup extends CheckResult {
 }
 
 /**
- * Groups the results that are not ok by their cause, the worst first.
+ * Groups the check results that are not ok by their cause, the worst first.
  *
- * Unknown results share a cause if they have the same remedy. If Pacemaker does not answer, that is the cause
- * of every unknown result about Pacemaker and Corosync.
+ * Results with the status `unknown` are grouped if they give the same advice. If Pacemaker does not answer,
+ * all `unknown` results about Pacemaker and Corosync form one group.
  */
 export function groupResultsByCause({ results }: CheckReport): readonly CheckResultGroup[] {
   const isOfPacemaker = ({ id, status }: CheckResult): boolean =>
@@ -82,7 +82,8 @@ export function groupResultsByCause({ results }: CheckReport): readonly CheckRes
       : `${status} ${cause?.key ?? text}`;
   };
 
-  // Results that are only consequences join the first critical result, or else the check `failover`.
+  // Results that merely follow from another failed check are grouped under their likely root cause: the first
+  // critical result, or else the result of the check named `failover`.
   const root =
     problems.find(({ status }) => status === 'critical') ?? problems.find(({ id }) => id === 'failover');
   const groups = Map.groupBy(problems, (result) => toKey((result.isConsequence && root) || result));
@@ -97,11 +98,15 @@ export function groupResultsByCause({ results }: CheckReport): readonly CheckRes
   return causes;
 }
 
-/** The checks that the per-node prediction covers. A failure of any other check affects all nodes. */
+/**
+ * The checks whose problems also appear in the simulation of each node's failure, which shows the instances
+ * that they endanger. If any other check is critical, the instances of all nodes are considered at risk.
+ */
 const PER_NODE = ['fencing-device', 'fencing-answer', 'failover', 'offline', 'successor', 'agents'];
 
 /**
- * The checks that fail for causes of their own, with the codes of the health problems that report the same.
+ * The checks whose failure is a root cause, not the consequence of another problem. Each check maps to the
+ * codes of the health problems that describe the same fault, so that the fault is not reported twice.
  */
 const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
   'fencing-device': [],
@@ -128,16 +133,19 @@ function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['prob
   };
 }
 
-/** Lists the health problems that may serve as the explanation of a failed check. */
+/**
+ * Lists the existing health problems that can explain a failed check, which then needs no report of its own.
+ */
 function listExplanations(
   { problems }: CheckFactsOnMaster,
   risks: readonly (ProtectionRisk | undefined)[],
 ): readonly Problem[] {
   return problems.filter(({ code }) => {
-    // The check has tried the lock itself. The daemon reports it only after a minute.
+    // Exclude a stuck repair lock. The check has found that problem itself, and the health status does not
+    // show it until the maintenance daemon reports it a minute later.
     const isLock = code === Reason.repairsAlreadyRunning;
-    // A node that is back but offline rarely prevents a master failover, so that problem would not suggest
-    // the risk.
+    // Exclude "the node is back but still offline" if a failure would leave the cluster without a master.
+    // That problem rarely has this effect, so an administrator who saw only it would not suspect the risk.
     const hidesLostMaster = code === Reason.nodeBackButOffline && risks.includes('no-master');
     return !isLock && !hidesLostMaster;
   });
@@ -156,7 +164,7 @@ function selectUnreported(
     const codes = INDEPENDENT[id];
     if (isDistrust || codes === undefined) return false;
 
-    // No other node could fence the last member, whatever its devices are.
+    // Do not blame the fence devices if only one member is online: no node is left that could fence it.
     if (isLastMember && id === 'fencing-device') return false;
 
     return !facts.problems.some(hasCode(...codes));
@@ -169,7 +177,10 @@ function selectUnreported(
   return isExplained ? [] : failed.slice(0, 1);
 }
 
-/** Returns the protection of an instance for which the prediction has found no risk. */
+/**
+ * Returns the failover protection status of the instances whose simulated failover succeeds. They are
+ * `protected` unless a cluster-wide check is critical, or the cluster is in observe mode.
+ */
 function findBestProtection(
   { snapshot }: CheckFactsOnMaster,
   report: CheckReport,
@@ -183,7 +194,8 @@ function findBestProtection(
 }
 
 /**
- * Condenses a check into the verdict for the health assessment: its problems, and each instance's protection.
+ * Summarizes a run of `gnt-ha check` for the cluster's health status: the problems to report, and for each
+ * instance whether it would be restarted after its node fails.
  */
 export function toVerdict(
   facts: CheckFactsOnMaster,

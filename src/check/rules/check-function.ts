@@ -66,7 +66,8 @@ export function reportHealthProblems(
 ): Finding | undefined {
   const selected = problems.filter(isSelected);
 
-  // The remedy for one instance may be wrong for another.
+  // If several problems are merged, refer to `gnt-ha status`, because the advice for one problem may be wrong
+  // for the others.
   const remedy =
     selected.length > 1 ? advise('For the remedy of each problem, run', 'gnt-ha status') : undefined;
 

@@ -12,11 +12,12 @@ import type { CheckFactsOnMaster } from './facts.ts';
 import { critical, type Finding, mergeWorstFindings, ok, unknown, warning } from './finding.ts';
 
 /**
- * The split-brain policies that never overwrite a changed copy (Linux, drbd_receiver.c, drbd_asb_recover_1p).
+ * The DRBD split-brain policies that never overwrite a changed copy (Linux, drbd_receiver.c,
+ * drbd_asb_recover_1p).
  *
- * Ganeti's defaults are among them, and Ganeti needs them: it promotes a disk before DRBD has connected
- * (Ganeti issue 846), so a plain failover can end in a split brain in which the old primary has written
- * nothing.
+ * The list includes Ganeti's defaults, which resolve a split brain automatically if one side has written
+ * nothing. Ganeti depends on that: it promotes a disk before DRBD has connected (Ganeti issue 846), so even a
+ * normal failover can cause such a split brain.
  */
 const SAFE_POLICIES = ['discard-zero-changes', 'consensus', 'disconnect'];
 
@@ -52,8 +53,8 @@ export function assessDrbd({ master, snapshot }: CheckFactsOnMaster): Finding {
 }
 
 /**
- * A node's DRBD report. `isGuarded` is whether the CIB says that the node never writes alone without a
- * record.
+ * A node's DRBD settings. `isGuarded` is true if, according to the CIB, the node always records that its DRBD
+ * copy is ahead before it writes without its peer.
  */
 type DrbdReadiness = NonNullable<ReadinessReport['drbd']> & { readonly isGuarded: boolean };
 

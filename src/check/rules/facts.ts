@@ -53,8 +53,8 @@ export interface SimulatedFailure {
 }
 
 /**
- * The result of a query that may go unanswered. `unknown` never counts as good, and has a remedy if one is
- * known.
+ * The result of a query: its value, or `unknown` with an error message and optional advice. A check must
+ * never treat `unknown` as a pass.
  */
 export type Answer<T> = Result<
   T,
@@ -68,7 +68,7 @@ export function toUnknownAnswer({ message }: { readonly message: string }): Answ
 
 /** A Ganeti job filter that matches, or may match, the jobs of a recovery. */
 export interface MatchingJobFilter extends JobFilter {
-  /** Whether the filter is sure to match. It is not if it has a predicate that only luxid can evaluate. */
+  /** Whether the filter certainly matches. False if it has a predicate that only luxid can evaluate. */
   readonly isCertain: boolean;
 }
 
@@ -84,24 +84,29 @@ export interface MasterOnlyFacts {
   /** The IP addresses at which each fence device reaches its BMC, by device id. */
   readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
   /**
-   * What the master role and the instances need on a node, or undefined if Ganeti's configuration is
-   * unreadable.
+   * The files, bridges and storage that the master role and the instances need on a node, or undefined if
+   * Ganeti's configuration is unreadable.
    */
   readonly needs: NodeRequirements | undefined;
   readonly repairs: Answer<RepairFacts>;
   readonly maxRunningJobs: Answer<number>;
-  /** The outcome of the test job. The maintenance daemon runs none, so that it does not fill the job list. */
+  /**
+   * The outcome of the Ganeti job that the check submits to test the queue. Undefined in the maintenance
+   * daemon's periodic checks, whose test jobs would clutter the job list.
+   */
   readonly trialJob: Answer<JobOutcome | undefined> | undefined;
   readonly queue: Answer<QueueProgress>;
   /** A job filter that may hold back the jobs after a failure. */
   readonly filter: Answer<MatchingJobFilter | undefined>;
   /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
   readonly drbd: DrbdParameters | undefined;
-  /** The DRBD records in the CIB, or undefined if Pacemaker does not answer. */
+  /**
+   * The CIB's records of which DRBD copies are ahead of their peers. Undefined if Pacemaker does not answer.
+   */
   readonly drbdRecords: DrbdRecords | undefined;
 }
 
-/** The links through which Pacemaker runs the agents of the master role. */
+/** The paths at which Pacemaker looks for the OCF resource agents of the master role. */
 export const MASTER_AGENT_PATHS = ['ganeti-master', 'ganeti-master-promotable'].map(
   (name) => `/usr/lib/ocf/resource.d/ganeti/${name}`,
 );

@@ -91,8 +91,8 @@ function assessIsolation({ isolated }: CheckFacts): Finding {
 }
 
 /**
- * Checks every possible successor of the master. `failover` covers only Pacemaker's current choice, which can
- * change.
+ * Checks every node that could become the next master. The check named `failover` examines only the node that
+ * Pacemaker would choose now, and that choice can change before a real failure.
  */
 function assessSuccessors(facts: CheckFactsOnMaster): Finding {
   const { snapshot, placement } = facts;
@@ -125,7 +125,7 @@ function assessSuccessors(facts: CheckFactsOnMaster): Finding {
 
 const ALLOW_FAILOVER = 'gnt-ha setup --autorepair failover';
 
-/** The remedy for each risk that leaves an instance unprotected. */
+/** The advice for each reason why an instance would not be restarted after its node fails. */
 export const RISK_REMEDIES: Readonly<Record<Risk, Remedy>> = {
   'local-disks': advise(
     'Use DRBD or shared storage. To accept the risk',
@@ -179,7 +179,10 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
     : ok('no instance runs');
 }
 
-/** Reports the instances that are at risk because a step before their repair would fail. */
+/**
+ * Reports the instances whose failover would not even begin, for example because their node could not be
+ * fenced or marked offline.
+ */
 function findExposed(facts: CheckFactsOnMaster): Finding | undefined {
   const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
   const exposed = recoveries.filter(({ protection }) => isAtRisk(protection));
@@ -192,7 +195,10 @@ function findExposed(facts: CheckFactsOnMaster): Finding | undefined {
   return { ...toFinding(text, advise('See', 'gnt-ha check --fail NODE')), isConsequence: true };
 }
 
-/** Reports the instances that should run but do not, and that no prediction covers, as on an offline node. */
+/**
+ * Reports the instances that should be running but are already down, and that no simulated failure covers,
+ * for example because their primary node is offline.
+ */
 function findStranded({ instances }: RepairFacts, all: readonly InstancePrediction[]): Finding | undefined {
   const predicted = new Set(all.map(({ instance }) => instance));
   const absent = instances

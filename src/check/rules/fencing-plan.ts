@@ -38,7 +38,7 @@ export interface FencingPlan {
   /** The Pacemaker names of the members that could fence the node. Pacemaker chooses one of them. */
   readonly by: readonly string[];
   readonly devices: readonly string[];
-  /** The finding if the node has no usable device, or one that would do harm. */
+  /** The problem to report if the node has no usable fence device, or Pacemaker would use a faulty one. */
   readonly deviceProblem: Finding | undefined;
   /** The finding if a device is untested, failed its test, or answered too slowly. */
   readonly answerProblem: Finding | undefined;
@@ -71,8 +71,8 @@ export function collectFencingFacts(
     const levels = listLevels(setup, target);
 
     return {
-      // A level with a distrusted device is examined even if no fencer has answered, so that its fault is
-      // still found.
+      // Keep the levels whose devices are all usable, and also those with a device that is banned as faulty.
+      // No fencer lists a banned device, but it must be examined again to see whether its fault persists.
       levels: listCandidateLevels(levels, [...usable, ...banned]).filter(
         (level) => level.every((id) => usable.includes(id)) || level.some((id) => banned.includes(id)),
       ),
@@ -133,7 +133,8 @@ export function planFencing(
     by,
     devices: isReset && devices.length === 0 ? [WATCHDOG_DEVICE_ID] : devices,
     deviceProblem: harm ?? (hasMethod ? undefined : describeMissing(facts, name, unresponsive)),
-    // The watchdog counts as one more method, which has no test that could fail.
+    // Add the watchdog as a fencing method without a problem (undefined), so that a failed test of a fence
+    // device is only a warning.
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
     needsPower:
       !isReset &&
@@ -142,7 +143,7 @@ export function planFencing(
   };
 }
 
-/** Reports the wrong devices of a node that Pacemaker would still use. */
+/** Reports the faulty fence devices that Pacemaker would still use to fence the node. */
 function listHarmfulDevices(facts: FencingFacts, name: string, usableLevels: Levels): readonly Finding[] {
   const isInUse = ({ device, fault }: WrongDevice): boolean =>
     fault === 'no-reset' || usableLevels.flat().includes(device);
@@ -153,9 +154,11 @@ function listHarmfulDevices(facts: FencingFacts, name: string, usableLevels: Lev
 }
 
 /**
- * Whether Pacemaker would wait for the node's watchdog. Without levels it does so when no device is left
- * (fenced_remote.c, request_peer_fencing). A `fence_watchdog` device limits this to the nodes in its host
- * list.
+ * Whether Pacemaker would use watchdog fencing for the node.
+ *
+ * If the node has fencing levels, one of them must list the watchdog. Without levels, Pacemaker falls back to
+ * the watchdog when no device is left to try (fenced_remote.c, request_peer_fencing). If a `fence_watchdog`
+ * device has a host list, the node must also be in that list.
  */
 function reliesOnWatchdog(
   setup: FencingSetup,
@@ -202,7 +205,8 @@ function listDevices(setup: FencingSetup, level: readonly string[]): readonly Co
 }
 
 /**
- * Whether a level can power off a node after any failure. `fence_kdump` succeeds only during a kernel dump.
+ * Whether a fencing level can power off a node, however the node has failed. A level with `fence_kdump`
+ * cannot, because that agent succeeds only during a kernel dump.
  */
 function canSwitchOff(level: readonly ConfiguredDevice[]): boolean {
   const hasSwitch = level.some((device) => device.agent !== 'fence_watchdog' && cutsPower(device));
@@ -253,7 +257,10 @@ function listTrials({ readiness }: FencingFacts, name: string, id: string): read
   );
 }
 
-/** Evaluates the surviving members' tests of the device `id` for a node. Returns undefined if it works. */
+/**
+ * Evaluates the tests of fence device `id`, ignoring those made by nodes that are assumed to fail. Returns
+ * undefined if the device works.
+ */
 function assessTrials(
   facts: FencingFacts,
   name: string,

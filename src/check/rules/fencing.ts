@@ -105,8 +105,8 @@ interface PlannedFacts extends CheckFactsOnMaster {
 }
 
 /**
- * Wraps a check that needs the fencing plans. A node that is down has none: it cannot fail, and is rightly
- * off.
+ * Wraps a check that needs the prediction of how each online node would be fenced. Nodes that are down are
+ * left out: they cannot fail again, and a fence device that reports them as off is not faulty.
  */
 function withPlans(assess: (facts: PlannedFacts) => Finding): CheckFunction {
   return checkOnMasterOnly((facts) =>
@@ -128,8 +128,8 @@ function assessDevices({ plans, setup }: PlannedFacts): Finding {
 }
 
 /**
- * The cause key of the warning about a stopped fence device, which also appears until a new device has
- * started.
+ * The key that identifies the warning about a stopped fence device. This warning also appears briefly for a
+ * new device, until Pacemaker has started it.
  */
 export const STOPPED_DEVICE_CAUSE = 'stopped-device';
 
@@ -170,7 +170,8 @@ function assessAnswers({ plans, setup, fencing }: PlannedFacts): Finding {
 }
 
 /**
- * Reports the nodes whose devices are unknown, so that a plan without devices does not pass for a good one.
+ * Reports the nodes whose fence devices could not be determined. Without this finding, a check would pass
+ * merely because it had no device to examine.
  */
 function findUnknownDevices(plans: PlannedFacts['plans']): Finding | undefined {
   const problems = [...plans.values()].map(({ deviceProblem }) => deviceProblem);
@@ -191,7 +192,10 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
   );
 }
 
-/** Checks that fencing can be delayed during a pause, and that Pacemaker carries it out afterwards. */
+/**
+ * Checks that fencing can be delayed while an administrator has paused ganeti-ha, and that Pacemaker would
+ * still fence the node after the pause.
+ */
 function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup, facts: CheckFacts): Finding {
   const { fencing } = setup;
   const undelayed = nodes.map(({ name }) => name).filter((name) => !canHoldFencing(fencing, name));
@@ -254,7 +258,8 @@ function describeTime(ms: number | undefined): string {
 }
 
 /**
- * Checks that no node's last fencing failed. A missing entry is fine: a cluster restart clears the history.
+ * Checks that no node's most recent fencing has failed. A node without an entry in the fencing history
+ * passes, because a restart of the cluster clears that history.
  */
 function assessLastFencing(state: ClusterState, { snapshot }: CheckFacts): Finding {
   if (!state.fenceHistoryKnown) {

@@ -24,17 +24,21 @@ export interface Finding {
   /** A harmless command that solves the problem, which `gnt-ha setup` offers to run. */
   readonly fix?: readonly [program: string, ...args: string[]];
   /**
-   * The cause, and the node or device concerned. Findings with the same key are shown once, with all
-   * subjects.
+   * The cause of the finding: `key` identifies the cause, and `subject` names the affected node or device.
+   * Findings with the same key are merged into one message that lists all affected nodes or devices.
    */
   readonly cause?: { readonly key: string; readonly subject: string };
   /** Whether the finding is only a consequence of another failed check. */
   readonly isConsequence?: true;
   /**
-   * Whether the finding concerns a distrusted fence device, which the health assessment reports separately.
+   * Whether the finding is about a fence device that is banned as faulty. The cluster's health status already
+   * reports such bans, so it does not repeat this finding.
    */
   readonly isDistrust?: true;
-  /** Whether this warning is also a health problem, because a single forgotten command would clear it. */
+  /**
+   * Whether this warning means that the setup is incomplete, as when `gnt-ha setup` must be run again. Unlike
+   * other warnings, such a warning also appears in the cluster's health status.
+   */
   readonly isDue?: true;
 }
 
@@ -57,7 +61,7 @@ export function mergeWorstFindings(findings: readonly (Finding | false | undefin
   return { ...first, text: formatTruncatedList(texts, '; ') };
 }
 
-/** Returns the text of the first finding with a common cause, followed by the subjects of the others. */
+/** Describes findings that share a cause: the text of the first, then the other affected nodes or devices. */
 function describeGroup([first, ...rest]: readonly Finding[]): string {
   const subjects = rest.map(({ cause }) => cause?.subject).filter((subject) => subject !== undefined);
   const others = new Set(subjects.filter((subject) => subject !== first?.cause?.subject));
@@ -75,12 +79,14 @@ export function warning(text: string, remedy: Remedy): Finding {
 }
 
 /**
- * The prefix of the cluster tags with which an administrator accepts a weakness, such as missing hardware.
+ * The prefix of the cluster tags that silence a warning of `gnt-ha check`, such as the one about a single
+ * Corosync link.
  */
 export const ACCEPT_TAG_PREFIX = 'ocf:check:accept:';
 
 /**
- * Returns a warning, or `ok` if a cluster tag accepts the weakness. A permanent warning would hide new ones.
+ * Returns a warning, or `ok` if an administrator has accepted this weakness with a cluster tag. Accepting a
+ * known weakness lets the check pass, so that new warnings stand out.
  */
 export function warningUnlessAccepted(
   { snapshot }: Pick<CheckFacts, 'snapshot'>,
@@ -102,7 +108,7 @@ export function unknown(text: string, remedy: Remedy): Finding {
   return { status: 'unknown', text, remedy };
 }
 
-/** Returns a warning that running `gnt-ha setup` clears. */
+/** Returns a warning that tells the administrator to run `gnt-ha setup`. */
 export function warnSetupNeeded(text: string): Finding {
   return { ...warning(text, RUN_SETUP), isDue: true };
 }

@@ -48,7 +48,8 @@ export const GANETI_CHECKS: Readonly<Record<string, CheckFunction>> = {
 };
 
 /**
- * The job slots that a recovery needs: one to mark the node offline, and one for a job stuck on that node.
+ * The free slots in Ganeti's job queue that a recovery needs: one for the job that marks the failed node
+ * offline, and a spare one in case another job hangs on the failed node.
  */
 const MIN_FREE_SLOTS = 2;
 
@@ -109,7 +110,8 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
     case 'success':
       return undefined;
     case 'unfinished':
-      // A job that luxid has started may only be slow, for example during a backup.
+      // Only a test job that is still queued is critical. One that has started may just be slow, for example
+      // during a backup.
       return outcome.status === 'queued'
         ? critical('a test job is still queued, although slots are free', remedy)
         : unknown(`a test job is still ${outcome.status}`, advise('See', 'gnt-job list --running'));
@@ -121,7 +123,8 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
 }
 
 /**
- * Reports the maintenance daemon's problems, except those that `tags`, `notifications` and `monitors` cover.
+ * Reports the maintenance daemon's problems, except those that belong to the checks named `tags`,
+ * `notifications` and `monitors`.
  */
 function assessDaemon(facts: CheckFacts): Finding {
   const isSelected = (problem: Problem): boolean =>
@@ -155,7 +158,7 @@ function assessClocks({ master: { nodes } }: CheckFactsOnMaster): Finding {
 
 const DAY_MS = 86_400_000;
 
-/** The days before a certificate's expiry at which `gnt-cluster verify` warns and fails. */
+/** How many days before a certificate expires the check warns, and fails. Both match `gnt-cluster verify`. */
 const WARN_DAYS = 30;
 const FAIL_DAYS = 7;
 
@@ -183,7 +186,8 @@ function assessCertificates({ certificates, master, snapshot: { nowMs } }: Check
 }
 
 /**
- * How to renew each certificate. The cluster certificate signs the node certificates, so both are renewed.
+ * The command that renews each kind of certificate. Renewing the cluster certificate also requires new node
+ * certificates, because it signs them.
  */
 const RENEW = {
   rapi: advise('Run', 'gnt-cluster renew-crypto --new-rapi-certificate'),
@@ -244,8 +248,8 @@ function findDifference<T extends { readonly node: string }>(
 }
 
 /**
- * Reports missing hooks. Nothing else would notice a missing gate, because Ganeti runs jobs without hooks
- * too.
+ * Reports the nodes that lack Ganeti hooks of ganeti-ha. Ganeti runs jobs without a hook silently, so nothing
+ * else would notice the loss of the hook that keeps an instance from starting twice.
  */
 function findMissingHooks(known: readonly (ReadinessReport & { node: string })[]): Finding | undefined {
   const lacking = known.filter(({ missingHooks }) => missingHooks?.length);
@@ -256,7 +260,7 @@ function findMissingHooks(known: readonly (ReadinessReport & { node: string })[]
   return { ...warning(text, RESTORE_HOOKS_REMEDY), isDue: true };
 }
 
-/** Reports the nodes that have missed the last setup, as offline nodes do. */
+/** Reports the nodes that the last `gnt-ha setup` did not reach, for example because they were offline. */
 function findMissedSetup(known: readonly (ReadinessReport & { node: string })[]): Finding | undefined {
   const newestMs = Math.max(...known.map(({ setupMs = 0 }) => setupMs));
   const behind = formatNodeNames(known.filter(({ setupMs }) => setupMs !== undefined && setupMs < newestMs));
@@ -271,7 +275,8 @@ function findMissedSetup(known: readonly (ReadinessReport & { node: string })[])
 function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
   const answers = splitAnswers(master?.readiness).known;
 
-  // Compare with the newest setup on any candidate, because the master may have missed one.
+  // Take the expected tags from the candidate with the most recent `gnt-ha setup`, because the current master
+  // may have been offline during that run.
   const newest = answers
     .toSorted((a, b) => (b.setupMs ?? 0) - (a.setupMs ?? 0))
     .find(({ setupTags }) => setupTags);

@@ -51,8 +51,8 @@ function findName({ snapshot }: CheckFacts, id: string): string {
 }
 
 /**
- * Reports addresses that have changed in Ganeti since setup copied them. An old one may work only for a
- * while.
+ * Reports the node addresses that Corosync or Pacemaker Remote still uses although they have changed in
+ * Ganeti. Even an old address that still works is reported, because it may stop working at any time.
  */
 function findOutdated({ corosyncNodes, setup, snapshot }: CheckFacts): Finding | undefined {
   const { cluster, ssconf } = snapshot;
@@ -74,7 +74,8 @@ function findOutdated({ corosyncNodes, setup, snapshot }: CheckFacts): Finding |
 }
 
 /**
- * Reports link addresses that are on no working interface of their node, even in a handwritten corosync.conf.
+ * Reports the link addresses in corosync.conf that no working network interface of their node has. This check
+ * also covers a corosync.conf that setup did not write.
  */
 function findLost(facts: CheckFacts): Finding | undefined {
   const { corosyncNodes, master, snapshot } = facts;

@@ -41,8 +41,9 @@ export const PACEMAKER_CHECKS: Readonly<Record<string, CheckFunction>> = {
 };
 
 /**
- * Reports an unmanaged agent, which gets no notifications and may not be monitored.
- * Maintenance mode is left to the check `pause`.
+ * Reports a resource of ganeti-ha that Pacemaker does not manage. Such a resource gets no clone
+ * notifications, and might not be monitored. Reports nothing in maintenance mode, which the check named
+ * `pause` covers.
  */
 function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined {
   const instance = placement?.instances.find(({ unmanaged }) => unmanaged);
@@ -118,7 +119,7 @@ function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
   return mergeWorstFindings([...ofAgents, ofRetries]) ?? ok('all operations have enough time');
 }
 
-/** Whether a problem that an agent has published belongs to a check other than `monitors`. */
+/** Whether a problem from a resource agent is reported by another check than the one named `monitors`. */
 const isCoveredElsewhere = hasCode(
   Reason.simulated,
   Reason.internalError,
@@ -127,7 +128,10 @@ const isCoveredElsewhere = hasCode(
   Reason.clusterStateUnknown,
 );
 
-/** Reports lost monitors, and the problems that the agents have published. */
+/**
+ * Reports recurring monitor operations that Pacemaker has stopped running, and the problems that the resource
+ * agents have found.
+ */
 function assessMonitors(facts: CheckFacts): Finding {
   if (facts.lostMonitors === null) return reportPacemakerUnavailable(facts);
 
@@ -142,8 +146,8 @@ function assessMonitors(facts: CheckFacts): Finding {
 }
 
 /**
- * Checks the constraints of the master role. The promotable agent needs none, because its scores replace
- * them.
+ * Checks the constraints of the resource ganeti-master. The alternative agent ganeti-master-promotable needs
+ * no constraints, because it steers the master role with promotion scores.
  */
 function assessConstraints({ agents, constraints }: PacemakerSetup): Finding {
   const { colocation, order, candidates, manualFailover } = constraints;
@@ -206,7 +210,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
   if (nodes !== 2) return ok('not a cluster of two nodes');
   if (setup === undefined) return CIB_UNREADABLE;
 
-  // With a shared disk, sbd does not reset a single node.
+  // sbd with a shared disk is safe with two nodes, because it does not reset the surviving node.
   const hasSbdDisk = setup.fencing.devices.some(({ agent }) => agent.endsWith('sbd'));
   if (twoNode && setup.fencing.hasWatchdog && !hasSbdDisk) {
     return critical(

@@ -45,7 +45,10 @@ export interface FailurePrediction {
   readonly master: string | null;
   /** What would go wrong in Pacemaker or with the master role. */
   readonly problem: Finding | undefined;
-  /** Whether Pacemaker and the nodes have answered. If not, a step that is missing here may still happen. */
+  /**
+   * Whether Pacemaker and the nodes answered all queries for this prediction. If not, a fencing or a master
+   * failover may succeed although the prediction does not show it.
+   */
   readonly isCertain: boolean;
   /** The first step of the recovery that would fail, or undefined if the nodes would be marked offline. */
   readonly risk: ProtectionRisk | undefined;
@@ -95,7 +98,8 @@ export function predictFailure(
   const fencingProblems = fenced.map(({ problem }) => problem);
   const problems = [...fencingProblems, next.problem];
 
-  // A lost monitor is a risk too, because only a monitor retries what a notification has left undone.
+  // Also require that Pacemaker still runs all recurring monitors. If the agent's notify action fails to mark
+  // the node offline, only a later monitor operation tries again.
   const isOfflineAssured = nodes.every((node) => node.isMarkedOffline) && facts.lostMonitors?.length === 0;
   const offlineRisk = isOfflineAssured ? undefined : 'not-offline';
 
@@ -170,7 +174,8 @@ function predictFencing(
     return unfenced(toFinding(text, advise('See', `gnt-ha why ${node}`)));
   }
 
-  // In observe mode, the prediction assumes that an administrator runs `gnt-ha recover`.
+  // In observe mode, no fencing is expected, so report no problem. The prediction assumes that an
+  // administrator confirms with `gnt-ha recover` that the node is off.
   if (isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence')) return unfenced();
 
   const isFencingOff = answer.kind === 'ok' && !answer.value.stonithEnabled;
@@ -194,7 +199,7 @@ function predictFencing(
   return { node, fencedBy, devices: plan.devices, problem: undefined };
 }
 
-/** Returns the snapshot that a pass would observe after the failure. */
+/** Returns a copy of the snapshot in which the failed nodes have their predicted states, such as fenced. */
 function assumeFailed(snapshot: NodesSnapshot, failed: readonly NodeFencingPrediction[]): NodesSnapshot {
   const states = snapshot.cluster.states.map((state) => {
     const prediction = failed.find((entry) => entry.node === state.node);
@@ -222,7 +227,8 @@ function listNextMasters(
     return masters;
   }
 
-  // In observe mode, the scheduler knows of no successor until `gnt-ha recover` runs.
+  // In observe mode, Pacemaker may not move the master role until an administrator runs `gnt-ha recover`. The
+  // simulation therefore shows no new master, so take the first surviving node that could become master.
   const next = findMasterSuccessors(ssconf, cluster, placement)?.able.find((node) => !failed.includes(node));
   const name = findNode(cluster, next ?? '').pacemaker?.name;
   return name === undefined ? [] : [name];
@@ -251,7 +257,7 @@ function predictMaster(
       : none('Pacemaker would start the role on no node', SEE_SETTINGS);
   }
 
-  // Pacemaker starts nothing while it waits for a fencing.
+  // If a failed node cannot be fenced, no new master starts, because Pacemaker keeps waiting for the fencing.
   const isWaiting = failed.some((node) => findNodeState(cluster, node) === 'unknown');
   if (next !== ssconf.masterNode && isWaiting) return { master: null, problem: undefined };
 
@@ -275,8 +281,8 @@ function predictMaster(
 }
 
 /**
- * Predicts whether a candidate could skip Ganeti's vote, from its own queries of the nodes that would not
- * vote.
+ * Predicts whether a candidate would be allowed to run `gnt-cluster master-failover --no-voting`. Uses the
+ * answers that the candidate got, during this check, from the nodes that would not vote.
  */
 function predictVote(
   { master }: CheckFactsOnMaster,
@@ -285,7 +291,7 @@ function predictVote(
 ): NoVotingDecision {
   const proposal = decideNoVoting(cluster, ssconf, candidate);
   const readiness = master.readiness.get(candidate);
-  // `assessMasterCandidate` reports a candidate that has not answered.
+  // If the candidate has not answered, skip the rest. `assessMasterCandidate` already reports that problem.
   if (readiness?.kind !== 'ok') {
     return proposal;
   }
@@ -346,8 +352,8 @@ export function assessMasterCandidate(
 }
 
 /**
- * Describes nodes that disagree about the master. Unless this master has been replaced, one of them has
- * missed a failover.
+ * Reports nodes that disagree about which node is the master. If this host is confirmed as the current
+ * master, some node has merely missed a master failover, and the advice is `gnt-cluster redist-conf`.
  * Scenario: `in-observe-mode-the-advice-updates-a-node-that-missed-a-failover`.
  */
 function describeDissent(
@@ -355,8 +361,8 @@ function describeDissent(
   node: string,
   dissenters: readonly string[],
 ): Finding {
-  // `redist-conf` overwrites the configuration of every candidate, and that of a silent one may be the
-  // newest.
+  // Advise `gnt-cluster redist-conf` only if all candidates have answered. That command overwrites their
+  // configuration, and a candidate that has not answered may have the newest one.
   const answered = listReportedMasters(peers?.peerAnswers ?? []).map(({ peer }) => peer);
   const hasHeardAll = listOtherOnlineCandidates(ssconf).every((candidate) => answered.includes(candidate));
   const isRightfulMaster = hasHeardAll && examineMaster(ssconf.masterNode, peers)['newer-master'] === false;
@@ -367,14 +373,18 @@ function describeDissent(
   );
 }
 
-/** Reports candidates whose ConfD is silent. A new master does not start without their serials (GNH104). */
+/**
+ * Reports the master candidates whose ConfD does not answer. A new master must compare its configuration's
+ * serial number with theirs, and refuses to start if it cannot (error GNH104).
+ */
 function findSilentCandidates(snapshot: NodesSnapshot, node: string): Finding | undefined {
   const answers = snapshot.peers?.peerAnswers ?? [];
   const silent = answers.filter(({ peer, report }) => {
     if (report.kind !== 'no-reply' || findNodeState(snapshot.cluster, peer) !== 'member') return false;
 
-    // The candidate's own silence matters only with a wrong clock, because the others then ignore its queries
-    // too.
+    // The new master needs no answer from its own ConfD, so ignore that one unless the cause is a wrong
+    // clock. With a wrong clock, the ConfD of the other candidates would ignore the new master's queries as
+    // well.
     return peer !== node || (report.clockMs !== undefined && answers.length > 1);
   });
   if (silent.length === 0 || node === snapshot.ssconf.masterNode) return undefined;
@@ -386,7 +396,8 @@ function findSilentCandidates(snapshot: NodesSnapshot, node: string): Finding | 
 }
 
 /**
- * The cache of `predictRepairs`, by check and failure. Three callers need each plan, and 32 plans take 0.5 s.
+ * The cached results of `predictRepairs`, for each run of the check and each simulated failure. Three callers
+ * need the same results, and computing them once for 32 nodes takes 0.5 s.
  */
 const repairCache = new WeakMap<MasterOnlyFacts, Map<string, readonly InstancePrediction[]>>();
 

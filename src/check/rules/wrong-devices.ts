@@ -1,4 +1,5 @@
-// Decides which fence devices are known to be wrong, and when such a device is known to be right again.
+// Decides which fence devices to ban because they could report success while the node keeps running, and when
+// to lift such a ban.
 
 import type { ConfiguredDevice, FencingSetup } from '../../fencing/devices.ts';
 import {
@@ -20,7 +21,7 @@ import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { ReadinessReport } from '../node-hook.ts';
 import { FIX_FENCE_DEVICE } from './advice.ts';
 
-/** The ways in which Pacemaker would fence a node if no device were distrusted. */
+/** The ways in which Pacemaker would fence a node if none of its fence devices were banned as faulty. */
 export interface FencingMethods {
   /** The fencing levels. Each lists the devices that must all succeed to fence the node. */
   readonly levels: readonly (readonly string[])[];
@@ -45,7 +46,10 @@ export interface WrongDevice extends DistrustedDevice {
   readonly remedy: Remedy;
 }
 
-/** Returns the devices whose success would not prove that this node is off. The node must be up. */
+/**
+ * Lists a node's faulty fence devices: those that could report success while the node keeps running. Only a
+ * node that is up can be examined; for any other, the list is empty.
+ */
 export function listWrongDevices(facts: DeviceFacts, node: string): readonly WrongDevice[] {
   const methods = facts.methods.get(node);
   if (methods === undefined) return [];
@@ -56,8 +60,8 @@ export function listWrongDevices(facts: DeviceFacts, node: string): readonly Wro
 }
 
 /**
- * The agents that cannot give false proof: they succeed only if the node is down anyway, or never on their
- * own.
+ * The fence agents that are never banned, because they cannot falsely report a node as fenced. `fence_kdump`
+ * succeeds only if the node has crashed, and `fence_watchdog` never reports success by itself.
  */
 const HARMLESS_AGENTS = ['fence_kdump', 'fence_watchdog'];
 
@@ -93,7 +97,8 @@ function examineSwitch(facts: DeviceFacts, node: string, device: ConfiguredDevic
     );
   }
 
-  // If only this node reports the BMC as its own, the device of the other node is the wrong one.
+  // Two nodes' fence devices may point at the same BMC. If only this node reports that BMC as its own, this
+  // node's device is correct, and the other node's device is the faulty one.
   const isConfirmed = listOwners(facts, id).join() === node;
   const shared = isConfirmed ? undefined : findNodeWithSameTarget(facts, node, device);
   note('unclear-target', findAmbiguousTarget(device) ?? shared);
@@ -109,7 +114,7 @@ function listOwners(facts: DeviceFacts, device: string): readonly string[] {
   );
 }
 
-/** Whether the device of a record still exists, and is still configured for the node of that record. */
+/** Whether a banned fence device still exists, and is still configured for the node that its ban names. */
 export function isStillConfigured(
   { devices }: DeviceFacts['setup'],
   { fault, node, device }: DistrustedDevice,
@@ -120,8 +125,8 @@ export function isStillConfigured(
 }
 
 /**
- * Returns a message if another node's device would switch the same machine. Distrusted devices are compared
- * too, or the fault would seem to end when the other node leaves.
+ * Returns a message if another node's fence device would power off the same machine as this device. Banned
+ * devices are compared even if their node is down, or the conflict would seem resolved whenever that node is.
  */
 function findNodeWithSameTarget(
   facts: DeviceFacts,
@@ -147,7 +152,10 @@ function findNodeWithSameTarget(
   return others.map((other) => findSharedTarget([own, other])).find((text) => text !== undefined);
 }
 
-/** Reports a watchdog that would not reset its node. Pacemaker only waits, and then assumes that it has. */
+/**
+ * Reports a watchdog that would not reset its node. Such a watchdog is dangerous, because Pacemaker assumes
+ * after a timeout that the node has reset itself, and never verifies that.
+ */
 function examineWatchdog({ readiness }: DeviceFacts, node: string): WrongDevice | undefined {
   const sbd = readiness.get(node)?.sbd;
   if (sbd?.isRunning === undefined) return undefined;
@@ -199,7 +207,7 @@ export interface DistrustPlan {
 }
 
 /**
- * Decides which distrust records to add and which to delete.
+ * Decides which fence devices to ban as faulty, and which existing bans to lift.
  *
  * @param nodes All nodes that Pacemaker knows, including those that are down.
  */
@@ -211,7 +219,8 @@ export function planDistrust(facts: DeviceFacts, nodes: readonly string[]): Dist
     (record) => !wrongIds.includes(formatDistrustConstraintId(record)),
   );
 
-  // An address that no node reports may still lead to the right BMC, through a proxy or NAT.
+  // Ban a device for a wrong BMC address only if another node reports that address as its own. An address
+  // that no node reports may still lead to the right BMC, through a proxy or NAT.
   const isProven = ({ fault, device }: DistrustedDevice): boolean =>
     fault !== 'foreign-bmc' || listOwners(facts, device).length > 0;
 
@@ -224,7 +233,8 @@ export function planDistrust(facts: DeviceFacts, nodes: readonly string[]): Dist
 }
 
 /**
- * Whether a fault that this check has not found is known to be over. A missing answer does not show that.
+ * Whether there is positive evidence that a banned fence device has been corrected. That the check did not
+ * find the fault again is not enough, because the device or the node may just not have answered.
  * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
  */
 function isDisproved(facts: DeviceFacts, record: DistrustedDevice): boolean {
@@ -243,7 +253,8 @@ function isDisproved(facts: DeviceFacts, record: DistrustedDevice): boolean {
       return hasReported(facts, record, 'on') && !isOwnBmcUnknown;
     }
     default:
-      // The other faults are read from the configuration.
+      // The remaining kinds of fault are visible in the CIB, so not finding one again proves that it is
+      // fixed.
       return true;
   }
 }
