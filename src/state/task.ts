@@ -57,7 +57,7 @@ export interface LastRun {
 
 /**
  * The outcome of a repair pass, as the daemon hands it to each task. `off` means that a cluster tag has
- * switched the repairs off, and `refused` that the pass could not examine the cluster, for the reason in `code`.
+ * switched repairs off, and `refused` that the cluster could not be examined, for the reason in `code`.
  */
 export type PassOutcome<Pass> = Result<
   Pass,
