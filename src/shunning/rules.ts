@@ -24,8 +24,8 @@ export function findCorosyncEntries(
 }
 
 /**
- * Returns the node's addresses in Ganeti and in Corosync. Both are dropped, because the node would otherwise
- * remain a member over a dedicated Corosync link.
+ * Returns the node's addresses in Ganeti and in Corosync. The firewall must block both kinds, because the
+ * node would otherwise remain a member over a dedicated Corosync link.
  */
 export function listAddressesToShun(
   node: string,
@@ -41,7 +41,7 @@ export function listAddressesToShun(
 /**
  * Whether shunning the node with these Corosync entries could take down the master. Shunning a member splits
  * Corosync. A master without quorum stops, and a watchdog resets it with its guests. Of two members, either
- * may win and fence the other. Unknown votes count as dangerous.
+ * may win and fence the other. Returns true if Corosync's vote counts are unknown.
  */
 export function endangersMaster(answer: VotesAnswer, corosyncEntries: readonly CorosyncNode[]): boolean {
   if (answer.kind === 'unknown') return true;
@@ -67,8 +67,9 @@ export function mergeEntries(...lists: readonly (readonly ShunEntry[])[]): reado
 }
 
 /**
- * Returns a serial above those of all known entries, even if a clock is wrong. The clock is used only to
- * exceed an entry that this host has not heard of.
+ * Returns the serial number for a new shun entry, which is higher than all known ones even if a clock is
+ * wrong. The serial is at least the current time, so that it normally also exceeds entries that exist only on
+ * other nodes.
  */
 export function computeNextSerial(entries: readonly ShunEntry[], nowMs: number): number {
   return Math.max(nowMs, ...entries.map(({ serial }) => serial + 1));
@@ -90,8 +91,8 @@ export function listDroppedAddresses(
 }
 
 /**
- * The metric that identifies our routes. It is the maintenance daemon's port, which others are unlikely to
- * use.
+ * The route metric by which `ganeti-shun` recognizes its own blackhole routes. The number is arbitrary (the
+ * maintenance daemon's port), and other software is unlikely to use it.
  */
 const ROUTE_METRIC = 1816;
 
@@ -132,7 +133,8 @@ function buildChain(hook: 'input' | 'output', addresses: readonly string[]): str
     const elements = addresses.filter((address) => addressFamily(address) === family);
     if (elements.length === 0) continue;
 
-    // Loopback traffic is exempt: at boot this host has no addresses yet, and may be on its own list.
+    // Exempt loopback traffic, so that this host never cuts itself off. The host may be on the shun list
+    // itself, and at boot it has no addresses yet by which to recognize its own entry.
     rules += `    ${device} != "lo" ${family} ${side} { ${elements.join(', ')} } drop\n`;
   }
 

@@ -23,8 +23,8 @@ export class ShunTask implements Task {
   problems: readonly Problem[] = [];
   readonly #env: Env;
   /**
-   * The nodes and the list at the last exchange after which every node had the list, and no node was shunned.
-   * While these are unchanged, no exchange is needed.
+   * The node lists, Corosync membership and shun list as of the last exchange that reached all nodes while
+   * none was shunned. No further exchange is needed until one of these changes.
    */
   #settled: unknown;
 
@@ -57,8 +57,9 @@ export class ShunTask implements Task {
 }
 
 /**
- * Whether any node has `ganeti-shun` as its out-of-band program. An empty list on this host does not show
- * that shunning is unused, because a new master may have missed the first entry.
+ * Whether any node has `ganeti-shun` as its out-of-band program. The configuration has to be checked, as an
+ * empty shun list on this host does not show that shunning is unused: a new master may have missed the first
+ * entry.
  */
 function isConfigured(env: Env): boolean {
   const config = readConfig(env);

@@ -34,7 +34,8 @@ export function planIncidentRetry({ name, tags, offline }: Node): IncidentClosur
     return failure(formatWithRemedy(`${name} has no incident to end`, advise('See', 'gnt-ha incidents')));
   }
 
-  // An offline node is not polled, so a repair command that died with it would be pending forever.
+  // Refuse while an incident is still being handled, unless the node is offline. Offline nodes are not
+  // polled, so their incident would stay pending forever.
   const open = offline ? undefined : incidents.find(({ status }) => status === 'pending');
   if (open !== undefined) {
     return failure(
@@ -83,7 +84,8 @@ export function planIncidentClosure(
   }
   if (answer.problems.length > 0) return unknown(answer.problems.join(' '));
 
-  // The evacuation drained the node before its maintenance began, so that drain ends with the maintenance.
+  // `WAS_DRAINED_TAG` keeps a node drained after its maintenance. If the drain came from the evacuation that
+  // is being closed, remove that tag, so that the end of the maintenance undrains the node.
   const drainTags = ending.wasEvacuated && tags?.includes(WAS_DRAINED_TAG) ? [WAS_DRAINED_TAG] : [];
   const ignoredTags = ignored.map(({ tag }) => tag);
   const remove = [...ending.remove, ...drainTags].filter((tag) => !ignoredTags.includes(tag));
