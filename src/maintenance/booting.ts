@@ -13,8 +13,8 @@ import { EXIT_SSH_FAILED, runOnNode, type SshTargets } from '../ganeti/ssh.ts';
 const MAX_BOOT_MS = 10 * 60_000;
 
 /**
- * How long to wait while systemd cannot report a boot: before sshd has started, and until Pacemaker has
- * joined.
+ * How long to keep waiting for a node while its systemd does not confirm that it is booting. This covers the
+ * time before sshd starts, and the time from the end of the boot until Pacemaker has joined.
  */
 const MARGIN_MS = 30_000;
 
@@ -41,7 +41,7 @@ async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise
   return clock.kind !== 'failed' && confd.kind === 'answered' ? 'ready' : 'not-ready';
 }
 
-/** The command that waits for a boot, and prints the progress. */
+/** The environment and the terminal output of a `gnt-ha` command that waits for a node to boot. */
 interface BootWatcher {
   readonly env: Env;
   readonly io: Pick<CommandIo, 'print'>;
@@ -86,7 +86,8 @@ export async function awaitBoot(
 
   let state = first;
   while (state !== 'ready') {
-    // Each confirmation of the boot extends the wait. A silent or joining node gets the margin only once.
+    // Extend the deadline whenever systemd says that the node is still booting. For a node that is
+    // unreachable or only joining Pacemaker, set the deadline just once.
     const system = await askSystemd(env, ssconf, node);
     if (system === 'starting') {
       untilMs = clock.monotonic() + MARGIN_MS;

@@ -35,7 +35,8 @@ import {
 import { findNodeProblem, observeGuests, observeMigrationTargets, toMaintainedInstance } from './steps.ts';
 
 /**
- * The history of this command. No step is taken twice, and an instance gets no more steps after a failure.
+ * The operations that this run of `gnt-ha readmit` has tried on each instance. The history keeps the command
+ * from repeating an operation, and from continuing with an instance after a failure.
  */
 interface StepHistory {
   /** When each step began (monotonic clock), keyed by the instance's name and the step. */
@@ -54,7 +55,7 @@ interface ReturnSnapshot {
   readonly refusal: string | undefined;
 }
 
-/** One step for one instance. */
+/** One operation, such as a migration, that helps to move this instance back to its former node. */
 interface InstanceStep {
   readonly instance: string;
   readonly step: ReturnStep;
@@ -95,7 +96,7 @@ async function takeNextStep(
   });
   if (options.dryRun) return showSteps(session, plans);
 
-  // luxid may not show yet that the node is online.
+  // Wait instead of failing: the node was just set online, and luxid may not show that yet.
   if (snapshot.isOffline) return waitingFor(`${node} is offline in Ganeti`);
 
   for (const { instance, steps } of plans) {
@@ -113,7 +114,10 @@ async function takeNextStep(
   return reportEnd(session, plans, history.failures);
 }
 
-/** Takes the step, and records it in the history. A step that is planned a second time counts as failed. */
+/**
+ * Runs one operation of moving an instance back, and records it in the history. If the same operation was run
+ * before, it has evidently had no effect, and the instance is recorded as failed.
+ */
 async function takeStepOnce(
   call: LuxiCall,
   session: NodeSession,
@@ -256,7 +260,10 @@ async function findReturnRefusal(
   return await findNodeProblem(session, cluster);
 }
 
-/** Takes one step, and waits for its end. Throws LuxiError. */
+/**
+ * Runs one operation of moving an instance back or removing its old volumes, and waits for its end. Throws
+ * LuxiError.
+ */
 async function takeReturnStep(
   call: LuxiCall,
   session: NodeSession,

@@ -52,8 +52,8 @@ export async function queryBlockingSettings(env: Env): Promise<Search> {
 }
 
 /**
- * Removes a blocking setting. Checks it again first, because the administrator may have taken minutes to
- * confirm.
+ * Removes a Pacemaker setting that keeps ganeti-ha from working. First checks that the setting still exists
+ * and is safe to remove, because the administrator may have taken minutes to answer the prompt.
  */
 export async function removeBlockingSetting(env: Env, { change }: BlockingSetting): Promise<Attempt> {
   const search = await queryBlockingSettings(env);
@@ -86,8 +86,8 @@ export async function clearPacemakerFailures(env: Env, io: CommandIo): Promise<A
     .map(({ name }) => name);
   const ids = [...new Set([...agents, ...placement.brokenDevices, ...disconnected])];
 
-  // Lift the bans first and let the resulting starts finish, so that no start overlaps with the cleanup. See
-  // `forgetFailedStarts` for that race.
+  // Reset the fail counts first, and wait for the resource starts that this triggers, so that no start
+  // overlaps with the resource cleanup. See `forgetFailedStarts` for that race.
   await liftFailureBans(env, placement, ids);
   const isIdle = await awaitIdle(env, io);
   if (!isIdle) return fail(`is still busy after ${IDLE_TIMEOUT_MS / 60_000} minutes`);

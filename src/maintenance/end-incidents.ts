@@ -13,7 +13,7 @@ import { type NodeSession, runJobOnMaster } from './session.ts';
 
 /**
  * Closes the node's incidents: removes their tags, and undrains the node after an evacuation. Changes nothing
- * if the node could not be set online afterwards.
+ * if the node is offline and fails the checks for setting it online.
  */
 export async function endIncidents(session: NodeSession, entry: GanetiNode): Promise<Attempt> {
   const { env, io, node, operator, options } = session;
@@ -60,8 +60,8 @@ export async function endIncidents(session: NodeSession, entry: GanetiNode): Pro
 const DIAGNOSIS_MS = 20_000;
 
 /**
- * Asks the node for its faults, and asks once more if the diagnosis had errors. A node runs one diagnosis at
- * a time, and the maintenance daemon may have just started one.
+ * Asks the node for its faults, and asks once more if the diagnosis had errors. The error may only mean that
+ * the maintenance daemon was polling the node, which refuses a second diagnosis at the same time.
  */
 async function askFaultsWithRetry({ env, ssconf, node }: NodeSession): ReturnType<typeof askFaults> {
   const address = ssconf.primaryIps.get(node) ?? '';

@@ -1,5 +1,5 @@
-// The part of `gnt-ha readmit` that runs on the returning node, because that node rejects all calls from the
-// master.
+// The part of `gnt-ha readmit` for a node whose Ganeti configuration has diverged from the master's. It runs
+// on that node itself, because its noded rejects all calls from the master.
 
 import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
 import { readOwnNodeInfo } from '../cluster/self.ts';
@@ -28,7 +28,8 @@ export async function discardForkedConfiguration({
     return undefined;
   }
 
-  // The node agent normally follows the working master, but it does not run on a node in standby.
+  // Point this node's ssconf at the current master. The `ganeti-node` agent normally does that, but it does
+  // not run on a node in standby.
   if (!options.dryRun) {
     await followWorkingMaster(env, self, 'join');
   }

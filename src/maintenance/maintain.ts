@@ -40,7 +40,9 @@ export function runMaintenance(session: NodeSession, wanted: Direction): Promise
 /** A session that begins or ends the maintenance of its node. */
 interface MaintenanceRequest extends NodeSession {
   readonly wanted: Direction;
-  /** The results of the instances that have been handled so far. Each move adds to it. */
+  /**
+   * The result of each instance's move so far, by instance name. Instances in this map are not moved again.
+   */
   readonly settled: Map<string, Attempt>;
 }
 

@@ -115,7 +115,8 @@ export async function collectPlannedSwitchoverFacts(
     successors,
     hasRule: setup?.constraints.manualFailover === true || isPromotable,
     poll,
-    // If luxid does not answer, no job can end, so the switchover waits for none.
+    // If luxid does not answer, assume that there are no jobs, because waiting for them to end would block
+    // the switchover forever.
     jobs: jobs.kind === 'ok' ? jobs.value : [],
   };
 }

@@ -1,4 +1,5 @@
-// Moves, stops and starts the instances of a maintenance or a return, and checks that they run afterwards.
+// Runs the jobs that move, stop or start instances when a node leaves or re-enters service, and checks that
+// the instances run afterwards.
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
@@ -101,14 +102,16 @@ async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<I
     snapshot = await observeGuests(call, env, ssconf, cluster);
   }
 
-  // Record what was seen, so that the daemon does not resume a guest which an administrator pauses later.
+  // Save the observed guest states for the maintenance daemon. If an administrator pauses a guest later, the
+  // daemon then does not mistake it for one that the migration left paused, and does not resume it.
   if (snapshot.lastSeen !== undefined) writeLastSeen(env, snapshot.lastSeen);
   return snapshot;
 }
 
 /**
  * Returns the result of a move: that of its job, or a failure if the guest does not run after a migration or
- * a start. Ganeti's job also succeeds if it finds a leftover process, and starts no guest.
+ * a start. The extra check is needed because Ganeti reports success without starting the guest if it finds a
+ * leftover process.
  */
 export function checkMoveResult(
   { kind }: Pick<InstanceMove, 'kind'>,
@@ -135,8 +138,8 @@ function buildJob(move: InstanceMove, { node, options }: NodeSession, why: JobRe
   const untag = remove.length === 0 ? [] : [removeTags(subject, remove, why)];
   const ops: Opcode[] = [];
 
-  // A departure is recorded before the move, and a return removes the record only after it. A job that fails
-  // halfway therefore never leaves an instance away from its node without a record.
+  // Set the tags that name the instance's original node before moving it away, and remove them only after
+  // moving it back. If a job fails halfway, the tags thus still say where the instance belongs.
   const isDeparture = set.length > 0;
   if (isDeparture) {
     const nodeTags = [formatMovedTag(instance)];

@@ -19,7 +19,10 @@ import { openEventLog } from '../state/event-log.ts';
 import { withPassLock } from '../state/lock.ts';
 import { attemptWithLuxid, awaitEndedJobs, type NodeSession, withLocalLuxid } from './session.ts';
 
-/** What the earlier steps of a command will have done to the node. */
+/**
+ * Node fields to assume instead of the current ones, when checking in advance whether the node could be set
+ * online.
+ */
 type EarlierChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
 
 /** A node that has passed the readmission checks. */
@@ -64,11 +67,11 @@ export async function checkNodeCanBeReadmitted(
   return { kind: 'ok', value: { entry, check: check.value } };
 }
 
-/** Sets the node online if there is no objection, and waits for the job. */
+/** Sets the node online if it passes the readmission checks, and waits for the job. */
 export async function setOnline(session: NodeSession): Promise<Attempt> {
   const { io, node, options } = session;
 
-  // A dry run has left the tags of the incidents in place.
+  // In a dry run, ignore the node's tags, because a real run would have removed its incident tags by now.
   const result = await checkNodeCanBeReadmitted(session, options.dryRun ? { tags: [] } : {});
   if (result.kind === 'failed') return result;
   const checked = result.value;

@@ -40,7 +40,8 @@ export async function readmit(session: NodeSession): Promise<Attempt> {
 /** Gives a booting node time to rejoin the cluster, and returns its Ganeti entry after that wait. */
 async function awaitRejoin(session: NodeSession, entry: GanetiNode): Promise<Result<GanetiNode>> {
   if (isInMaintenance(entry.tags)) {
-    // For an online node, the step that ends the maintenance does its own waiting.
+    // Do not wait here for a node that is online in Ganeti: `runMaintenance` waits for its boot when it ends
+    // the maintenance.
     if (!entry.offline) return { kind: 'ok', value: entry };
 
     const connected = await attemptWithLuxid(session, (call) => connectRemoteNode(call, session));
@@ -58,7 +59,8 @@ function listSteps(session: NodeSession, entry: GanetiNode): readonly ReadmitSte
   const isMaintained = isInMaintenance(tags) || tags.includes(REHEARSAL_TAG);
   const wantsInstanceChanges = options.bringBack || options.removeOldVolumes;
 
-  // A dry run cannot plan moves to a node that its earlier steps have left out of service.
+  // A dry run does not really set the node online or undrain it, so skip the later steps that need the node
+  // in service.
   const staysOffline = options.dryRun && offline;
   const staysEmpty = options.dryRun && (isMaintained || drained);
 
@@ -90,8 +92,8 @@ async function connectRemoteNode(call: LuxiCall, session: NodeSession): Promise<
 }
 
 /**
- * Checks that a node which needs no step is really in service. A manual drain or standby is only reported,
- * because the administrator who set it may still need it.
+ * Checks that a node for which `gnt-ha readmit` has nothing to do is really in service. A manual drain or
+ * standby is only reported, because the administrator who set it may still need it.
  */
 async function confirmInService(call: LuxiCall, session: NodeSession): Promise<Attempt> {
   const { name, problem, drained, standby } = (await collectMaintenanceFacts(call, session)).node;

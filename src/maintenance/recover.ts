@@ -60,7 +60,10 @@ export interface RecoverContext {
   readonly ignored: readonly string[];
 }
 
-/** Returns the nodes that still have to be confirmed as off. After an interruption there may be none. */
+/**
+ * Returns those of the nodes that are not yet recorded as fenced. The list may be empty if an interrupted
+ * `gnt-ha recover` has already confirmed them all.
+ */
 export function listNodesNotConfirmedOff(
   nodes: readonly string[],
   { snapshot }: ClusterStatus,
@@ -83,7 +86,8 @@ export async function checkRecovery(recovery: RecoverContext, status: ClusterSta
     }
   }
 
-  // Confirmed nodes are left to the agents' probes, because this host may now reject its own traffic to them.
+  // Probe only the nodes that are not yet confirmed as off. This host's firewall may already block traffic to
+  // the others, which the resource agents probe themselves.
   const unconfirmed = listNodesNotConfirmedOff(nodes, status);
   if (unconfirmed.length === 0) return true;
 
@@ -96,8 +100,9 @@ export async function checkRecovery(recovery: RecoverContext, status: ClusterSta
 }
 
 /**
- * Returns one line for each instance of the dead node whose surviving copy cannot be started without an
- * administrator's decision. The daemon decides by the same rule.
+ * Returns one line for each instance of the dead node whose surviving DRBD copy is not known to be current,
+ * so that it is not started without an administrator's decision. The maintenance daemon applies the same test
+ * before a failover.
  */
 export async function describeBadCopies(env: Env, node: string, status: ClusterStatus): Promise<string[]> {
   const { cluster } = status.snapshot;
@@ -198,8 +203,9 @@ function describeSigns(node: string, signs: readonly SignOfLife[]): string {
 const MASTER_MS = 120_000;
 
 /**
- * Runs a dry run of this recovery on the master, which alone knows luxid and the offline limit. Returns false
- * only if the master objects. A master that cannot be reached raises its objections later.
+ * Runs `gnt-ha recover --dry-run` on the master over SSH, because only the master can check luxid and the
+ * limit on offline nodes. Returns false only if that dry run refuses. If the master is unreachable, the
+ * recovery goes ahead, and the master applies its checks before it marks a node offline.
  */
 async function askMaster(
   { env, io, nodes, ignored }: RecoverContext,
@@ -219,12 +225,13 @@ async function askMaster(
   return false;
 }
 
-/** The last sentence of each refusal of `gnt-ha recover`. */
+/** The sentence with which `gnt-ha recover` ends its error message when it refuses to act. */
 export const NOTHING_CHANGED_MESSAGE = 'Nothing was changed.';
 
 /**
- * Exempts failed nodes from the offline limit, its cooldown and the protection of master candidates. They
- * still need the usual proof that they are off.
+ * Exempts failed nodes from the limit on how many nodes may be marked offline, from the cooldown after
+ * exceeding it, and from the rule that most master candidates must remain. The nodes still need the usual
+ * proof that they are off.
  * Scenario: `lifting-the-offline-limit-does-not-confirm-that-a-node-is-off`.
  */
 export async function liftOfflineLimit(
@@ -237,8 +244,8 @@ export async function liftOfflineLimit(
     return failure(`Already offline in Ganeti: ${nodes.join(', ')}. ${NOTHING_CHANGED_MESSAGE}`);
   }
 
-  // Only members are refused. The limit also blocks the confirmation that a node is off, so it must be
-  // possible to lift it for every node that could be confirmed.
+  // Refuse only nodes that are still cluster members. Unfenced nodes must be accepted, because
+  // `gnt-ha recover` does not confirm them as off while the offline limit blocks them.
   const member = states.find(({ state }) => state === 'member');
   if (member !== undefined) {
     return failure(
@@ -275,8 +282,8 @@ export async function liftOfflineLimit(
 const AGENT_MS = 90_000;
 
 /**
- * Gives quorum to a node of a two-node cluster that has booted alone. Then waits for the node agent, which
- * does not trust a confirmation from before its own start.
+ * Gives quorum to a node of a two-node cluster that has booted alone. Then waits for `ganeti-node` to start,
+ * because that agent ignores a manual fencing confirmation that is older than its own start.
  * Scenario: `recover-lets-one-of-two-nodes-go-on-that-has-booted-alone`.
  */
 export async function gainQuorum({ env, io, nodes }: RecoverContext): Promise<Attempt> {
@@ -289,8 +296,9 @@ export async function gainQuorum({ env, io, nodes }: RecoverContext): Promise<At
 }
 
 /**
- * Waits until all members run ganeti-node, and returns the status at that time. At the timeout it is enough
- * that some do, as others may be in standby, or that Pacemaker has failed to fence the `unconfirmed` nodes.
+ * Waits until all members run `ganeti-node`, and returns the cluster status at that time. At the timeout, the
+ * wait still succeeds in two cases: some members run the agent (the others may be in standby), or Pacemaker
+ * starts no agent only because the `unconfirmed` nodes are not fenced.
  */
 async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<Result<ClusterStatus>> {
   const endMs = env.clock.monotonic() + AGENT_MS;
@@ -315,8 +323,9 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<
 }
 
 /**
- * Confirms to Pacemaker that the nodes are off, after which the recovery continues without this command.
- * Each step is safe to repeat. Agents that start only because of the confirmation need a second one.
+ * Confirms to Pacemaker that the nodes are off, after which the recovery continues without this command. Each
+ * step is safe to repeat. If the resource agents start only after the confirmation, it is repeated, because
+ * they ignore one that is older than their own start.
  * Scenario: `recover-handles-a-node-that-stays-dead-after-a-cold-start`.
  */
 export async function beginRecovery(recovery: RecoverContext, status: ClusterStatus): Promise<Attempt> {
@@ -374,7 +383,9 @@ async function confirmNodes(
     if (confirmed.kind === 'failed') return confirmed;
     io.print(`${node} now counts as fenced.\n`);
 
-    // Without fencing, Pacemaker notifies no agent. This record makes the master act before its next monitor.
+    // Write the cluster property that marks the node's fencing delay as over. The master notices this change
+    // and handles the node at once. With fencing disabled, Pacemaker sends no notification, so the master
+    // would otherwise wait for its next monitor.
     const over = {
       state: 'over',
       reason: 'answers',

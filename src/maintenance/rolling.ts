@@ -96,8 +96,9 @@ async function loadProgress(session: MaintenanceSession, run: string): Promise<R
 }
 
 /**
- * Waits for a healthy cluster, and checks that these nodes can be emptied and have the command. Checking in
- * advance keeps the last node from stopping a run that has rebooted all others.
+ * Waits for a healthy cluster, and checks that these nodes can be emptied and have the administrator's
+ * command installed. Without this advance check, a problem with the last node would show only after all
+ * others were rebooted.
  * Scenario: `a-rolling-maintenance-checks-all-nodes-before-the-first`.
  */
 async function checkBeforeTurn(turn: RollingTurn, nodes: readonly RollingNode[]): Promise<Attempt> {
@@ -150,7 +151,8 @@ async function removeProgressTags(
 }
 
 /**
- * How long the cluster may take to become healthy. Its problems clear only some time after a node's return.
+ * How long to wait for a healthy cluster before starting on the next node. The warnings that the previous
+ * node's maintenance has caused take some time to clear.
  */
 const HEALTHY_WITHIN_MS = 180_000;
 
@@ -166,7 +168,8 @@ async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
     const problems = health?.problems ?? [];
     const why = problems.map(formatProblem)[0] ?? 'the cluster is busy, or its state is unknown.';
 
-    // The mirrors of the node that has just come back may need much longer to catch up.
+    // Extend the deadline while DRBD resyncs are the only problem, because the previous node's disks may need
+    // much longer to catch up.
     const isSyncing = problems.length > 0 && problems.every(({ code }) => code === Reason.mirrorBehind);
     if (isSyncing) untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
 
@@ -181,7 +184,8 @@ async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
 
 /** Empties the node, runs the command on it, and returns it to service. */
 async function maintainNext(turn: RollingTurn, tags: readonly string[]): Promise<Attempt> {
-  // A boot tag shows that an interrupted call has started the command. After a reboot it need not run again.
+  // A tag with the node's boot ID shows that an interrupted rolling maintenance has already started the
+  // administrator's command here. If the node has rebooted since, the command is not run again.
   const bootTag = tags.find((tag) => tag.startsWith(formatRollingTag('boot', '')));
   if (bootTag !== undefined) {
     const back = await waitUntilBack(turn);
@@ -247,7 +251,8 @@ async function rememberBoot(session: NodeSession, boot: string): Promise<Attempt
 }
 
 /**
- * How long a node must stay healthy to count as back. A node that shuts down still answers for some seconds.
+ * How long a node must stay healthy after the administrator's command before it returns to service. One good
+ * answer is not enough, because a node that has begun to reboot still answers for some seconds.
  */
 const HEALTHY_MS = 30_000;
 

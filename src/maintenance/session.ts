@@ -1,4 +1,5 @@
-// What all planned work shares: its session, its lock, its loop, and how it runs a job.
+// Shared parts of the commands that take nodes out of service and back: the session, the lock, the retry
+// loop, and running Ganeti jobs.
 
 import { locateMaster } from '../cluster/self.ts';
 import { observeSituation } from '../cluster/situation.ts';
@@ -15,22 +16,32 @@ import { submitJob } from '../permissions/jobs.ts';
 import { type Purpose, type Situation, withException } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
 
-/** The environment and the origin of planned work, which are enough to submit its jobs. */
+/**
+ * What is needed to submit the jobs of a maintenance operation: the host environment, and who or what
+ * requested the operation.
+ */
 export interface MaintenanceContext {
   readonly env: Env;
   /** Who asked for the work. The name appears in the reason trail of each job. */
   readonly operator: string;
-  /** Whether the daemon does the work for a plain `reboot` or `poweroff` of the node. */
+  /**
+   * Whether the maintenance daemon has started this maintenance, because somebody ran `reboot` or `poweroff`
+   * on the node.
+   */
   readonly isShutdown?: boolean;
   /**
-   * Whether the work is part of a rehearsal, in which the administrator must not switch off the empty node.
+   * Whether the node is emptied in order to fence it as a test. The administrator is then not told to switch
+   * it off.
    */
   readonly isRehearsal?: boolean;
 }
 
 type Flag = 'dryRun' | 'failover' | 'rolling' | 'reboot' | 'retry' | 'bringBack' | 'removeOldVolumes';
 
-/** One run of planned work by a command or by the maintenance daemon, with its options and its output. */
+/**
+ * One run of a maintenance operation by a command or by the maintenance daemon, with its options and its
+ * output.
+ */
 export interface MaintenanceSession extends MaintenanceContext {
   readonly io: Pick<CommandIo, 'print' | 'warn'>;
   readonly options: Readonly<Partial<Record<Flag, boolean>>>;
@@ -45,13 +56,19 @@ export interface NodeSession extends MaintenanceSession {
   readonly node: string;
 }
 
-/** Returns the purpose of the work for the permissions table. Only the work for a shutdown is automatic. */
+/**
+ * Returns on whose behalf the maintenance acts, which determines what it is permitted to do: an
+ * administrator, a fencing rehearsal, or the daemon (`automatic`) during a node's shutdown.
+ */
 function purposeOf({ isShutdown, isRehearsal }: MaintenanceContext): Purpose {
   if (isShutdown) return 'automatic';
   return isRehearsal ? 'rehearsal' : 'person';
 }
 
-/** Observes the situation for the next step of planned work. */
+/**
+ * Reads the cluster state, such as quorum and pauses, that determines whether the next maintenance action is
+ * permitted.
+ */
 export async function observeMaintenanceSituation(maintenance: MaintenanceContext): Promise<Situation> {
   const situation = await observeSituation(maintenance.env, purposeOf(maintenance));
   return withException(situation, 'reboot', maintenance.isShutdown === true);
@@ -89,7 +106,10 @@ export async function queryNode(
     : failure(`luxid does not know ${session.node}. Run: gnt-cluster redist-conf`);
 }
 
-/** Runs the work unless other planned work runs on this host. */
+/**
+ * Runs `work` under this host's maintenance lock. Fails at once if another maintenance operation holds the
+ * lock.
+ */
 export async function withMaintenanceLock(
   { env }: MaintenanceSession,
   work: () => Promise<Attempt>,
@@ -99,12 +119,18 @@ export async function withMaintenanceLock(
   return (await withLock(env, MAINTENANCE_LOCK_FILE, 0, work, true)) ?? failure(busy);
 }
 
-/** The result of work that has to continue on another host. Callers compare with this very object. */
+/**
+ * The failure that a maintenance step returns if this host is no longer the master. Callers recognize it by
+ * object identity.
+ */
 export const MASTER_MOVED_FAILURE = failure(
   'This node is no longer the Ganeti master. Run the same command on the master.',
 );
 
-/** The timeout of one wait. A server can take this long to boot, and so can a switchover while jobs run. */
+/**
+ * How long a maintenance waits for any one thing before it fails. The value allows for a slow server boot,
+ * and for a switchover that waits for running jobs.
+ */
 const MAX_WAIT_MS = 30 * 60_000;
 
 const WAIT_POLL_MS = 2_000;
@@ -118,7 +144,7 @@ interface Waiting {
   readonly text: string;
 }
 
-/** The result of one step of planned work: the work continues, has failed, or is done. */
+/** The result of one step of a maintenance operation: the operation continues, has failed, or is done. */
 export type MaintenanceProgress<Done = typeof DONE> = Waiting | Failure | Done;
 
 /** Returns the step result that makes `repeatUntilDone` print this text, sleep, and try again. */
@@ -149,7 +175,8 @@ export async function repeatUntilDone<Done extends typeof DONE | Ok<unknown> = t
     if (isWaiting && hasChanged) io.print(`waiting: ${text}\n`);
     printed = text;
 
-    // A step may take hours, so the time limit applies only while the same wait goes on.
+    // Restart the timeout whenever there is progress or the reason for waiting changes, because the whole
+    // operation may take hours.
     if (!isWaiting || hasChanged) sinceMs = env.clock.monotonic();
     if (env.clock.monotonic() - sinceMs > MAX_WAIT_MS) {
       return failure(
@@ -162,7 +189,8 @@ export async function repeatUntilDone<Done extends typeof DONE | Ok<unknown> = t
 }
 
 /**
- * Takes a step if this host is still the master. An unknown master and a silent luxid are reasons to wait.
+ * Runs one maintenance step if this host is still the master. Tells the caller to wait and retry if the
+ * master is unknown, or if luxid does not answer.
  */
 export async function runStepOnMaster<Done extends typeof DONE | Ok<unknown> = typeof DONE>(
   session: MaintenanceSession,
@@ -187,7 +215,10 @@ export function buildMaintenanceJobReason(
 
 const POLL_MS = 500;
 
-/** The delay after the end of a job. luxid's queries show its effect up to half a second late. */
+/**
+ * How long to sleep after a job has ended, because luxid's queries show the job's effect up to half a second
+ * late.
+ */
 const SETTLE_MS = 1_000;
 
 /** Submits a job, and waits for its end. Throws LuxiError. */

@@ -1,5 +1,5 @@
-// The maintenance daemon's part of a plain `reboot`: a maintenance of the node that begins and ends by
-// itself.
+// The daemon task that evacuates a node on which somebody runs `reboot` or `poweroff`, and returns it to
+// service after its boot.
 
 import { observeForCommand } from '../cluster/observe.ts';
 import { isHealthy } from '../cluster/rules/members.ts';
@@ -31,15 +31,16 @@ import {
 } from './session.ts';
 
 /**
- * How often Pacemaker is polled. No file changes when a node sets an attribute, so there is none to watch.
+ * How often Pacemaker is polled for the node attribute that announces a shutdown. Polling is needed because
+ * setting that attribute changes no file that could be watched.
  */
 const INTERVAL_MS = 5_000;
 
 const TIMEOUT_MS = 10_000;
 
 /**
- * The delay before a failed return is retried. The node may still be mounting its storage, or be under
- * repair.
+ * The delay before another attempt to return a rebooted node to service. The delay gives the node time to
+ * mount its storage, or to be repaired.
  */
 const RETRY_MS = 5 * 60_000;
 
@@ -67,7 +68,10 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   readonly #work = new Map<string, OpenMaintenance>();
   /** The earliest time for the next attempt to return each node to service (monotonic clock). */
   readonly #retryMs = new Map<string, number>();
-  /** Whether any node may have the shutdown tag, or undefined before the first run. */
+  /**
+   * Whether any node may have the tag of a maintenance that its shutdown has started, or undefined before the
+   * first run.
+   */
   #hasTagged: boolean | undefined;
   #isTaggedInPass = false;
 
@@ -79,7 +83,8 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   }
 
   /**
-   * Notes whether a living node has the shutdown tag. Such a node returns even if the setting was turned off.
+   * Notes whether a running node is still in the maintenance that its shutdown has started. Such a node must
+   * be returned to service even if migration at shutdown has been disabled since.
    */
   follow(pass: PassOutcome<RepairSnapshot>): void {
     if (pass.kind === 'ok') {
@@ -102,8 +107,8 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const nodes = await this.#observe();
     if (nodes === undefined) return false;
 
-    // `newer-master` and `queue-drained` hold for a moment while the master role moves. Neither is a reason
-    // to let a node go down with its guests.
+    // If migrations are forbidden, a node normally shuts down without them. Keep it waiting if the reason is
+    // a newer master or a drained queue, because both occur briefly whenever the master role moves.
     const refusal = findRefusal(await observeMaintenanceSituation(this.#session), 'move-instance');
     if (refusal?.kind === 'newer-master') return false;
     const isAllowedNow = refusal === undefined || refusal.kind === 'queue-drained';
@@ -119,7 +124,10 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     return true;
   }
 
-  /** Takes one step for each node, and releases the nodes for which nothing more can be done. */
+  /**
+   * Takes one maintenance step for each node, and lets a node continue its shutdown once no more of its
+   * instances can be migrated.
+   */
   async #carryOut(duties: readonly ShutdownAction[], nodes: readonly ObservedShutdownNode[]): Promise<void> {
     const isAnyReturning = duties.some(({ kind }) => kind === 'off');
 
@@ -133,7 +141,8 @@ export class ShutdownTask implements Task<RepairSnapshot> {
         continue;
       }
 
-      // An instance may have found no place only because its other node is just coming back.
+      // Retry a failed evacuation while another node is returning to service, because that node may be the
+      // migration target that was missing.
       const isWorthRetrying = outcome === 'failed' && isAnyReturning;
       if (!isWorthRetrying) await this.#release(nodes.find(({ name }) => name === duty.node));
     }
@@ -143,7 +152,8 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   async #observe(): Promise<readonly ObservedShutdownNode[] | undefined> {
     const env = this.#env;
 
-    // While no node is tagged, one query of Pacemaker is enough to see that there is nothing to do.
+    // While no node is in maintenance for a shutdown, ask only Pacemaker, and skip luxid unless a node has
+    // announced a shutdown.
     if (this.#hasTagged === false) {
       const answer = await queryClusterState(env, TIMEOUT_MS);
       if (answer.kind !== 'ok') return undefined;

@@ -24,7 +24,8 @@ import { findRefusal } from '../permissions/rules/table.ts';
 import { decideShutdownWait, listDisconnectableMinors, type ShutdownFacts } from './rules/shutdown.ts';
 
 /**
- * How long a shutdown waits for the master role to move. The promotable agent waits minutes for running jobs.
+ * How long a shutdown waits for the master role to move. The time is long because the promotable agent may
+ * wait minutes for running jobs before it demotes.
  */
 const MAX_ROLE_WAIT_MS = 5 * 60_000;
 
@@ -33,7 +34,8 @@ const POLL_MS = 1_000;
 const TIMEOUT_MS = 10_000;
 
 /**
- * How long a standstill of Pacemaker must last to be believed. An answer may be missing during a DC election.
+ * How long Pacemaker must be unresponsive or without quorum before the shutdown stops waiting for it. A
+ * shorter outage may be just a DC election.
  */
 const STANDSTILL_MS = 10_000;
 
@@ -43,14 +45,17 @@ const MIRRORS_AT_ONCE = 8;
 
 interface Shutdown extends OwnNodeIdentity {
   readonly env: Env;
-  /** The ID of this shutdown, which keeps a late answer to an earlier one from releasing the node. */
+  /**
+   * The ID of this shutdown. The master echoes it when the node may go down, so that a late answer to an
+   * earlier shutdown is ignored.
+   */
   readonly id: string;
   readonly migrationMs: number | undefined;
 }
 
 /**
  * Takes this node out of service, and returns when it may go down. Never fails, and never waits beyond its
- * limits: the administrator wants the node down.
+ * timeouts, because it must not prevent a shutdown that the administrator has ordered.
  */
 export async function prepareShutdown(env: Env): Promise<void> {
   const ssconf = readSsconf(env.files).value;
@@ -195,7 +200,8 @@ function locateMasterRole(
   placement: ResourcePlacement,
   pacemakerName: string,
 ): ShutdownFacts['master'] {
-  // Pacemaker has to agree, because Ganeti's master may be shutting down too, or be in mid-failover.
+  // The role has moved only if both Ganeti and Pacemaker show it on another node. ssconf alone may name a
+  // master that is shutting down too, or has not finished its failover.
   const master = readMasterNode(env.files).value;
   const isElsewhereInGaneti = master !== undefined && master !== me;
   const isElsewhereInPacemaker = findPacemakerMasters(placement).some((node) => node !== pacemakerName);

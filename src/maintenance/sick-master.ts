@@ -1,5 +1,6 @@
-// Marks this node as sick in Pacemaker, and hands the role of a sick master to a healthy candidate. The code
-// runs in the monitor of `ganeti-node`, because the maintenance daemon may be the part that is broken.
+// Marks this node as sick in Pacemaker if it cannot write its files or run the maintenance daemon, and hands
+// the role of a sick master to a healthy candidate. The code runs in the monitor of `ganeti-node`, because
+// the maintenance daemon may be the part that is broken.
 
 import { findNode } from '../cluster/rules/node.ts';
 import { readHandoverMark, readSickMark } from '../cluster/rules/sickness-attributes.ts';
@@ -41,7 +42,8 @@ interface OwnState {
 }
 
 /**
- * Updates this node's sickness attribute in Pacemaker. On a sick master, also tries to hand over the role.
+ * Updates the node attribute `ganeti-sick`, which says that this host cannot write its files or run the
+ * maintenance daemon. On such a master, also tries to hand over the role.
  *
  * @returns The problem that explains why a sick master keeps its role, if it does.
  */
@@ -60,7 +62,8 @@ export async function publishSicknessAndHandOver(
   if (!isMaster) return undefined;
   await closeOffers(env, cluster, me);
 
-  // A handover is considered only if an earlier monitor has already found this node sick.
+  // Hand over the master role only if the previous monitor has found a fault on this host too, so that a
+  // brief fault moves nothing.
   if (sickness === undefined || previousMark === undefined) return undefined;
 
   const result = await observeStatus(env);
@@ -88,8 +91,9 @@ async function writeSickMark(
 }
 
 /**
- * Closes each offer of the master role that has expired, or that has brought the role to this node. A
- * leftover preference could move the role days later.
+ * Ends each attempt to hand over the master role that has timed out, or that has made this node the master.
+ * After a timeout, resets the attribute that makes Pacemaker prefer the successor, which could otherwise move
+ * the role days later.
  * Scenario: `a-sick-master-that-pacemaker-does-not-move-takes-its-offers-back`.
  */
 async function closeOffers(env: Env, cluster: ClusterSnapshot, me: string): Promise<void> {
@@ -122,7 +126,7 @@ async function withdrawOffer(env: Env, successor: PacemakerNode): Promise<boolea
 }
 
 /**
- * Asks Pacemaker to move the master role to one of the offered nodes, after the checks of
+ * Asks Pacemaker to move the master role to one of the healthy candidates, after the checks of
  * `gnt-ha switchover`.
  *
  * @returns Why the move was not requested, or undefined on success.
@@ -136,7 +140,7 @@ async function handOver(
   const { snapshot, plan, successors } = status;
   const { ssconf, cluster } = snapshot;
 
-  // A sick master may have no luxid that could report the state of the queue.
+  // Read the queue's drain flag from its file, because luxid may not be running on a faulty master.
   const situation = withConditions(plan.situation, examineDrainFlag(env));
   const refusal = findRefusal(situation, 'move-master-role');
   if (refusal !== undefined) return refusal.text;
@@ -152,7 +156,8 @@ async function handOver(
   const preference = switchover.preferences.get(move.to);
   if (preference === undefined) return `Pacemaker cannot start the role on ${move.to}`;
 
-  // Write the marks before the preference, because they limit the number of attempts.
+  // Record the attempt in the handover attribute of both nodes before asking Pacemaker to move the role. An
+  // unrecorded attempt would not count against the limit on attempts.
   const masterName = findNode(cluster, ssconf.masterNode).pacemaker?.name ?? '';
   const masterMarked = await setTimestampedAttribute(env, masterName, HANDOVER_ATTRIBUTE, { word: 'over' });
   if (masterMarked.kind === 'failed') return masterMarked.message;
@@ -170,8 +175,8 @@ async function handOver(
 }
 
 /**
- * Returns the jobs for which the handover waits. Backups are left out while a guest is down, because only the
- * next master can start that guest.
+ * Returns the jobs for which a faulty master waits before it hands over its role. Backups are not waited for
+ * while a guest is down, because that guest stays down until a healthy master restarts it.
  * Scenario: `a-sick-master-waits-for-a-backup-only-until-a-guest-is-down`.
  */
 async function listAwaitedJobs(

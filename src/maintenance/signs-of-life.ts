@@ -15,8 +15,9 @@ import { HOST_PROBE_TIMEOUT_MS } from '../instances/node-hook.ts';
 /** An indication that a node is still on, or a note that one of the checks was not possible. */
 export interface SignOfLife {
   /**
-   * The source of the sign. A `mirror` may stay connected for up to 21 s after its peer's death. `unasked`
-   * marks a check that was not possible, and proves nothing.
+   * What has answered: the node itself, one of its guests, or its DRBD connection (`mirror`), which may look
+   * connected for up to 21 s after the node's death. `unasked` marks a check that was not possible, and
+   * proves nothing.
    */
   readonly kind: 'host' | 'guest' | 'mirror' | 'unasked';
   /** The description of the sign, as a clause. */
@@ -31,8 +32,8 @@ export interface SignOfLifeSearch {
   /** Ganeti's names of the other members. */
   readonly others: readonly string[];
   /**
-   * The instances that are not probed, because other machines answer at their addresses. Their mirrors still
-   * count.
+   * The instances that are not probed, because other machines answer at their addresses. A connected DRBD
+   * device of these instances is still taken as a sign that the node is on.
    */
   readonly ignored: readonly string[];
 }
@@ -64,8 +65,8 @@ export async function listSignsOfLife(
 }
 
 /**
- * Asks another member to probe the node, in case only this host has lost its connection to it. The witness
- * answers only if this host is a master candidate.
+ * Asks another member to probe the node, in case only this host has lost its connection to it. That member's
+ * noded accepts the call only if this host is a master candidate.
  */
 async function askWitness(
   env: Env,
@@ -144,8 +145,9 @@ export function listMirrorPeers(
 const NICS = v.array(v.object({ ip: v.nullish(v.string()) }));
 
 /**
- * Probes a guest's SSH port, because guests may be reachable over a network of their own. As in
- * `gnt-instance add`, the instance's name serves as an address, and a refused connection counts as an answer.
+ * Probes a guest's SSH port, because a guest on a separate network may answer even though its node is
+ * unreachable. As in `gnt-instance add`, the instance's name serves as an address, and a refused connection
+ * counts as an answer.
  */
 async function probeGuest(env: Env, config: GuestConfig, name: string): Promise<SignOfLife[]> {
   const parsed = v.safeParse(NICS, config.instance(name)?.object.nics);

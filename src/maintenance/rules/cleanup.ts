@@ -22,7 +22,8 @@ export interface CleanupFacts {
   /** Ganeti's name of the master. */
   readonly master: string;
   /**
-   * Ganeti's names of the nodes that are known not to be in `gnt-ha maintenance`, which ends its own standby.
+   * Ganeti's names of the nodes that are known not to be in `gnt-ha maintenance`. Only their standby may be
+   * removed, because a node in maintenance is in standby on purpose.
    */
   readonly inService: readonly string[];
   /** The node IDs in corosync.conf, or an empty list if they are not known. */
@@ -103,8 +104,9 @@ function isUnsafeProperty({ name, value }: Pair): boolean {
 }
 
 /**
- * Returns an obstacle if Pacemaker is stopped on the master. Pacemaker leaves unmanaged resources running
- * when it stops, so managing the role again would start a second master.
+ * Returns why maintenance mode or an unmanaged state must not be ended, if Pacemaker is stopped on the
+ * master. Pacemaker leaves unmanaged resources running when it stops, so managing the role again would start
+ * a second master.
  */
 function findUnwatchedMaster({ cluster, master }: CleanupFacts): string | undefined {
   const { state, pacemaker } = findNode(cluster, master);

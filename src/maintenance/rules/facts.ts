@@ -13,7 +13,10 @@ export interface MaintainedNode extends Omit<ConfiguredNode, 'vmCapable' | 'chan
   readonly standby: boolean;
   /** The state of Pacemaker's connection to a remote node. `closing` means disabled, but not yet stopped. */
   readonly connection?: 'open' | 'closing' | 'closed' | undefined;
-  /** Why the node is not working, such as an unfinished boot. A member whose noded answers has no problem. */
+  /**
+   * Why the node is not working, such as an unfinished boot. The field is undefined for a cluster member
+   * whose noded answers.
+   */
   readonly problem: string | undefined;
   /** The guests that the node itself reports. Ganeti may expect them on other nodes. */
   readonly guests: readonly string[];
@@ -37,8 +40,8 @@ export interface MaintainedInstance extends InstanceResyncProgress, Pick<Observe
 export interface MaintenanceFacts {
   readonly node: MaintainedNode;
   /**
-   * The nodes that can take instances and have reported their free memory. The node itself may be one of
-   * them.
+   * The nodes that can take instances and have reported their free memory. The node under maintenance may be
+   * one of them.
    */
   readonly places: PlacementFacts;
   /**
@@ -46,7 +49,10 @@ export interface MaintenanceFacts {
    */
   readonly tried?: ReadonlyMap<string, readonly string[]>;
   readonly instances: readonly MaintainedInstance[];
-  /** What has to end first: jobs that work on the node or its instances, or a drained queue. */
+  /**
+   * A description of what the maintenance has to wait for, if anything: a job on the node or its instances,
+   * or a drained queue.
+   */
   readonly busy: string | undefined;
   /** Whether the cluster would lose quorum without the node. */
   readonly isNeeded: boolean;
@@ -57,22 +63,27 @@ export interface MaintenanceFacts {
   readonly settled: ReadonlyMap<string, Attempt>;
   /** Whether an instance that cannot migrate may be stopped (`--failover`). */
   readonly mayStop: boolean;
-  /** Whether the node will be fenced instead of shut down. A remote node then stays connected. */
+  /**
+   * Whether the node will be fenced as a test instead of being shut down. A Pacemaker Remote node is then not
+   * disconnected beforehand.
+   */
   readonly isRehearsal?: boolean;
   /**
-   * Whether the node is already shutting down, whatever is decided here. Such a node sets its own standby.
+   * Whether the maintenance was triggered by a `reboot` or `poweroff` on the node, which goes down in any
+   * case. The node has then put itself in standby, so the maintenance does not.
    */
   readonly isShutdown?: boolean;
 }
 
 /**
- * The job for one instance. Tags are set first, so that an interrupted maintenance finds the original node.
+ * The job that moves, stops or starts one instance for a maintenance. The job first tags the instance with
+ * its original node, so that the instance can be moved back even after an interruption.
  */
 export interface InstanceMove {
   readonly instance: string;
   /**
    * The operation. `move` fails over a stopped instance, `mirror` makes the target the secondary node, and
-   * `forget` drops the record of an earlier move.
+   * `forget` leaves the instance where it is and removes the tags that name its original node.
    */
   readonly kind: 'migrate' | 'move' | 'mirror' | 'stop' | 'start' | 'connect' | 'forget';
   readonly text: string;
@@ -80,7 +91,10 @@ export interface InstanceMove {
    * The target node for `mirror`, and for shared storage. A mirrored instance always moves to its secondary.
    */
   readonly target: string | undefined;
-  /** Whether the job ignores the instance policy, which the instance violates on every node of its group. */
+  /**
+   * Whether the job ignores Ganeti's instance policy. This is needed for an instance that already violates
+   * its group's policy, and so could not move to any node.
+   */
   readonly ignoresPolicy?: boolean;
   /** Whether the job first reconnects the mirror, which a reboot of the other node has disconnected. */
   readonly connects: boolean;

@@ -68,7 +68,9 @@ function hasTargetNode(placement: Placement | undefined): boolean {
   return placement?.kind === 'fits' && placement.node !== undefined;
 }
 
-/** Returns the move that migrates the instance to its place, or stops it if it has none. */
+/**
+ * Returns the move that migrates the instance to its chosen target node, or stops it if no target was found.
+ */
 function planDeparture(
   instance: MaintainedInstance,
   placement: Placement | undefined,
@@ -78,7 +80,8 @@ function planDeparture(
   const place = placement?.kind === 'fits' ? placement : undefined;
   const broken = place?.broken ?? [];
 
-  // An instance that the maintenance of another node has put here keeps that node as its home.
+  // If the instance is here only because of another node's maintenance, it should still return to that other
+  // node in the end.
   const earlier = parseTemporaryMove(tags);
   const home = earlier?.at === primary ? earlier.home : primary;
   const set = formatTemporaryMoveTags({ home, at: place?.node ?? primary });
@@ -126,7 +129,8 @@ export function planMovesBack({
     .map((instance) => planMoveBack(instance, node))
     .filter((move) => move !== undefined);
 
-  // Other instances may have come to the node meanwhile, or its tags may have changed.
+  // Check that the instances still fit on their original node. Other instances may have been placed there
+  // meanwhile, or the node's tags may have changed.
   const migrating = moves.filter(({ kind }) => kind === 'migrate').map(({ instance }) => instance);
   const objections = findObjectionsToReturn(places, migrating, node.name);
 

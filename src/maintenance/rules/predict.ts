@@ -13,12 +13,13 @@ interface PredictedSteps {
   readonly lines: readonly string[];
   /** The step at which the prediction stops. */
   readonly last: Extract<MaintenanceStep, { readonly kind: 'done' | 'wait' | 'refuse' }>;
-  /** The facts after all changes. */
+  /** The predicted state of the node and its instances after all steps. */
   readonly facts: MaintenanceFacts;
 }
 
 /**
- * Simulates the emptying of a node. Returns the facts at the end, or why the node would not be empty.
+ * Simulates the emptying of a node. Returns the resulting state of the node and its instances, or why the
+ * node would not be empty.
  * Scenario: `a-maintenance-leaves-guests-that-do-not-run-and-fails-at-a-paused-one`.
  */
 export function predictEmptying(
@@ -56,8 +57,9 @@ export function predictSteps(first: MaintenanceFacts, decide: typeof decideEnter
 }
 
 /**
- * Returns the facts as they will be once all jobs and resyncs have ended, so that a wait does not hide a
- * later obstacle. Instances with a job are left out, because it is unknown where the job will leave them.
+ * Returns the state of the node and its instances as it will be once all jobs and resyncs have ended, so that
+ * the simulation does not stop at a wait and miss a later obstacle. Instances with a job are left out,
+ * because it is unknown where the job will leave them.
  */
 function predictWaits(facts: MaintenanceFacts): MaintenanceFacts {
   const { node } = facts;
@@ -76,7 +78,9 @@ function predictWaits(facts: MaintenanceFacts): MaintenanceFacts {
   return { ...facts, busy: undefined, node: { ...node, guests }, instances };
 }
 
-/** Returns the facts as they will be after the step has succeeded. */
+/**
+ * Returns the state of the node and its instances as it will be after this maintenance step has succeeded.
+ */
 export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): MaintenanceFacts {
   const { node } = facts;
   const after = (change: Partial<MaintainedNode>): MaintenanceFacts => ({
@@ -123,7 +127,8 @@ function predictMoves(facts: MaintenanceFacts, moves: readonly InstanceMove[]): 
     if (moved.has(instance.name)) {
       settled.set(instance.name, DONE);
     } else if (placement?.kind === 'no-place') {
-      // Record the failure, or the next round would offer this instance the room that the others have taken.
+      // Record that this instance has no target. The simulation does not deduct the memory of moved
+      // instances, so its next iteration would wrongly find room.
       settled.set(instance.name, failure(explainNoMigration(instance, placement, places)));
     }
   }

@@ -27,7 +27,10 @@ export interface RecoveryFacts {
   readonly placement: ResourcePlacement | undefined;
   /** Whether Pacemaker runs the master role on Ganeti's master, or null if that is not known. */
   readonly mastersAgree: boolean | null;
-  /** Whether the job queue is drained. Each candidate has a copy of that flag, so no master is needed. */
+  /**
+   * Whether the job queue is drained. Each candidate has a copy of that flag, so it can be read while the
+   * master is dead.
+   */
   readonly isQueueDrained: boolean;
   /**
    * Whether Corosync has `two_node`, with which a node lacks quorum only until it has first seen its peer.
@@ -74,7 +77,10 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
   return answer.value.quorum ? listLaterObstacles(nodes, facts) : [];
 }
 
-/** Returns one obstacle during a pause, because the author of the pause may be about to boot the node. */
+/**
+ * Returns a reason to refuse the recovery if an administrator has paused ganeti-ha, because that
+ * administrator may be about to boot the node.
+ */
 export function listPauseObstacles({ conditions }: Situation<'pause'>): readonly string[] {
   const pause = conditions.find(({ kind }) => kind === 'pause');
   return pause
@@ -90,7 +96,8 @@ export function listPauseObstacles({ conditions }: Situation<'pause'>): readonly
 type AgentFacts = Pick<RecoveryFacts, 'snapshot' | 'placement'>;
 
 /**
- * Returns on how many members ganeti-node runs. Pacemaker also lists it on lost nodes, which do not count.
+ * Returns whether none, some or all of the cluster members run `ganeti-node`. Nodes that have dropped out are
+ * ignored, although Pacemaker still shows the agent as started there.
  */
 export function countRunningAgents({ snapshot, placement }: AgentFacts): 'none' | 'some' | 'all' {
   const started = placement?.instances.filter(
@@ -180,7 +187,8 @@ function findNextMaster(
 function findMasterObstacle({ snapshot, placement, mastersAgree }: RecoveryFacts): string | undefined {
   const { ssconf, cluster, onMaster, ganeti } = snapshot;
 
-  // One of two nodes cannot win Ganeti's vote, so its luxid starts only after the confirmation.
+  // An unresponsive luxid is acceptable on the lone survivor of two nodes. That node cannot win Ganeti's
+  // vote, so luxid starts only after its peer is confirmed as off.
   // Scenario: `recover-lets-the-master-of-two-nodes-go-on-that-has-booted-alone`.
   const isLuxidSilent = onMaster && ganeti === undefined;
   if (isLuxidSilent) {
@@ -190,7 +198,8 @@ function findMasterObstacle({ snapshot, placement, mastersAgree }: RecoveryFacts
       : formatWithRemedy('luxid does not answer', advise('See', 'gnt-cluster master-ping'));
   }
 
-  // The role may be starting, after an earlier call has replaced the master.
+  // Accept a master role that is still starting, because an earlier `gnt-ha recover` may have just triggered
+  // a master failover.
   const isStarting = placement?.instances.some(({ role }) => role === 'Starting') === true;
   if (mastersAgree === true || isStarting) return undefined;
 
@@ -204,7 +213,8 @@ function findMasterObstacle({ snapshot, placement, mastersAgree }: RecoveryFacts
 function findSuccessor({ snapshot, placement }: RecoveryFacts, areAgentsHeld: boolean): Result<string> {
   const { ssconf, cluster } = snapshot;
 
-  // The recovery makes Pacemaker forget failed starts, and start the agents that it has held back.
+  // Judge the successors by the state after the recovery, in which failed starts are cleared, and the agents
+  // that were waiting for the fencing have started.
   const placementAfter = placement && {
     ...placement,
     bans: placement.bans.filter(({ kind }) => kind !== 'failed'),

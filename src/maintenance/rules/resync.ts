@@ -1,4 +1,4 @@
-// Describes the progress of the DRBD resyncs for which planned work is waiting.
+// Describes the progress of the DRBD resyncs for which a node maintenance is waiting.
 
 import { formatTruncatedList } from '../../env/format.ts';
 
@@ -10,8 +10,9 @@ export interface InstanceResyncProgress {
 }
 
 /**
- * Describes the mean progress of the instances' resyncs, or returns undefined if there are none. A wait
- * times out only while its text stays the same, so this one lasts as long as DRBD makes progress.
+ * Describes the mean progress of the instances' resyncs, or returns undefined if there are none. The text
+ * includes the percentage because `repeatUntilDone` restarts its timeout whenever the text changes, and thus
+ * waits as long as DRBD makes progress.
  * Scenario: `a-maintenance-waits-for-a-long-resync`.
  */
 export function describeResyncs(instances: readonly InstanceResyncProgress[]): string | undefined {

@@ -45,9 +45,12 @@ export type ReturnStep =
 export interface ReturnPlan {
   readonly instance: string;
   readonly steps: readonly ReturnStep[];
-  /** What has to end before any step. */
+  /** A description of the job, repair or resync that has to end before anything is done to the instance. */
   readonly wait?: string;
-  /** What these steps will not achieve, and why. Each is a clause without the name of the instance. */
+  /**
+   * Messages on what cannot be done for the instance and why, such as "stays on node2: ...". The caller
+   * prepends the instance's name.
+   */
   readonly left: readonly string[];
 }
 
@@ -88,7 +91,10 @@ type PlanPart = Pick<ReturnPlan, 'steps' | 'left'>;
 
 const NOTHING: PlanPart = { steps: [], left: [] };
 
-/** Whether the instance may have old volumes on the node, or still has the tag that refers to them. */
+/**
+ * Whether the instance may have old volumes on the node, or still has the tag which records that a repair has
+ * replaced its DRBD copy there.
+ */
 function mayHaveLeftovers({ oldVolumes, tags }: ReturningInstance, node: string): boolean {
   return oldVolumes === undefined || oldVolumes.length > 0 || tags.includes(formatReplacedCopyTag(node));
 }
@@ -98,7 +104,8 @@ function findWait(instance: ReturningInstance, isReturning: boolean): string | u
   const { state, mirror, tags } = instance;
   if (state.kind === 'busy' || state.kind === 'interrupted') return describeState(state);
 
-  // An active repair will try the readmitted node next.
+  // Wait for a running repair of an instance that is down, because the repair will next try to start it on
+  // the readmitted node.
   // Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
   const isUnderRepair = state.kind === 'down' && readRepairTagState(tags).active !== undefined;
   if (isReturning && isUnderRepair) return 'its repair has not started it yet. See: gnt-ha status --all';

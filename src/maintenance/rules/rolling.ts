@@ -18,8 +18,8 @@ export function findDoneTags(tags: readonly string[], run: string): readonly str
 const ABANDONED_AFTER_MS = 7 * 86_400_000;
 
 /**
- * Whether the run finished its last node more than a week ago. The same command then starts over, because
- * the finished nodes need the next upgrade, too.
+ * Whether an interrupted rolling maintenance has made no progress for over a week. Running the same command
+ * again then starts with the first node, because it is probably meant as a new upgrade of all nodes.
  */
 export function isRunAbandoned(nodes: readonly RollingNode[], run: string, nowMs: number): boolean {
   const finishedSeconds = nodes

@@ -1,4 +1,5 @@
-// Decides how long a node that goes down waits, and what the master does for it before and after.
+// Decides how long a node delays its own shutdown, and when the master evacuates it and returns it to
+// service.
 
 import type { Device } from '../../drbd/rules/device.ts';
 
@@ -13,8 +14,8 @@ export interface ShutdownFacts {
    */
   readonly master: 'elsewhere' | 'moving' | 'none';
   /**
-   * The progress of migrating this node's instances: `not-wanted` without the cluster tag, and `ended` once
-   * the master has done what it can.
+   * The progress of migrating this node's instances: `not-wanted` if migration at shutdown is not configured,
+   * and `ended` once the master has migrated all that it can.
    */
   readonly migration: 'not-wanted' | 'open' | 'ended';
 }
@@ -27,8 +28,9 @@ export interface ShutdownDecision {
 
 /**
  * Decides whether the shutdown of this node may proceed. systemd stops Ganeti and Pacemaker in parallel, so
- * the node waits until neither needs the other: the next master queries this node's confd and noded, and in
- * full mode a monitor would mistake the end of the daemons for a failure.
+ * the node first waits until the master role has moved and our agents have stopped. The next master still
+ * needs this node's confd and noded, and an agent that supervises Ganeti's daemons would mistake their stop
+ * for a failure.
  * Scenario: `the-master-role-moves-before-a-plain-reboot`.
  */
 export function decideShutdownWait({
@@ -63,7 +65,7 @@ export function listDisconnectableMinors(devices: readonly Device[]): readonly n
 /** What the master needs to know about a node to handle its shutdown and its return. */
 export interface ShutdownNode {
   readonly name: string;
-  /** Whether the node is shutting down, and waits for the master to release it. */
+  /** Whether the node is shutting down, and waits until the master has migrated its instances. */
   readonly isWaiting: boolean;
   /** Whether the node is a member, and not in standby. */
   readonly isHealthy: boolean;

@@ -86,7 +86,10 @@ export function decideEnterMaintenance(facts: MaintenanceFacts): MaintenanceStep
   return findUnsettledDeparture(facts) ?? findNeededCopy(facts) ?? decideStandby(facts, left);
 }
 
-/** Returns a refusal or a wait if the node must not be taken out of service now. */
+/**
+ * Returns the step `refuse` or `wait` if the node must not be taken out of service now, for example because
+ * quorum depends on it.
+ */
 function findEmptyingObstacle(facts: MaintenanceFacts): MaintenanceStep | undefined {
   const { node, isNeeded, situation, isShutdown } = facts;
   const { name, isMaster, problem } = node;
@@ -111,12 +114,13 @@ function decideStandby(
   { node, isShutdown, isRehearsal }: MaintenanceFacts,
   left: readonly string[],
 ): MaintenanceStep {
-  // After a plain reboot, nobody would end a permanent standby, or reconnect the node.
+  // A node that is already shutting down gets no permanent standby and is not disconnected, because nobody
+  // would undo either after its reboot.
   if (isShutdown) return { kind: 'done', left };
   if (!node.standby) return { kind: 'standby', text: 'it goes to standby' };
 
-  // Pacemaker 2.1.5 fences a connected remote node that shuts down, but a node with instances must stay
-  // monitored.
+  // Disconnect a remote node, because Pacemaker 2.1.5 fences one that shuts down while connected. A node that
+  // still has instances stays connected, so that its failure is noticed.
   const mayDisconnect = left.length === 0 && !isRehearsal;
   if (node.connection === 'open' && mayDisconnect) {
     return { kind: 'disconnect', text: 'Pacemaker disconnects from it' };
@@ -129,13 +133,14 @@ function decideStandby(
 }
 
 /**
- * Turns a refusal of the permissions table into a step. A pause refuses a maintenance that has not begun. A
- * maintenance that has begun waits instead, so that no node is left half emptied.
+ * Decides whether a maintenance fails or waits when its next action is not permitted. If ganeti-ha is paused,
+ * a new maintenance fails, but one that has begun waits, so that no node is left half emptied.
  */
 function refuseOrWait(refusal: Refusal, { tags, isMaster }: MaintainedNode): MaintenanceStep {
   if (refusal.kind === 'observe-only') return { kind: 'refuse', text: MASTER_MOVE_REFUSAL };
 
-  // The maintenance of the master moves the role itself. ssconf here names the new master a moment later.
+  // During the master's own maintenance, a report of a newer master is expected, because the maintenance has
+  // moved the role. Wait then, as the local ssconf names the new master a moment later.
   const isHandingOver = isMaster && isInMaintenance(tags);
   const isReplaced = refusal.kind === 'newer-master' && !isHandingOver;
   const isPausedAtStart = refusal.kind === 'pause' && !isInMaintenance(tags);
@@ -162,8 +167,8 @@ function planMark(
 }
 
 /**
- * Returns a wait if an instance has a job or an interrupted migration. Another migration could wake an old
- * copy.
+ * Returns a `wait` step if an instance has a running job or an interrupted migration. Migrating it now could
+ * resume a stale guest process that the earlier migration has left behind.
  */
 function findWait(instances: readonly MaintainedInstance[]): MaintenanceStep | undefined {
   const busy = instances.find(({ state }) => state.kind === 'busy' || state.kind === 'interrupted');
@@ -175,7 +180,10 @@ function findWait(instances: readonly MaintainedInstance[]): MaintenanceStep | u
   return { kind: 'wait', text: `${name}: ${describeState(state)}${remedy}` };
 }
 
-/** Whether the instance is in a state that waiting does not end, and in which no move is safe. */
+/**
+ * Whether the instance runs twice, is paused, or has an unknown state. Moving it is unsafe then, and waiting
+ * does not help.
+ */
 function isInDoubt({ state }: MaintainedInstance): boolean {
   return state.kind === 'twice' || state.kind === 'unknown' || state.kind === 'paused';
 }
@@ -205,8 +213,9 @@ function findUnsettledDeparture({ node, instances, settled }: MaintenanceFacts):
 }
 
 /**
- * Returns a wait or a refusal while a running guest still needs its copy on the node. Ganeti cannot migrate a
- * guest during its resync, and a guest on another node may have its only usable copy on this one.
+ * Returns the step `wait` or `refuse` while a running guest still needs its DRBD copy on the node. Ganeti
+ * cannot migrate a guest during its resync, and a guest on another node may have its only usable copy on this
+ * one.
  * Scenario: `a-node-with-the-only-usable-copy-of-a-guest-is-not-empty`.
  */
 function findNeededCopy({ node, instances, settled }: MaintenanceFacts): MaintenanceStep | undefined {
@@ -240,7 +249,8 @@ export function findRehearsalFencingObstacle(facts: MaintenanceFacts): string | 
     return `Ganeti expects ${expected.name} to run on ${node.name}. If it may stay down: gnt-instance shutdown ${expected.name}`;
   }
 
-  // Only the drain keeps new instances and the master role off the node.
+  // The node must still be drained, or it could get new instances or the master role just before it is
+  // fenced.
   if (!node.drained) return `${node.name} is no longer drained`;
   if (isNeeded) return `without ${node.name} the cluster has no quorum`;
   return node.problem ?? busy;
@@ -270,7 +280,8 @@ export function decideLeaveMaintenance(facts: MaintenanceFacts): MaintenanceStep
   if (problem !== undefined) return { kind: isWaitingInVain(facts) ? 'refuse' : 'wait', text: problem };
   if (busy !== undefined) return { kind: 'wait', text: busy };
 
-  // The rehearsal ends first, because its tag would stop the repairs after a real failure of the node.
+  // Remove the tag of a fencing rehearsal first. While the node has that tag, a real failure would be taken
+  // for the test, and its instances would not be repaired.
   if (tags.includes(REHEARSAL_TAG)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
 
@@ -284,7 +295,8 @@ export function decideLeaveMaintenance(facts: MaintenanceFacts): MaintenanceStep
 function decideRestore({ standby, drained, tags }: MaintainedNode): MaintenanceStep | undefined {
   if (standby && !tags.includes(WAS_STANDBY_TAG)) return { kind: 'unstandby', text: 'its standby ends' };
 
-  // A node that somebody else has drained, or that reports a fault, may be broken.
+  // Keep the node drained if it was drained before the maintenance or reports a fault, because it may be
+  // broken.
   const staysDrained = tags.includes(WAS_DRAINED_TAG) || findEvacuationMode(tags) !== undefined;
   return drained && !staysDrained ? { kind: 'undrain', text: 'it is undrained' } : undefined;
 }
@@ -305,8 +317,9 @@ function decideMovesBack(facts: MaintenanceFacts): MaintenanceStep | undefined {
 }
 
 /**
- * Whether waiting for the node is pointless because of Pacemaker's maintenance mode, which never expires. A
- * rehearsal or a rolling maintenance waits all the same, in order to finish its node.
+ * Whether to give up instead of waiting for the node, because Pacemaker is in maintenance mode, which only an
+ * administrator can end. A fencing rehearsal or a rolling maintenance waits anyway, so that it does not leave
+ * its current node out of service.
  */
 function isWaitingInVain({ situation, node }: MaintenanceFacts): boolean {
   const isPartOfRun = node.tags.some(
@@ -332,6 +345,7 @@ function decideEnd({ node, instances, settled }: MaintenanceFacts): MaintenanceS
     if (!settled.has(name)) left.push(`${name} (${describeState(state)})`);
   }
 
-  // The tag stays until all instances are back, so that the same command can continue.
+  // Keep the node's maintenance tag until all instances are back, so that running the command again retries
+  // the rest.
   return left.length > 0 ? { kind: 'done', left } : { kind: 'unmark', text: 'its maintenance ends' };
 }

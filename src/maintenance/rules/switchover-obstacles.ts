@@ -1,5 +1,5 @@
-// Decides whether the master role can move now, by checking in advance what its start on the successor
-// checks.
+// Decides whether the master role can move now, by running in advance the checks that the successor makes
+// when it starts the role.
 
 import { describeSuccessorObstacles, type Successors } from '../../cluster/rules/successors.ts';
 import { explainSilentConfd, findMasterNamedByNoded, type PeerPoll } from '../../cluster/rules/votes.ts';
@@ -17,8 +17,8 @@ export interface PlannedSwitchoverFacts {
   /** The nodes of `successors.able` to which Pacemaker can be asked to move the role. */
   readonly preferable: readonly string[];
   /**
-   * Whether Pacemaker can follow a switchover request, by promotion scores or the rule on
-   * `ganeti-master-moved`.
+   * Whether the CIB offers a way to steer the master role to a chosen node: either promotion scores, or the
+   * location rule for the node attribute `ganeti-master-moved`.
    */
   readonly hasRule: boolean;
   /** The answers of confd on the other living candidates, and of noded on each possible successor. */

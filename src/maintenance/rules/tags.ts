@@ -35,7 +35,10 @@ interface Away {
   readonly at: string;
 }
 
-/** Returns the instance tags that record a temporary move. There are two, because both names can be long. */
+/**
+ * Returns the two instance tags that name the original and the temporary node of a moved instance. A single
+ * tag with both names could exceed Ganeti's length limit.
+ */
 export function formatTemporaryMoveTags({ home, at }: Away): readonly string[] {
   return [`${MAINTENANCE_TAG_PREFIX}home:${home}`, `${MAINTENANCE_TAG_PREFIX}at:${at}`];
 }
@@ -66,16 +69,17 @@ export function formatMovedTag(instance: string): string {
 }
 
 /**
- * Returns the node tag which records that the node's maintenance has stopped this instance. The instance may
- * belong to another node that is in maintenance.
+ * Returns the node tag which records that the node's maintenance has stopped this instance. The tag lets the
+ * end of this maintenance restart the instance, even if it came here from another node's maintenance.
  */
 export function formatStoppedTag(instance: string): string {
   return `${MAINTENANCE_TAG_PREFIX}stopped:${instance}`.slice(0, MAX_TAG_LENGTH);
 }
 
 /**
- * Returns the instance's tags without any maintenance record that its home node does not confirm. Other users
- * may be allowed to tag an instance, so its own tags are not trusted.
+ * Returns the instance's tags, without those that claim a move for maintenance unless the original node has a
+ * matching tag. Instance tags alone are not trusted, because less privileged users may be allowed to set
+ * them.
  */
 export function dropForgedTags(
   { name, tags }: { readonly name: string; readonly tags: readonly string[] },
