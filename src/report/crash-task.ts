@@ -25,8 +25,10 @@ import {
 const LUXI_TIMEOUT_MS = 30_000;
 
 /**
- * How long the stored list of running guests stays valid. A pass runs every five minutes; after a longer gap,
- * another master may already have counted a crash.
+ * How long the stored list of running guests may be used to detect crashes after the daemon restarts.
+ *
+ * A running daemon rewrites the list every five minutes. If the list is much older, another node may have
+ * been master in between, and may already have recorded the same crashes.
  */
 const SEEN_VALID_MS = 600_000;
 
@@ -36,7 +38,10 @@ export class CrashTask implements Task<RepairSnapshot> {
   problems: readonly Problem[] = [];
   readonly #env: Env;
   readonly #logbook: LocalLogbook;
-  /** The passes that are yet to be processed. None is skipped, so a restart is recorded after its crash. */
+  /**
+   * The queued snapshots of repair passes. All are processed in order, so that a guest's crash is recorded
+   * before its restart.
+   */
   readonly #passes: RepairSnapshot[] = [];
   #seen: ReadonlyMap<string, LastSeenGuest>;
 
@@ -44,6 +49,7 @@ export class CrashTask implements Task<RepairSnapshot> {
     this.#env = env;
     this.#logbook = logbook;
 
+    // Load the guests that were running before the daemon restarted, to detect crashes during the restart.
     // Scenario: `a-crash-while-the-daemon-restarts-is-told`.
     const stored = readStateFile<{ guests: [string, LastSeenGuest][] }>(env, RUNNING_GUESTS_FILE, {
       guests: Array.isArray,
@@ -81,7 +87,8 @@ export class CrashTask implements Task<RepairSnapshot> {
       crashes: updateCrashRecords(content.crashes, crashed, running, pass.facts.nowMs),
     });
 
-    // The new line in the event log also starts the pass that reports a repeated crash.
+    // Writing to the event log also triggers a new repair pass, after which `follow` reports the instances
+    // that have now crashed repeatedly.
     logEvents(this.#env, 'maintd', crashed.map(toEvent));
   }
 
@@ -90,7 +97,8 @@ export class CrashTask implements Task<RepairSnapshot> {
     { instancesSnapshot, facts }: RepairSnapshot,
   ): Promise<readonly Crash[]> {
     const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, queryInstanceJobs);
-    // Without the job list, a crash cannot be distinguished from a restart by an administrator.
+    // Record no crash if luxid does not list the jobs, because an administrator's job may have ended the
+    // guest.
     if (answer.kind !== 'ok') return [];
 
     const jobs = answer.value.map(createNameExpander(instancesSnapshot.cluster));

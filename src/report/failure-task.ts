@@ -1,5 +1,5 @@
-// The maintenance daemon's tasks that record node failures in the logbook and copy it to the other
-// candidates.
+// The maintenance daemon's tasks that record node failures in the logbook (the cluster's failure history),
+// and copy the logbook to the other master candidates.
 
 import { isDeepStrictEqual } from 'node:util';
 import { predictFencingTime } from '../cluster/hold-fencing.ts';
@@ -31,8 +31,9 @@ const LUXI_TIMEOUT_MS = 3_000;
 const RETRY_MS = 10_000;
 
 /**
- * Records the loss of the master in observe mode, where no other node takes over. The monitor of one
- * candidate writes the record for all candidates, and cron sends the notification.
+ * Records a failure of the master node in observe mode, where no new master starts that could record it. The
+ * agent's monitor operation on one candidate writes the failure into the logbook of all candidates, and a
+ * cron job sends the notification.
  * Scenario: `a-dead-master-is-recovered-from-another-node`.
  */
 export async function recordLostMaster(
@@ -57,14 +58,15 @@ export async function recordLostMaster(
 /** Updates the failure records in the logbook after each repair pass. */
 export class FailureTask implements Task<RepairSnapshot> {
   readonly name = 'failures';
-  /** The cluster's state at the last update. */
+  /** Pacemaker's cluster state when the failure records were last updated. */
   cluster: ClusterSnapshot | undefined;
-  /** Ganeti's ssconf at the last update. */
+  /** Ganeti's ssconf when the failure records were last updated. */
   ssconf: Ssconf | undefined;
   readonly #env: Env;
   readonly #logbook: LocalLogbook;
   /**
-   * The passes that are yet to be processed. None is skipped: the next may not show what ran on a dead node.
+   * The queued snapshots of repair passes. All are processed, not just the newest, because a snapshot from
+   * after a failover no longer shows which instances ran on the dead node.
    */
   readonly #passes: { readonly pass: RepairSnapshot | 'off' | undefined; readonly nowMs: number }[] = [];
   readonly #jobEnds = new Map<number, number>();
@@ -109,7 +111,8 @@ export class FailureTask implements Task<RepairSnapshot> {
     this.ssconf = ssconf;
     if (cluster === undefined) return;
 
-    // A pass may wait long for a node that has just died. Newer facts would not fit what it saw.
+    // Ignore log entries that are newer than the cluster snapshot. A repair pass can hang on a node that has
+    // just died, so its snapshot may show the node as up while the log already shows the failure.
     // Scenario: `a-pass-from-before-a-death-does-not-end-its-report`.
     const observedMs = env.clock.now() - (env.clock.monotonic() - cluster.observedMs);
     const entries = readEntriesSince(env, nowMs - RECENT_FAILURE_MS).filter(({ at }) => at <= observedMs);
@@ -121,7 +124,8 @@ export class FailureTask implements Task<RepairSnapshot> {
     const before = this.#logbook.content.failures;
     let failures = updateFailureRecords(before, facts);
 
-    // Details that take time to fetch are needed only for a new failure or a new fencing request.
+    // Query Corosync's timeouts and Pacemaker's fencing reasons only for a new failure or a new fencing
+    // request, because these queries are slow.
     const changed = listChangedNodes(before, failures);
     if (changed.length > 0) {
       const [time, reasons, withheld] = await Promise.all([
@@ -142,7 +146,8 @@ export class FailureTask implements Task<RepairSnapshot> {
   }
 
   /**
-   * Asks luxid when the jobs that marked nodes offline ended. The agent logs that only at its next monitor.
+   * Asks luxid for the end times of the jobs that marked nodes offline. The event log would have these times
+   * too late, because the resource agent logs the end of a job only at its next monitor operation.
    */
   async #loadJobEnds(entries: readonly LogEntry[], { offlineNodes }: Ssconf): Promise<void> {
     const ids = entries
@@ -160,21 +165,25 @@ export class FailureTask implements Task<RepairSnapshot> {
   }
 }
 
-/** The state at which a candidate got its copy: the logbook's change counter, and Corosync's ring. */
+/**
+ * The logbook's change counter and Corosync's ring number when the logbook was sent to a master candidate.
+ * The logbook is sent again if either has changed.
+ */
 type CopyVersion = readonly [changes: number, ring: number | undefined];
 
 /** Sends the logbook to the other master candidates whenever the logbook or the membership changes. */
 export class LogbookSyncTask implements Task {
   readonly name = 'logbook';
   /**
-   * A counter that increases when a candidate supplies a missed failure, whose record only a new pass can
-   * end.
+   * A counter that the task increments to request a new repair pass. The task does so when another
+   * candidate's logbook has a failure that this master missed, because failure records are closed only after
+   * such a pass.
    */
   changes = 0;
   readonly #env: Env;
   readonly #logbook: LocalLogbook;
   readonly #failures: FailureTask;
-  /** The version that each candidate has received, and the earliest time of the next attempt. */
+  /** For each master candidate, the logbook version that it has received, and when sending may be retried. */
   readonly #copies = new Map<string, { version?: CopyVersion; dueMs: number }>();
 
   constructor(env: Env, logbook: LocalLogbook, failures: FailureTask) {
@@ -188,7 +197,8 @@ export class LogbookSyncTask implements Task {
   }
 
   isDue(): boolean {
-    // A node that stops being a candidate deletes its copy, so it needs a new one if it is promoted again.
+    // Forget what was sent to nodes that are no longer master candidates. Such a node deletes its logbook, so
+    // it needs a new copy if it is promoted again.
     for (const node of this.#copies.keys()) {
       if (!this.#failures.ssconf?.masterCandidates.includes(node)) this.#copies.delete(node);
     }
@@ -227,7 +237,8 @@ export class LogbookSyncTask implements Task {
 }
 
 /**
- * Predicts when each lost node would have been fenced, by Ganeti name. The map is empty in an armed cluster.
+ * Predicts, in observe mode, when each lost node would have been fenced if fencing were enabled. The keys are
+ * Ganeti names. Outside observe mode, the map is empty.
  */
 async function predictFencings(
   env: Env,
@@ -245,7 +256,9 @@ async function predictFencings(
   return new Map(await Promise.all(predictions));
 }
 
-/** Returns the nodes that are new in a record, or whose fencing has just been requested. */
+/**
+ * Lists the nodes that have just been added to a failure record, or whose fencing has just been requested.
+ */
 function listChangedNodes(
   before: readonly FailureRecord[],
   after: readonly FailureRecord[],
@@ -259,8 +272,9 @@ function listChangedNodes(
 }
 
 /**
- * Returns when Corosync's membership last changed, or undefined if that was before this node's agent started.
- * A start of the whole cluster also creates a new membership, although no node has died.
+ * Returns when Corosync's membership last changed, as an estimate of when a node failure was noticed. Returns
+ * undefined if the change came before this node's agent started, because it may then be just the start of the
+ * cluster.
  */
 function readRingTime(env: Env): number | undefined {
   const ringMs = Math.round(env.clock.now() - readRingAgeMs(env));
@@ -269,8 +283,9 @@ function readRingTime(env: Env): number | undefined {
 }
 
 /**
- * Returns from which node this master took over, and when. The event log shows a takeover only after the role
- * has fully started, and the instances may be running by then.
+ * Returns from which node this master took over, and when its luxid started. The event log is not used,
+ * because it shows a takeover only once the master role has fully started, possibly after the recovery has
+ * ended.
  */
 function readTakenRole(env: Env, { masterNode }: Ssconf): FailureFacts['taken'] {
   const from = readOldMasterStopSchedule(env)?.takenFrom;
@@ -280,7 +295,7 @@ function readTakenRole(env: Env, { masterNode }: Ssconf): FailureFacts['taken'] 
     : undefined;
 }
 
-/** Returns ssconf with the nodes that were offline when the pass began, on which the pass based its plan. */
+/** Returns ssconf with the offline nodes as the repair pass saw them, so that it matches that pass's plan. */
 function withNodesOf({ instancesSnapshot }: RepairSnapshot, ssconf: Ssconf): Ssconf {
   const offlineNodes = instancesSnapshot.cluster.nodes
     .filter(({ offline }) => offline)

@@ -12,19 +12,24 @@ import type { FailedNode } from './records.ts';
 /** The name of the hook that reports why a node was fenced, below `/etc/ganeti/hooks`. */
 export const FENCING_REASON_HOOK = 'maintd-fenced';
 
-/** The timeout of the hook. The value is short, because the first notification waits for the answer. */
+/**
+ * The timeout for asking a node why Pacemaker fenced another. The value is short, because the first
+ * notification to the administrator about the failure waits for the answer.
+ */
 const TIMEOUT_MS = 5_000;
 
 /**
- * The longest time that fencing takes, and so by which the decision can precede the last membership change.
+ * How far before the last membership change to search Pacemaker's log for the decision to fence a node. The
+ * value is the longest time that a fencing is expected to take.
  */
 const FENCING_MS = 600_000;
 
 /**
  * Returns Pacemaker's reason for fencing each node, by Ganeti name.
  *
- * The reason appears only in the log of the node whose scheduler decided. The fencing history has none, and
- * fencing erases the failed actions of its target (Pacemaker 2.1.5 and 3.0.0).
+ * The reason is read from the log of the node whose scheduler decided to fence, because no other source has
+ * it. The fencing history stores no reason, and fencing a node erases its failed actions (Pacemaker 2.1.5 and
+ * 3.0.0).
  */
 export async function queryFencingReasons(
   env: Env,

@@ -1,5 +1,4 @@
-// The types of the logbook: the last failures and crashes, and the notifications about them and about
-// problems.
+// The types of the logbook, which is the stored history of node failures, guest crashes and notifications.
 
 import * as v from 'valibot';
 import { HEALTH_STATES } from '../health/rules/health.ts';
@@ -19,21 +18,22 @@ const FENCING_REQUEST = v.object({
   /** The Pacemaker name of the node on which the requesting program ran. */
   origin: v.string(),
   /**
-   * The reason in Pacemaker's log, or null if another program asked or the log of `origin` was unreadable.
+   * The reason for the fencing, from Pacemaker's log. Null if Pacemaker did not request the fencing itself,
+   * or if the log could not be read.
    */
   reason: v.nullable(v.string()),
 });
 
 const HOLD_REASON = v.picklist(['pause', 'answers', 'restart']);
 
-/** A fencing that an armed cluster would have carried out, but that did not happen in observe mode. */
+/** The schema of a fencing that was skipped because the cluster was in observe mode. */
 const WITHHELD = v.object({ atMs: TIME, heldFor: v.optional(HOLD_REASON), wasMaster: v.boolean() });
 
 const FAILED_NODE = v.object({
   node: v.string(),
   /**
-   * Whether the node was gone before its fencing was requested. If not, it may have run until its power was
-   * cut.
+   * Whether the node had already left the cluster when its fencing was requested. If false, the node may have
+   * been running until fencing cut its power.
    */
   hasFailed: v.boolean(),
   /** The request to fence the node, or null while none is known. */
@@ -59,16 +59,20 @@ const HIT_INSTANCE = v.object({
   from: v.string(),
   to: v.nullable(v.string()),
   runningMs: MAYBE_TIME,
-  /** The node on which the instance first ran again, if that was only after the recovery had ended. */
+  /**
+   * The node on which the instance ran again. Set only if it started after the automatic recovery had ended.
+   */
   lateOn: v.optional(v.string()),
   /** Whether the guest had no outage, because a migration had moved it to `to` before its node failed. */
   hasKeptRunning: v.optional(v.literal(true)),
   /**
-   * Whether the guest was seen down after its node returned, which shows that the failure was no false alarm.
+   * Whether the guest was seen down after its node had rejoined. If so, the guest really had an outage, and
+   * the node was not just cut off from the network.
    */
   wasDown: v.optional(v.literal(true)),
   /**
-   * The time since which writes exist only on `from`, if the instance was started on an outdated DRBD copy.
+   * Set if the instance was started on an outdated DRBD copy: the time from which its writes are missing
+   * there, because they reached only the failed node.
    */
   givenUpSinceMs: v.optional(TIME),
 });
@@ -82,8 +86,8 @@ const FAILURE = v.object({
   nodes: v.array(FAILED_NODE),
   masters: v.array(v.object({ from: v.string(), to: v.string(), atMs: TIME })),
   /**
-   * The instances that were meant to run on the failed nodes, or null until a pass has observed the
-   * instances.
+   * The instances that should have been running on the failed nodes, or null until the maintenance daemon has
+   * queried the instances.
    */
   instances: v.nullable(v.array(HIT_INSTANCE)),
   /** When the recovery ended, because ganeti-ha had done all that it could. */
@@ -128,14 +132,15 @@ const MESSAGE = v.object({
   problems: TEXTS,
   /** The id of the failure record that the message is about. */
   failure: v.nullable(v.string()),
-  /** The keys of the announced problems that are not resolved yet. See `listKeys`. */
+  /** The identifiers of the problems that this notification has reported, and that are not resolved yet. */
   open: TEXTS,
   /** The receivers to which the message has not been delivered yet. */
   waitsFor: TEXTS,
 });
 
 /**
- * Returns a list schema that skips invalid entries, so that an entry from a newer version hides no others.
+ * Returns a list schema that skips invalid entries, so that one entry in the format of a newer version of
+ * ganeti-ha does not make the whole list unreadable.
  */
 function listOf<Entry>(entry: v.GenericSchema<unknown, Entry>): v.GenericSchema<unknown, Entry[]> {
   return v.pipe(
@@ -145,8 +150,8 @@ function listOf<Entry>(entry: v.GenericSchema<unknown, Entry>): v.GenericSchema<
 }
 
 /**
- * The schema of the logbook. Different versions exchange it, so a field added after a release must be
- * optional.
+ * The schema of the logbook. Nodes with different versions of ganeti-ha exchange the logbook, so a field
+ * added after a release must be optional.
  */
 const LOGBOOK = v.object({
   failures: listOf(FAILURE),

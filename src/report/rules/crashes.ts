@@ -15,7 +15,10 @@ export interface LastSeenGuest {
   /** The id of the guest's process. Only KVM reports one. */
   readonly pid: number | undefined;
   readonly seenMs: number;
-  /** Corosync's ring number when the guest was seen. A reboot of the node always changes the ring. */
+  /**
+   * Corosync's ring number when the guest was seen. If the number has changed since, the node may have
+   * rebooted, so a missing guest is not taken for a crash.
+   */
   readonly ring: number | undefined;
 }
 
@@ -32,14 +35,14 @@ export interface GuestFacts {
 }
 
 interface GuestChanges {
-  /** The guests to compare the next pass with, by instance name. */
+  /** The guests that were last seen running, by instance name, as the baseline for the next comparison. */
   readonly seen: ReadonlyMap<string, LastSeenGuest>;
   readonly ended: readonly EndedGuest[];
 }
 
 /**
- * Finds the guests whose process has ended since the previous pass. Guests on a node that was away are
- * forgotten.
+ * Finds the guests whose process has ended since the previous repair pass. Guests whose node may have left
+ * the cluster in between are ignored, because a node failure is not a guest crash.
  * Scenario: `a-reboot-of-the-node-or-a-job-of-an-administrator-is-no-crash`.
  */
 export function trackGuestProcesses(
@@ -65,7 +68,8 @@ export function trackGuestProcesses(
     const last = before.get(name);
     if (last?.node !== node || last.ring !== ring) continue;
 
-    // A QEMU that dies during the query does not answer.
+    // If the guest's state is unclear, keep its last known process for the next comparison. QEMU may have
+    // failed to answer because it was crashing during the query.
     // Scenario: `a-crash-counts-although-one-pass-got-no-answer`.
     if (state.kind === 'busy' || state.kind === 'unknown') seen.set(name, last);
 
@@ -84,7 +88,8 @@ function findProcessEnd(
 ): 'gone' | 'replaced' | undefined {
   if (state.kind === 'down' && state.orderlyEnd === undefined) return 'gone';
 
-  // ganeti-watcher may restart the guest between two passes.
+  // A new process id also shows that the old process has ended: ganeti-watcher may have restarted a crashed
+  // guest before we saw it down.
   // Scenario: `a-crash-counts-although-the-watcher-was-faster`.
   const hasNewPid = pid !== undefined && last.pid !== undefined && pid !== last.pid;
   return state.kind === 'running' && hasNewPid ? 'replaced' : undefined;
@@ -105,7 +110,7 @@ export interface Crash extends EndedGuest {
 }
 
 /**
- * Returns the crash of an ended guest, or undefined if a job may have ended its process.
+ * Classifies the end of a guest's process as a crash. Returns undefined if a Ganeti job may have caused it.
  *
  * @param jobs Ganeti's jobs, with fully qualified instance names.
  */
@@ -120,7 +125,8 @@ export function findCrash(guest: EndedGuest, jobs: readonly InstanceJob[], nowMs
     (opcodes.some((id) => RESTARTS.includes(id)) && (isReplaced || status === 'failed'));
   if (recentJobs.some(mayHaveEnded)) return undefined;
 
-  // ganeti-watcher may have restarted the guest minutes ago, because its job triggers no pass.
+  // Date the crash no later than the job that restarted the guest. ganeti-watcher may have run that job
+  // minutes ago, because its jobs do not wake the maintenance daemon.
   const start = recentJobs.find(({ opcodes }) => opcodes.includes('OP_INSTANCE_STARTUP'));
   return { ...guest, atMs: Math.min(nowMs, start?.endedMs ?? nowMs) };
 }

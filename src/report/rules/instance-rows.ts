@@ -9,25 +9,30 @@ export interface ReportInstance {
   readonly from: string;
   /** The node on which the recovery started the instance, or null if it has not. */
   readonly to: string | null;
-  /** When the instance began to wait for its start, in seconds from the start of the report. */
+  /** When the instance could first have been restarted, in seconds since the failure began. */
   readonly sinceSeconds: number;
-  /** When the instance ran again, in seconds from the start of the report, or null if `to` is null. */
+  /** When the instance ran again, in seconds since the failure began, or null if it has not been started. */
   readonly seconds: number | null;
   /** The instance's current node and state, or null if they are unknown here or the instance was removed. */
   readonly now: Pick<InstanceHealth, 'node' | 'state'> | null;
 }
 
-/** A line of the report, or a bar on the status page. `seconds` is when the last of its instances started. */
+/**
+ * One or more instances, shown as a line of a failure report or as a bar on the status page. `seconds` is
+ * when the last of these instances started.
+ */
 export interface InstanceRow extends Pick<ReportInstance, 'sinceSeconds' | 'seconds'> {
   readonly text: string;
 }
 
-/** The most instances that get a row each. Together with the steps of a failure, they fill a terminal. */
+/**
+ * The most instances that a report lists one per row. More are grouped, so that the report fits a terminal.
+ */
 const MAX_ROWS = 12;
 
 /**
- * Returns the rows for the instances, grouped by outcome if there are many. Keeps the order by `seconds`,
- * null last.
+ * Returns the report rows for the instances, grouped by outcome if there are many. The rows are in the order
+ * in which the instances ran again, and instances that have not started come last.
  */
 export function listInstanceRows(instances: readonly ReportInstance[]): readonly InstanceRow[] {
   if (instances.length <= MAX_ROWS) return instances.map((instance) => toInstanceRow([instance]));
@@ -41,8 +46,8 @@ export function listInstanceRows(instances: readonly ReportInstance[]): readonly
 }
 
 /**
- * Returns one row for instances with the same outcome. A larger group is listed by name if it needs
- * attention.
+ * Returns one report row for instances with the same outcome. A row for several instances gives their number,
+ * and adds their names only if any of them was not restarted or is unavailable now.
  */
 export function toInstanceRow(group: readonly ReportInstance[]): InstanceRow {
   const names = group.map(({ instance }) => instance);
@@ -82,7 +87,8 @@ function describeOutcome(group: readonly ReportInstance[]): string {
     return `${runs} on ${nameNodes(targets)}${since}`;
   }
 
-  // The record may be out of date, so only the current state can show that an instance is not running.
+  // Say "down" only if the current state confirms it. The instance may have been started after the failure
+  // record was last updated.
   if (state === 'unknown') return `${was} not seen running again`;
   if (state === 'down') return `${is} down`;
   if (state === 'busy') return `${is} on ${place}, and a job of Ganeti works on ${them}`;

@@ -4,7 +4,7 @@ import type { CrashRecord, FailureRecord, Logbook, NotificationRecord } from '..
 
 const MAX = { failures: 200, crashes: 500, messages: 60, characters: 400_000 } as const;
 
-/** The longest time between two masters' records of a node that still counts as the same failure. */
+/** The time window within which two masters' failure records for the same node are treated as duplicates. */
 const SAME_FAILURE_MS = 300_000;
 
 /**
@@ -43,7 +43,10 @@ function isSameFailure(left: FailureRecord, right: FailureRecord): boolean {
   return isSameNode && !hadReturned && second.seenMs - first.seenMs < SAME_FAILURE_MS;
 }
 
-/** Keeps each instance's latest crash. Of two copies of that record, the more complete one is kept. */
+/**
+ * Keeps each instance's latest crash record. Of two records of the same crash, prefers the one that also has
+ * the restart or the notification.
+ */
 function mergeCrashes(records: readonly CrashRecord[]): CrashRecord[] {
   const progress = ({ restart, isTold }: CrashRecord): number => Number(restart !== null) + Number(isTold);
   const oldestFirst = records.toSorted(

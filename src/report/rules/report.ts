@@ -13,7 +13,10 @@ import { formatRemedyLines } from '../../problems/remedy.ts';
 import type { AffectedInstance, FailedNode, FailureRecord } from '../records.ts';
 import { listInstanceRows, type ReportInstance, toInstanceRow } from './instance-rows.ts';
 
-/** The kind of event in a report. In a `fencing`, the node was not seen to fail before its power was cut. */
+/**
+ * The kind of event in a report: a node `failure`, the `fencing` of a node that was not seen to fail first,
+ * or a `rehearsal`, which is a test with `gnt-ha rehearse`.
+ */
 export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
 
 const STEP_TEXTS = {
@@ -122,8 +125,8 @@ function listOutages(
 }
 
 /**
- * Classifies an event as a failure, a fencing or a rehearsal. Mail, page, status and alerts all use this
- * word.
+ * Classifies an event as a node failure, the fencing of a running node, or a rehearsal. All outputs use this
+ * function, so that notifications and status displays use the same word for the event.
  */
 export function classifyFailure(nodes: readonly FailedNode[]): ReportKind {
   if (nodes.some(({ hasFailed }) => hasFailed)) return 'failure';
@@ -167,7 +170,8 @@ function listFencingNotes(nodes: readonly FailedNode[]): readonly string[] {
     if (hasFailedFencing) notes.push(`Attempts to fence ${node} have failed. See: gnt-ha check`);
   }
 
-  // `describeCause` already mentions the confirmation if `gnt-ha recover` made the recorded request.
+  // Add a note if an administrator has confirmed that the node is off. Skip the note if `gnt-ha recover` also
+  // requested the fencing, because `describeCause` then says the same.
   for (const { node, isConfirmed, request } of nodes) {
     if (isConfirmed && findRequesterOf(request?.client ?? '') !== 'recover') {
       notes.push(`An administrator confirmed with gnt-ha recover that ${node} is off.`);
@@ -190,8 +194,8 @@ function listInstanceNotes(instances: readonly AffectedInstance[]): readonly str
 }
 
 /**
- * Returns when an armed cluster would have fenced the node, unless the node returned within the fencing
- * delay.
+ * Returns when a node that failed in observe mode would have been fenced with fencing enabled. Returns
+ * undefined if the node came back before the fencing delay would have ended.
  */
 function findWouldFence({
   node,
@@ -209,7 +213,9 @@ export function needsManualRecovery({ withheld, fencedMs, offlineMs, returnedMs 
   return withheld !== undefined && fencedMs === null && offlineMs === null && returnedMs === null;
 }
 
-/** Describes what an armed cluster would have done about a node that failed in observe mode. */
+/**
+ * Describes what ganeti-ha would have done about a failed node if the cluster had not been in observe mode.
+ */
 function describeWithheld(failed: FailedNode): readonly string[] {
   const { node, withheld } = failed;
   if (withheld === undefined) return [];
@@ -237,7 +243,8 @@ function describeWithheld(failed: FailedNode): readonly string[] {
 }
 
 /**
- * Describes who requested the fencing of a node, and why. Returns undefined while there is no sign of one.
+ * Describes who requested the fencing of a node, and why. Returns undefined if the node has not been fenced
+ * and no request is known.
  */
 function describeCause({ node, request, fencedMs }: FailedNode): string | undefined {
   if (request === null) return fencedMs === null ? undefined : `It is not known why ${node} was fenced.`;
@@ -274,7 +281,10 @@ interface TimedStep extends Pick<ReportStep, 'step' | 'node'> {
   readonly endMs: number;
 }
 
-/** Lists the completed steps of a recovery by their end. A node's step begins when its previous step ends. */
+/**
+ * Lists the completed stages of a recovery, such as fencing and marking offline, sorted by their end times.
+ * Each stage is taken to begin when the same node's previous stage ends.
+ */
 function listTimes({ nodes, masters }: FailureRecord): readonly TimedStep[] {
   const steps = nodes.flatMap(({ node, diedMs, noticedMs, fencedMs, offlineMs }) => {
     const master = masters.find(({ from }) => from === node);
@@ -321,7 +331,8 @@ function describeResult(
   }
   if (seconds.length < instances.length) return describeMissed(record, instances);
 
-  // If the time of death is unknown, the seconds do not cover the whole outage, so name their starting point.
+  // If it is unknown when the node died, the measured time is shorter than the real outage. The message then
+  // says from which event the time was measured.
   const time = `${Math.max(...seconds).toFixed(1)} s`;
   if (isDeath(first)) return `${all} ran again after ${time}.`;
 
@@ -355,7 +366,8 @@ function listRemainingWork(
 ): readonly string[] | null {
   if (health === undefined) return null;
 
-  // The cluster's problems are attributed to a failure as long as any of its nodes or instances is unhealthy.
+  // List all current problems of the cluster as remaining work while the recovery is running, or while any
+  // node or instance of this failure is still unhealthy.
   const isOpen =
     endedMs === null ||
     nodes.some(({ node }) => health.problems.some((problem) => problem.node === node)) ||
@@ -370,7 +382,7 @@ function listRemainingWork(
 
 /** Returns the headline of a report, such as `h3.example.org failed at 2026-11-21 18:00:30 UTC`. */
 export function describeFailure({ kind, what, atMs, steps }: FailureReport): string {
-  // A node may have failed long before it was fenced.
+  // Say "no later than" if the time of death is unknown: the node may have failed long before it was fenced.
   const first = steps[0]?.step;
   const isExact = isDeath(first) || (first === 'fenced' && kind !== 'failure');
   return `${what} ${isExact ? 'at' : 'no later than'} ${formatTime(atMs)}`;

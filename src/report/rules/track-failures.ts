@@ -12,7 +12,7 @@ import { isRepairProgressing } from '../../repair/summary.ts';
 import type { LogEntry } from '../../state/event-log.ts';
 import type { AffectedInstance, FailedNode, FailureRecord, WithheldFencing } from '../records.ts';
 
-/** What the master knows after a pass. All times are in milliseconds since the epoch. */
+/** The facts from which the master updates the failure records. Times are in milliseconds since the epoch. */
 export interface FailureFacts {
   readonly nowMs: number;
   readonly ssconf: Pick<Ssconf, 'nodeList' | 'offlineNodes'>;
@@ -21,15 +21,13 @@ export interface FailureFacts {
   readonly entries: readonly LogEntry[];
   /** When Corosync's membership last changed, or undefined if this host joined with that change. */
   readonly ringMs: number | undefined;
-  /** From which node this master has taken its role, and when its luxid started. */
+  /** The last master failover to this node: the previous master, and when luxid started here. */
   readonly taken: FailureRecord['masters'][number] | undefined;
   /** How long Corosync needs to detect a dead node. */
   readonly detectionMs?: number | undefined;
   /** Pacemaker's reason for fencing each node, by Ganeti name. */
   readonly reasons?: ReadonlyMap<string, string>;
-  /**
-   * What an armed cluster would have done about each lost node, by Ganeti name. Used only in observe mode.
-   */
+  /** In observe mode, when each lost node would have been fenced with fencing enabled, by Ganeti name. */
   readonly withheld?: ReadonlyMap<string, WithheldFencing>;
   /** The end times of the jobs that marked nodes offline, by job id. */
   readonly jobEnds: ReadonlyMap<number, number>;
@@ -40,7 +38,8 @@ export interface FailureFacts {
 type PassFacts = Pick<RepairSnapshot, 'facts' | 'plan' | 'instancesSnapshot'>;
 
 /**
- * The age beyond which evidence starts no failure record, and a recovery without progress counts as ended.
+ * How long a failure is considered recent. Log entries and fencings that are older start no new failure
+ * record, and a recovery that makes no progress for this long is considered over.
  */
 export const RECENT_FAILURE_MS = 600_000;
 
@@ -53,10 +52,10 @@ export const MAX_INSTANCES_PER_FAILURE = 1_000;
 export function updateFailureRecords(before: readonly FailureRecord[], facts: FailureFacts): FailureRecord[] {
   const { cluster, ssconf, nowMs } = facts;
 
-  // Without quorum, this host may be the one that has failed.
+  // Record nothing without quorum: the other nodes may seem lost only because this host is cut off.
   if (cluster.answer.kind !== 'ok' || !cluster.answer.value.quorum) return [...before];
 
-  // Nodes that fail during a recovery join its record.
+  // Nodes that fail while a recovery is still running are added to the existing failure record.
   const failed = ssconf.nodeList
     .map((node) => findNewFailure(node, before, facts))
     .filter((node) => node !== undefined);
@@ -102,8 +101,9 @@ function beginRecord(node: string, { nowMs }: FailureFacts): FailureRecord {
 }
 
 /**
- * Returns a node's failure if no record has it yet. A new master may find the node already offline or booted
- * again, in which case only the event log and the fencing history show the failure.
+ * Returns a node's failure if it has not been recorded yet. The event log and the fencing history are
+ * searched too, because by the time a new master looks, the node may already be marked offline or have
+ * rebooted.
  */
 function findNewFailure(
   node: string,
@@ -121,19 +121,22 @@ function findNewFailure(
       entry.event === 'offline-submitted' && entry.node === node && entry.at > sinceMs && entry.at <= nowMs,
   );
 
-  // The fencing timestamp comes from another node's clock, so it is not evidence by itself.
+  // An entry in the fencing history does not by itself show a new failure. Its timestamp comes from another
+  // node's clock, so an old fencing may look recent.
   const fencedMs = findFirstFencing(node, sinceMs, facts)?.completedMs ?? null;
   const wasMaster = fencedMs !== null && taken?.from === node && taken.atMs > sinceMs;
   const { state, pacemaker } = findNode(cluster, node);
   const isGone = hasVanished(state) || wasMaster;
   if (!isMarkedOffline && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
 
-  // Corosync also loses a healthy node when fencing cuts its power, and such a node has no time of death.
+  // Distinguish a node that failed by itself from a running node that was fenced. Corosync loses both, but
+  // only the former gets a time of death in the report.
   // Scenario: `a-node-that-is-fenced-alive-has-no-time-of-death`.
   const request = findRequest(node, sinceMs, facts);
   const hasFailed = request === null ? state === 'lost' : GONE_REASONS.includes(request.reason);
 
-  // The last membership change dates the failure only if this node can have caused it.
+  // Use Corosync's last membership change as the time at which the failure was noticed, but only if the loss
+  // of this node can have caused that change.
   const isNoticed =
     hasFailed &&
     ringMs !== undefined &&
@@ -163,10 +166,12 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
   const pending = fenceEvents.find(({ status }) => status === 'pending');
   const last = findLastFencing(fenceEvents);
 
-  // The clock of the node that did the fencing may be wrong.
+  // If the node is fenced now, accept its last fencing even with an old timestamp, because the clock of the
+  // node that did the fencing may be wrong.
   const isRecent = (last?.completedMs ?? 0) > sinceMs || findNodeState(cluster, node) === 'fenced';
 
-  // An administrator may complete a fencing that Pacemaker has attempted without success.
+  // Prefer Pacemaker's own failed fencing attempt, which shows the original cause, to a later request with
+  // which an administrator completed the fencing.
   // Scenario: `a-report-counts-the-time-in-which-the-fencing-failed`.
   const tried = fenceEvents.find(
     ({ status, client, completedMs = 0 }) =>
@@ -175,7 +180,8 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
       findRequesterOf(client) === 'pacemaker',
   );
 
-  // A second fencing only repeats the proof. Scenario: `a-report-gives-the-cause-of-the-first-fencing`.
+  // If the node was fenced twice, use the first fencing, because the second only confirmed that it is off.
+  // Scenario: `a-report-gives-the-cause-of-the-first-fencing`.
   const event = tried ?? findFirstFencing(node, sinceMs, facts) ?? pending ?? (isRecent ? last : undefined);
   return event === undefined
     ? null
@@ -221,8 +227,8 @@ function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord
 }
 
 /**
- * Records where instances started after the recovery had ended, so that a later outage does not change the
- * report.
+ * Records the node of each instance that started only after the recovery had ended. The report would
+ * otherwise rely on the instance's current state, and an unrelated later outage would change the report.
  * Scenario: `a-later-outage-does-not-change-a-report`.
  */
 function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): AffectedInstance[] | null {
@@ -238,7 +244,8 @@ function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): Af
 }
 
 /**
- * Marks the instances whose writes an administrator has given up, which may happen long after the recovery.
+ * Marks the instances that lost writes because an administrator accepted their outdated DRBD copy. That
+ * decision may come long after the recovery has ended.
  * Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
  */
 function addGivenUp(
@@ -256,7 +263,7 @@ function addGivenUp(
     );
     if (givenUp === undefined || !isOfFailure) return hit;
 
-    // Nothing is lost until the instance leaves the node that has the writes.
+    // Report lost writes only once the instance has moved away from the node with the newer DRBD copy.
     const primary = pass.instancesSnapshot.cluster.instances.find(
       ({ name }) => name === hit.instance,
     )?.primary;
@@ -274,7 +281,8 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
   const sinceMs = (noticedMs ?? seenMs) - WHOLE_SECOND_MS;
   const fencing = findFirstFencing(node, sinceMs, facts);
 
-  // If the clock of the fencing node is wrong, the history has no matching entry although the node is fenced.
+  // Fall back to the current time if the node is fenced but the fencing history has no recent entry. That
+  // happens if the node that did the fencing has a wrong clock.
   const fencedMs = failed.fencedMs ?? fencing?.completedMs ?? (state === 'fenced' ? nowMs : null);
   const heldSinceMs = (noticedMs ?? fencedMs ?? seenMs) - WHOLE_SECOND_MS;
   const held = fencings.find(({ heldFor, completedMs = nowMs }) => heldFor && completedMs >= heldSinceMs);
@@ -300,15 +308,18 @@ function isRequestedBy(fencing: FenceEvent | undefined, requester: 'recover' | '
 }
 
 /**
- * Returns the request of a fencing that was a power cycle, which replaces Pacemaker's earlier request in the
- * report.
+ * Returns the fencing request if ganeti-ha fenced the node by a power cycle through noded, and otherwise
+ * null. The report shows such a request instead of Pacemaker's earlier one.
  */
 function toPowerCycleRequest(fencing: FenceEvent | undefined): FailedNode['request'] {
   if (fencing === undefined || !isRequestedBy(fencing, 'powercycle')) return null;
   return { client: fencing.client, origin: fencing.origin, reason: null };
 }
 
-/** Returns when an offline node was marked offline: at the end of our job for this failure, or else now. */
+/**
+ * Returns when a node was marked offline: the end time of the job that ganeti-ha submitted for this failure,
+ * or the current time if no such job is known. Returns null if the node is not offline.
+ */
 function findOfflineTime(node: string, failedMs: number | null, facts: FailureFacts): number | null {
   const { nowMs, ssconf, entries, jobEnds } = facts;
   if (!ssconf.offlineNodes.includes(node)) return null;
@@ -398,7 +409,8 @@ function endOutage(
 }
 
 /**
- * Drops the open outages of instances that an administrator has stopped or removed.
+ * Removes from a failure record the instances that an administrator has stopped or removed before they ran
+ * again, so that the report does not list them as missing.
  * Scenario: `an-instance-that-a-person-stops-during-a-recovery-is-not-missed`.
  */
 function dropUnwanted(
@@ -407,7 +419,7 @@ function dropUnwanted(
 ): AffectedInstance[] {
   const wanted = new Set([
     ...instances.filter(({ adminState }) => adminState === 'up').map(({ name }) => name),
-    // A reinstallation stops its instance.
+    // Keep instances that are being reinstalled: the repair has stopped them, not an administrator.
     ...jobs.filter(({ step }) => step === 'reinstall').flatMap((job) => job.instances),
   ]);
 
@@ -440,7 +452,9 @@ function beginOutage(
 /** The repair steps that start a guest. */
 const STARTS: readonly (string | undefined)[] = ['start', 'failover', 'reinstall'];
 
-/** How long a record waits for a rebooted node to start its instances. */
+/**
+ * How long a failure record stays open after its node has rebooted, so that the instances can start there.
+ */
 const BOOT_MS = 120_000;
 
 /**
@@ -462,11 +476,11 @@ function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs 
 }
 
 /**
- * Whether the instances of a failed node may still start without a repair.
+ * Whether the instances of a failed node are still expected to start without a failover by ganeti-ha.
  *
  * A node that boots before it is marked offline starts its instances once its daemons are up. In observe mode
- * that is left to Ganeti's watcher, which runs every five minutes, or to the administrator who has marked the
- * node offline.
+ * the wait is longer, because the instances are started only by ganeti-watcher, which runs every five
+ * minutes, or by the administrator who has marked the node offline.
  * Scenario: `observe-only-waits-for-the-watcher-and-for-a-person-before-it-reports`.
  */
 function isStartExpected({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode, nowMs: number): boolean {
