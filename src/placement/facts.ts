@@ -1,4 +1,5 @@
-// The types of placement: what is on each node, what asks for a place, and which rules a place breaks.
+// The types for choosing the nodes of instances: the load of each node, the placement requests, and the
+// placement rules that a choice can break.
 
 import type { NodeResources } from '../ganeti/capacity.ts';
 import type { ConfiguredInstance } from '../ganeti/instances.ts';
@@ -57,7 +58,7 @@ interface Capacity {
   readonly vcpuRatio: number;
 }
 
-/** A node, and the totals of its instances. Memory is in MiB. */
+/** A node, with the total memory, vCPUs and exclusion tags of its instances. Memory is in MiB. */
 export interface NodeLoad {
   readonly name: string;
   readonly tags: readonly string[];
@@ -101,15 +102,19 @@ export interface TargetNode {
   readonly isSick?: boolean | undefined;
 }
 
-/** The input of the placement rules, apart from the requests. */
+/** What is known about the cluster when nodes are chosen for instances. */
 export interface PlacementFacts {
   /** The nodes that can take instances, sorted by name. */
   readonly targets: readonly TargetNode[];
-  /** The input of the soft rules. If it is missing, only free memory and disk space count. */
+  /**
+   * The load and the tags of all nodes, for rules such as N+1 and exclusion tags. If this field is missing,
+   * nodes are chosen by free memory and disk space alone.
+   */
   readonly layout?: ClusterLayout | undefined;
   readonly advice?: HailAdvice | undefined;
   /**
-   * The bridges, files and storage that the nodes have. If it is missing, every node can run every instance.
+   * The bridges, files and storage that the instances need and the nodes have. If this field is missing,
+   * every node is assumed to be able to run every instance.
    */
   readonly survey?: RequirementsSurvey | undefined;
 }
@@ -129,32 +134,42 @@ export interface PlacementRequest {
   readonly instance: string;
   /** The UUID of the instance's node group, which it never leaves. */
   readonly group: string;
-  /** The resources that the instance needs, with one entry for each node. */
+  /** The resources that the instance needs, with one entry for each node that has to be chosen for it. */
   readonly needs: readonly ResourceNeed[];
-  /** How the instance gets to the node of its first need. With `none` it only starts, or gets new disks. */
+  /**
+   * How the instance moves to its new primary node: by `live` migration, or `cold` with a restart. With
+   * `none`, the instance is only started or gets new disks.
+   */
   readonly move: 'live' | 'cold' | 'none';
   /**
-   * Whether local disks are copied. No allocator plans that, so the node must have reported its free
-   * resources.
+   * Whether the move copies the instance's local disks. Ganeti's allocator cannot choose the target of such a
+   * move, so only nodes whose free resources we know are considered.
    */
   readonly isCopied?: boolean;
-  /** The nodes on which earlier attempts have failed. They are chosen after all others, in this order. */
+  /**
+   * The nodes on which this repair or move has already failed. They are a last resort, used in this order.
+   */
   readonly tried?: readonly string[] | undefined;
 }
 
 /** The place that was found for an instance. */
 export interface FoundPlacement {
   readonly kind: 'fits';
-  /** The chosen node, or undefined if Ganeti's allocator has to choose among nodes that have not reported. */
+  /**
+   * The chosen node. Undefined leaves the choice to Ganeti's allocator, because only nodes with unknown free
+   * resources remain.
+   */
   readonly node: string | undefined;
   readonly broken: readonly BrokenRule[];
   /**
-   * The node for each need, if Ganeti's allocator must not choose. The allocator knows neither what a node
-   * lacks, nor where an attempt has failed.
+   * The nodes that the job must name explicitly, one for each entry of the request's `needs`. Set only if
+   * Ganeti's allocator might choose a node that lacks a bridge, file or storage, or on which an earlier
+   * attempt has failed.
    */
   readonly named?: readonly string[];
   /**
-   * The memory that the guest may keep, in MiB, if the others on its new node need the rest of its `maxmem`.
+   * A limit on the guest's memory, in MiB. Set only if its full `maxmem` would leave too little for the other
+   * guests that start on the same node.
    */
   readonly memoryLimit?: number;
 }
@@ -165,6 +180,6 @@ export type Placement =
   | {
       readonly kind: 'no-place';
       readonly because: string;
-      /** Whether every possible node lacks something that the instance needs, so that room would not help. */
+      /** Whether no node fits because each lacks a required bridge, file or storage, rather than capacity. */
       readonly isLacking?: true;
     };

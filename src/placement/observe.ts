@@ -40,7 +40,8 @@ export async function observeLayout(
 const HAIL_DIRS = ['/usr/lib/ganeti/iallocators', '/usr/lib64/ganeti/iallocators'] as const;
 
 /**
- * The timeout for `hail`, which normally needs hundredths of a second. Instances are down in the meantime.
+ * The timeout for `hail`, which normally needs hundredths of a second. The timeout is short, because the
+ * instances of a failed node stay down while we wait.
  */
 const HAIL_TIMEOUT_MS = 1_000;
 
@@ -54,8 +55,8 @@ export interface HailAnswer {
 /**
  * Asks `hail` where the instances should go, in one call for all of them.
  *
- * `hail` gets its input from us, so it works before a dead node is marked offline. Without its answer the
- * placement rules still hold, and only the balance may be worse.
+ * `hail` is run directly rather than through Ganeti, so it can be asked before a dead node is marked offline.
+ * If `hail` fails, ganeti-ha still applies its own placement rules, but the cluster may end up less balanced.
  * Scenario: `instances-stay-apart-although-hail-hangs`.
  */
 export async function askHail(

@@ -3,7 +3,7 @@
 
 import { type BrokenRule, type NodeLoad, type PlacedInstance, SOFT_RULES, type SoftRule } from '../facts.ts';
 
-/** The node that an instance leaves, and the nodes that could take it. Their totals exclude the instance. */
+/** The loads of the node that an instance leaves and of its possible targets, without that instance. */
 export interface SourceAndGroupLoads {
   readonly source: NodeLoad | undefined;
   /** The nodes of the instance's group that stay in service. */
@@ -11,10 +11,11 @@ export interface SourceAndGroupLoads {
 }
 
 /**
- * Returns a function that lists the rules that the instance breaks on a node, the most important first.
+ * Returns a function that lists the placement rules that the instance would break on a node, the most
+ * important first.
  *
- * `hail` cannot answer this: it names only one rule for each node, and weighs location tags against the
- * balance.
+ * `hail` cannot provide this list: it names only one broken rule for each node, and treats location tags as
+ * just one part of its balance score.
  */
 export function createRuleChecker(
   instance: PlacedInstance,

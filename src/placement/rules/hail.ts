@@ -14,18 +14,24 @@ import type {
 import { withPrimaryNode } from './layout.ts';
 
 /**
- * The most work for which `hail` is asked, which takes it some tenths of a second. It rates every node of the
- * group for each instance on each possible node.
+ * The largest request that is sent to `hail`, as the number of node scores that `hail` must compute
+ * (instances times nodes squared). A request of this size takes some tenths of a second.
  *
- * The limit is a count rather than a time, so that a prediction and the real failover both get advice, or
- * neither.
+ * A size limit, unlike a timeout, is deterministic: the prediction of `gnt-ha check` and the real failover
+ * either both use `hail`, or neither does.
  */
 const MAX_RATINGS = 20_000;
 
-/** The time that `hail` needs to read one instance, measured in ratings. */
+/**
+ * The work that each listed instance adds to the estimate of `hail`'s run time. Parsing one instance takes
+ * `hail` about as long as scoring this many nodes.
+ */
 const RATINGS_PER_INSTANCE = 20;
 
-/** Returns the input for `hail`, or undefined if no instance has a choice or `hail` would take too long. */
+/**
+ * Returns the input for `hail`. Returns undefined if no instance has more than one possible target node, or
+ * if `hail` would take too long.
+ */
 export function formatHailInput(
   { targets, layout }: PlacementFacts,
   requests: readonly PlacementRequest[],
@@ -48,7 +54,8 @@ export function formatHailInput(
   const groupByNode = new Map(groupBySource);
   for (const { name, group } of candidates) groupByNode.set(name, group);
 
-  // An instance without a choice is shown on the node to which it will move.
+  // Present an instance with only one possible target, such as its DRBD secondary, as if it had already
+  // moved.
   const fixedTargets = new Map(moving.map(({ instance, needs }) => [instance, needs[0]?.on]));
   const instances = [...layout.instances.values()]
     .map((instance) => withPrimaryNode(instance, fixedTargets.get(instance.name) ?? instance.primary))
@@ -90,7 +97,8 @@ function formatCluster(
 
   return {
     cluster_tags: clusterTags,
-    // With `kvm` in this list, hail would subtract each node's own memory a second time.
+    // Leave this list empty. With `kvm` in it, hail would subtract the memory that each node needs for
+    // itself, which our figures already exclude.
     enabled_hypervisors: [],
     nodegroups: Object.fromEntries(groups.map((uuid) => [uuid, formatGroup(uuid, ratios.get(uuid))])),
     nodes: Object.fromEntries(names.map((name) => [name, describeNode(name)])),
@@ -99,7 +107,8 @@ function formatCluster(
 }
 
 /**
- * The made-up group for nodes that appear only because they share a DRBD instance with a source or target.
+ * The name of a dummy node group in the input for `hail`. The group holds the nodes that take no part in the
+ * moves, but must be listed because they are the other node of a listed DRBD instance.
  */
 const OTHER_GROUP = 'other';
 
@@ -108,7 +117,8 @@ function listNodes({ primary, secondary }: PlacedInstance): readonly string[] {
 }
 
 /**
- * Describes a node group for `hail`. No disk moves, so its policy needs no limits on disks or instance sizes.
+ * Describes a node group for `hail`. The group's instance policy has no limits on disks or instance sizes,
+ * because the request only changes primary nodes and moves no disk.
  */
 function formatGroup(name: string, vcpuRatio = -1): unknown {
   const sizes = ['memory-size', 'cpu-count', 'disk-size', 'disk-count', 'nic-count', 'spindle-use'];
@@ -120,8 +130,9 @@ function formatGroup(name: string, vcpuRatio = -1): unknown {
 /**
  * Describes a node for `hail`.
  *
- * A node that instances leave is shown as online even if it is dead, because `hail` ignores its soft rules
- * when it empties an offline node (Cluster/Moves.hs). `hail` never chooses such a node as a target.
+ * A node that is being evacuated is presented as online even if it is dead, because `hail` ignores its soft
+ * constraints when it evacuates an offline node (Cluster/Moves.hs). This is safe, because `hail` never
+ * chooses a node that it evacuates as a target.
  */
 function formatNode(
   { tags, capacity }: Pick<NodeLoad, 'tags' | 'capacity'>,
@@ -130,7 +141,8 @@ function formatNode(
 ): unknown {
   const used = instances.reduce((sum, { adminState, memory }) => sum + (adminState === 'up' ? memory : 0), 0);
 
-  // A node that is no target gets a made-up capacity that is ample for its instances.
+  // The real capacity is passed only for possible targets. Any other node gets a made-up capacity that easily
+  // holds its instances.
   const ampleMemory = 2 * used + 1;
   const ample = { total: ampleMemory, memory: ampleMemory, cpus: 1_000, ownCpus: 0 };
   const { total, memory, cpus, ownCpus } = capacity ?? ample;

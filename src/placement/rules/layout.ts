@@ -1,4 +1,5 @@
-// Sums up what is on each node, as Ganeti's htools see it. The tags are those of man hbal, "ALGORITHM".
+// Computes the load of each node as Ganeti's htools do. The exclusion, location and migration tags are
+// described in hbal(1), section "ALGORITHM".
 
 import type { InstancePolicy, InstanceSpec, NodeResources } from '../../ganeti/capacity.ts';
 import type { ConfiguredCluster, ConfiguredNode, InstanceJob } from '../../ganeti/instances.ts';
@@ -25,7 +26,8 @@ export function buildLayout(sources: LayoutSources): ClusterLayout {
     cluster.nodes.map((node) => [node.name, createEmptyLoad(node, byPrimary.get(node.name) ?? [], sources)]),
   );
 
-  // Count each instance on the target of its job, or the next pass would give that place to another instance.
+  // Treat an instance that a job is moving as if it were already on the target node. Otherwise a later
+  // placement could give the same room to another instance.
   // Scenario: `instances-of-two-nodes-that-die-in-a-row-stay-apart`.
   for (const job of jobs) {
     const instance = instances.get(job.instances[0] ?? '');
@@ -92,7 +94,8 @@ function readPrefixes(clusterTags: readonly string[], kind: string): readonly st
 }
 
 /**
- * Returns the tags that have one of the prefixes. htools requires a colon after the prefix only for nodes.
+ * Returns the tags that begin with one of the prefixes, followed by `separator`. htools requires a colon as
+ * the separator in node tags, and none in instance tags.
  */
 function selectTags(tags: readonly string[], prefixes: readonly string[], separator = ''): readonly string[] {
   return tags.filter((tag) => prefixes.some((prefix) => tag.startsWith(prefix + separator)));
@@ -140,14 +143,14 @@ function createEmptyLoad(
 }
 
 /**
- * The memory that a KVM node is assumed to need for itself, in MiB. Such a node cannot tell its own memory
- * from that of its guests (man hail, --static-kvm-node-memory).
+ * The memory that a KVM node is assumed to need for itself, in MiB. A fixed value is used, because the usage
+ * that a KVM node reports for itself includes its guests (man hail, --static-kvm-node-memory).
  */
 const KVM_NODE_MEMORY = 4_096;
 
 /**
- * The unit to which a node's own memory is rounded up, in MiB. Free memory changes every second, so without
- * rounding the prediction of `gnt-ha check` would come true only by chance.
+ * The unit to which the memory that a node uses for itself is rounded up, in MiB. Rounding hides small
+ * fluctuations, so that a real failover chooses the same nodes that `gnt-ha check` has predicted.
  */
 const MEMORY_STEP = 1_024;
 

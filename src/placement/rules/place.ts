@@ -1,4 +1,5 @@
-// Chooses the nodes for instances. Failovers, evacuations, maintenances and predictions all choose here.
+// Chooses the target nodes for instances. Failovers, evacuations, node maintenance and the predictions of
+// `gnt-ha check` all use this module.
 
 import { findUnmetRequirement } from '../../ganeti/requirements.ts';
 import type {
@@ -18,17 +19,21 @@ import { adjustNodeLoads, withPrimaryNode } from './layout.ts';
 /** The placement of each instance, by its name. */
 export type Placements = ReadonlyMap<string, Placement>;
 
-/** How many other orders of the instances are tried. Each try takes as long as the first placement. */
+/**
+ * How often the placement is retried with the instances in a different order, to find a better result. The
+ * number is small, because each retry repeats the whole computation.
+ */
 const MAX_REORDERINGS = 3;
 
-/** The most instances for which other orders are tried, so that a plan for a whole cluster stays quick. */
+/** The most instances for which the placement is retried in a different order. More would take too long. */
 const MAX_REORDERED = 200;
 
 /**
  * Chooses nodes for several instances together.
  *
- * A soft rule is broken only if every node with room breaks one that is at least as important. Among equally
- * good nodes, the advice of `hail` decides.
+ * An instance breaks a soft rule, such as N+1 or an exclusion tag, only if it would break an equally or more
+ * important rule on every other node with room. Among equally good nodes, the one that `hail` advises is
+ * chosen.
  *
  * @param requests The requests in the order in which they get free resources, the most important first.
  */
@@ -58,15 +63,17 @@ export function placeInstances(facts: PlacementFacts, requests: readonly Placeme
 }
 
 /**
- * The share of the memory beyond their `minmem` that guests get. The rest is a margin, as free memory varies.
+ * The fraction of a node's spare memory that starting guests may use on top of their `minmem`. The rest is a
+ * safety margin, because the node's free memory fluctuates.
  */
 const SPARE_SHARE = 0.9;
 
 /**
  * Adds memory limits to the placements, so that all guests that start on one node fit.
  *
- * Ganeti checks `minmem`, but starts a guest with all free memory up to its `maxmem` (hv_base.py,
- * _InstanceStartupMemory). The memory beyond the `minmem` of all guests goes to the most important ones.
+ * Ganeti checks only `minmem`, but starts a guest with all free memory up to its `maxmem` (hv_base.py,
+ * _InstanceStartupMemory), so the first guest could leave too little for the next. The limits reserve
+ * `minmem` for every guest, and give the remaining memory to the most important guests first.
  * Scenario: `a-guest-with-a-range-of-memory-leaves-room-for-the-next`.
  */
 function shareMemory(
@@ -95,9 +102,9 @@ function shareMemory(
 interface StartingGuest {
   readonly instance: string;
   readonly fit: FoundPlacement;
-  /** The ordinary memory that the guest requires, in MiB. */
+  /** The memory that the guest needs to start, in MiB, not counting huge pages. */
   readonly memory: number;
-  /** The further memory that the guest takes if it is free, in MiB. */
+  /** The additional memory, up to its `maxmem`, that the guest takes if the node has it free, in MiB. */
   readonly extraMemory: number;
 }
 
@@ -138,7 +145,8 @@ function computeDemand(
     return { memory, hugeMemory: 0, disk };
   }
 
-  // A guest with a `mem_path` takes its whole `maxmem`, from the node's huge pages if that path has some.
+  // A guest with a `mem_path` preallocates its whole `maxmem`. That memory comes from the node's huge pages
+  // if the path is backed by them, and otherwise from normal memory.
   const maxMemory = layout?.instances.get(instance)?.memory ?? memory;
   const hasHugePages = survey.answers.get(node)?.hugeMemory !== undefined;
   return hasHugePages
@@ -147,7 +155,8 @@ function computeDemand(
 }
 
 /**
- * Whether no other node could be better. The instance policy does not count, as it is the same on all nodes.
+ * Whether an instance has been placed without breaking a placement rule. A violation of the instance policy
+ * is ignored, because no other node of the group would avoid it.
  */
 function isWellPlaced(placement: Placement | undefined): boolean {
   return placement?.kind === 'fits' && placement.broken.every(({ rule }) => rule === 'instance-policy');
@@ -176,8 +185,9 @@ function listBrokenRules(placements: Placements): readonly BrokenRule[] {
 }
 
 /**
- * Finds the instances that are better off where they are than back on their old node. Each instance without
- * an objection counts as returned when the later ones are checked.
+ * Finds the instances that should not move back to their original node `home`, because that node lacks
+ * something they need, or would break the placement rules more than their current node does. The instances
+ * are checked in order, on the assumption that the earlier ones have moved back where allowed.
  *
  * @returns The objection for each such instance, by its name.
  */
@@ -209,7 +219,7 @@ export function findObjectionsToReturn(
   return objections;
 }
 
-/** A target node, with the resources that the instances placed so far have left. */
+/** A target node, with the resources that are still free after the placements made so far. */
 interface Room extends TargetNode {
   readonly free: Resources | undefined;
   instances: number;
@@ -244,8 +254,8 @@ class Placer {
   }
 
   placeInOrder(requests: readonly PlacementRequest[]): Placements {
-    // A DRBD instance has no choice. Count it on its secondary node now, so that even earlier requests see
-    // it.
+    // A DRBD instance can move only to its secondary node. Add its load there in advance, so that the
+    // instances that are placed before it take that load into account.
     for (const { instance, move, needs } of requests) {
       if (move !== 'none') this.move(instance, needs[0]?.on);
     }
@@ -253,7 +263,9 @@ class Placer {
     return new Map(requests.map((request) => [request.instance, this.#place(request)]));
   }
 
-  /** Counts the instance on this node, or on its original node if `node` is undefined. */
+  /**
+   * Moves the instance's load to `node` in this plan, or back to its original node if `node` is undefined.
+   */
   move(instance: string, node: string | undefined): void {
     const original = this.#facts.layout?.instances.get(instance);
     if (original === undefined) return;
@@ -269,7 +281,8 @@ class Placer {
     const original = this.#facts.layout?.instances.get(instance);
     if (original === undefined) return () => [];
 
-    // Subtract the instance from a copy of its nodes' totals, so that it does not compete with itself.
+    // Subtract the instance from a copy of its nodes' loads, so that its own memory and exclusion tags are
+    // not counted against it.
     const current = this.#moved.get(instance) ?? original;
     const ownLoads = new Map<string, NodeLoad>();
     for (const name of [current.primary, current.secondary ?? '']) {
@@ -306,7 +319,8 @@ class Placer {
     }
     for (const reservation of chosen) reserve(reservation, request);
 
-    // Ganeti's allocator knows neither where an attempt has failed, nor what a node lacks.
+    // Do not leave the choice to Ganeti's allocator if it might pick a node on which an earlier attempt has
+    // failed, or one that lacks a bridge, file or storage. The allocator knows about neither.
     const mustNameNodes =
       tried.length > 0 ||
       this.#rooms.some((room) => room.group === group && this.#findLack(request, room.name));
@@ -318,7 +332,7 @@ class Placer {
     return mustNameNodes ? { ...fit, named: chosen.map(({ room }) => room.name) } : fit;
   }
 
-  /** Returns the best node for one need, or why there is none. */
+  /** Returns the best node with the memory and disk space in `need`, or the reason why no node fits. */
   #choose(request: PlacementRequest, need: ResourceNeed, taken: readonly Choice[]): Choice | NoPlace {
     const { instance, group, move, isCopied = false } = request;
     const { layout, advice } = this.#facts;
@@ -330,8 +344,8 @@ class Placer {
     const assess = move === 'none' ? () => brokenEverywhere : this.createAssessor(instance, group);
     const assessed = capable.map((room) => ({ room, broken: assess(room.name) }));
 
-    // A live migration against the migration tags would fail or crash the guest. A fresh boot is not
-    // affected.
+    // For a live migration, exclude the nodes that the migration tags forbid, because the migration would
+    // fail or crash the guest. A guest that reboots on its new node may still go there.
     const allowed = assessed.filter(({ broken }) => move !== 'live' || broken[0]?.rule !== 'migration-tag');
     if (allowed.length === 0) return toNoPlace(`it cannot migrate: ${assessed[0]?.broken[0]?.text}`);
 
@@ -352,7 +366,8 @@ class Placer {
   }
 
   /**
-   * Returns the nodes that a need allows and that could run the instance, or why there are none.
+   * Returns the permitted target nodes that have the bridges, files and storage that the instance needs, or
+   * the reason why there are none.
    * Scenario: `a-failover-avoids-nodes-that-lack-a-bridge-a-file-or-the-storage`.
    */
   #listCapableNodes(request: PlacementRequest, need: ResourceNeed): readonly Room[] | NoPlace {
@@ -381,18 +396,24 @@ class Placer {
     return RESOURCES.every((resource) => free[resource] >= demand[resource]);
   }
 
-  /** Keeps the nodes on which the job is most likely to succeed at once, which outranks all soft rules. */
+  /**
+   * Keeps the nodes on which the job is most likely to succeed without waiting. This filter takes precedence
+   * over soft placement rules such as N+1.
+   */
   #prefer(choices: readonly Choice[], request: PlacementRequest): readonly Choice[] {
     const { move, tried = [] } = request;
     const { survey } = this.#facts;
     const drawbacks: readonly ((room: Room) => number | boolean)[] = [
+      // Prefer the nodes on which no earlier attempt has failed.
       // Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
       ({ name }) => tried.indexOf(name),
       ({ name }) => this.#findLack(request, name) !== undefined,
+      // Avoid nodes that cannot write their files, for example because /run is full.
       // Scenario: `a-failover-avoids-a-node-with-a-full-run`.
       ({ isSick }) => isSick === true,
       ({ name }) => survey?.answers.has(name) === false,
-      // A lock matters only if the guest is down while its job waits.
+      // Avoid nodes that another job has locked, but only if the guest is down while its job waits for the
+      // lock.
       // Scenario: `a-failover-avoids-a-node-that-a-long-job-has-locked`.
       ({ isLocked }) => move === 'cold' && isLocked === true,
     ];
@@ -407,7 +428,7 @@ class Placer {
   }
 }
 
-/** Takes the resources of one instance from a node. */
+/** Subtracts what an instance needs from the free resources of its chosen node. */
 function reserve({ room, demand }: Reservation, { move }: PlacementRequest): void {
   if (move !== 'none') room.instances += 1;
   if (room.free === undefined) return;
@@ -420,8 +441,9 @@ function toNoPlace(because: string): NoPlace {
 }
 
 /**
- * The share of the roomiest node's free resources from which another node counts as just as roomy. Free
- * memory changes every second, and the prediction of `gnt-ha check` must come true nevertheless.
+ * The tolerance for comparing free resources: a node with at least this fraction of the highest free amount
+ * ties with the best node. Small fluctuations of free memory thus do not make a real failover choose another
+ * node than `gnt-ha check` has predicted.
  */
 const ROOMY_SHARE = 0.9;
 
