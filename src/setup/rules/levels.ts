@@ -160,7 +160,7 @@ function hasOtherDevice(node: string, own: readonly FenceDevice[], present: XmlE
  * Plans the removal of the pseudo fence devices that delay fencing (fence_ganeti_wait). They are taken out of
  * all levels before they are deleted, because Pacemaker skips a level with a device that does not exist.
  *
- * @param rewritten The ids of the levels that this run already rewrites without a wait device.
+ * @param rewritten The ids of the levels that this run already rewrites without a fencing-delay device.
  */
 export function planWaitDeviceRemoval(
   present: XmlElement | undefined,
