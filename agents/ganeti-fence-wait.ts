@@ -1,6 +1,6 @@
 // The entry point of `ganeti-fence-wait`, which decides whether to delay, refuse or allow a node's fencing.
 
-import { holdFencing } from '../src/cluster/hold-fencing.ts';
+import { delayFencingAttempt } from '../src/cluster/delay-fencing.ts';
 import { createRealEnv } from '../src/env/real.ts';
 
 /**
@@ -15,6 +15,6 @@ export async function main([node = '']: readonly string[]): Promise<void> {
     if (level !== 'debug') process.stderr.write(`${message}\n`);
   });
 
-  const decision = await holdFencing(env, node);
+  const decision = await delayFencingAttempt(env, node);
   if (decision === 'refuse') process.exitCode = EXIT_REFUSED;
 }

@@ -5,7 +5,7 @@ import project from '../package.json' with { type: 'json' };
 import type { Env } from '../src/env/env.ts';
 import { createRealEnv } from '../src/env/real.ts';
 import { readInstanceHookFacts } from '../src/instances/instance-hook.ts';
-import { decideHook } from '../src/instances/rules/instance-hook.ts';
+import { decideIfOpcodeNeedsCheck } from '../src/instances/rules/instance-hook.ts';
 
 /** The exit code that tells the scripts in agents/hooks to fail the hook. Node.js itself never uses it. */
 const EXIT_MESSAGE = 65;
@@ -23,9 +23,9 @@ export async function main([argument]: readonly string[]): Promise<void> {
 }
 
 async function runMasterStoppedHook(env: Env): Promise<void> {
-  const { assessSituationFromTags } = await import('../src/permissions/guard.ts');
-  const { endOwnJobs } = await import('../src/permissions/master-daemons.ts');
-  await endOwnJobs(env, assessSituationFromTags(env));
+  const { readPermissionContextFromTags } = await import('../src/permissions/guard.ts');
+  const { killJobsOfStoppedMaster } = await import('../src/permissions/master-daemons.ts');
+  await killJobsOfStoppedMaster(env, readPermissionContextFromTags(env));
 }
 
 async function runClusterHook(env: Env): Promise<void> {
@@ -35,11 +35,11 @@ async function runClusterHook(env: Env): Promise<void> {
 }
 
 async function runInstanceHook(env: Env, instance: string): Promise<void> {
-  const decision = decideHook(readInstanceHookFacts(env, instance));
+  const decision = decideIfOpcodeNeedsCheck(readInstanceHookFacts(env, instance));
   if (decision === 'pass') return;
 
-  const { runGate } = await import('../src/instances/gate.ts');
-  const answer = await runGate(env, instance, decision === 'ask-in-doubt');
+  const { runOpcodeSafetyGate } = await import('../src/instances/gate.ts');
+  const answer = await runOpcodeSafetyGate(env, instance, decision === 'ask-in-doubt');
   if (answer.kind === 'refusal') failHook(answer.text);
 }
 

@@ -17,7 +17,7 @@ import { MAINTD_LOG_FILE, MAINTD_PID_FILE } from '../src/env/paths.ts';
 import { createRealEnv, createRealFiles, openForAppend, resolveTestRoot } from '../src/env/real.ts';
 import { readClusterTags, readSsconf } from '../src/ganeti/ssconf.ts';
 import type { StatusCache } from '../src/health/observe.ts';
-import type { MaintdView } from '../src/monitoring/daemon-view.ts';
+import type { MaintdStatusApiData } from '../src/monitoring/daemon-view.ts';
 import { HTTP_PATHS, type HttpPath } from '../src/monitoring/http-paths.ts';
 import { Reason } from '../src/problems/codes.ts';
 import { advise } from '../src/problems/remedy.ts';
@@ -57,9 +57,9 @@ async function runInForeground(options: MaintdOptions): Promise<number> {
   const { createStatusCache } = await import('../src/health/observe.ts');
   const sharedStatus = createStatusCache(env);
 
-  let lastView: MaintdView | undefined;
+  let lastView: MaintdStatusApiData | undefined;
   const http = createHttp(env, sharedStatus, () => lastView);
-  const publish = (view: MaintdView): void => {
+  const publish = (view: MaintdStatusApiData): void => {
     lastView = view;
 
     // Leave the HTTP server as it is while ssconf is unreadable. A cluster tag may have disabled the server,
@@ -118,14 +118,14 @@ const HTTP_PROBLEM_MS = 15_000;
 function createHttp(
   env: Env,
   sharedStatus: StatusCache,
-  getLastView: () => MaintdView | undefined,
+  getLastView: () => MaintdStatusApiData | undefined,
 ): HttpServerProcess {
   let explanations: HttpAnswer | undefined;
   const answer = async (path: HttpPath): Promise<HttpAnswer> => {
     // The modules are loaded on demand, because many daemons never receive a request.
-    const { answerRequest, answerWhy } = await import('../src/monitoring/http.ts');
+    const { answerRequest, serveReasonCodesPage } = await import('../src/monitoring/http.ts');
     if (path === '/why') {
-      explanations ??= answerWhy(env.files);
+      explanations ??= serveReasonCodesPage(env.files);
       return explanations;
     }
 

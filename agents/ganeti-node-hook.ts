@@ -4,7 +4,7 @@ import project from '../package.json' with { type: 'json' };
 import { createRealEnv } from '../src/env/real.ts';
 import { toAsciiJson } from '../src/ganeti/json.ts';
 import { diagnoseNode, repairNode } from '../src/incidents/node-hook.ts';
-import { answerWithReports } from '../src/incidents/report-store.ts';
+import { answerFaultReportExchange } from '../src/incidents/report-store.ts';
 import { answerGuestsRequest } from '../src/instances/node-hook.ts';
 
 /** Runs the task that the first argument names, and prints the answer that noded returns to the master. */
@@ -18,7 +18,7 @@ export async function main([task = '']: readonly string[]): Promise<void> {
     case 'repair':
       return printJson(await repairNode(env));
     case 'reports':
-      return printJson(answerWithReports(env));
+      return printJson(answerFaultReportExchange(env));
     case 'guests':
       return printAnswer(await answerGuestsRequest(env));
     case 'check': {
@@ -26,8 +26,8 @@ export async function main([task = '']: readonly string[]): Promise<void> {
       return printAnswer(await answerCheckRequest(env, project.version));
     }
     case 'logbook': {
-      const { answerLogbookExchange } = await import('../src/report/logbook.ts');
-      return printJson(answerLogbookExchange(env));
+      const { handleLogbookSyncRequest } = await import('../src/report/logbook.ts');
+      return printJson(handleLogbookSyncRequest(env));
     }
     case 'shun': {
       const { answerShunListExchange } = await import('../src/shunning/lists.ts');

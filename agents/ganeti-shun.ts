@@ -1,12 +1,12 @@
 // The entry point of `ganeti-shun`, a Ganeti out-of-band program that makes nodes drop a node's traffic.
 
 import { createRealEnv } from '../src/env/real.ts';
-import { runShun } from '../src/shunning/program.ts';
+import { runShunCommand } from '../src/shunning/program.ts';
 
 /** Runs one out-of-band command. Every failure exits with 1, as Ganeti expects. */
 export async function main(args: readonly string[]): Promise<void> {
   const env = createRealEnv(process.env, () => {});
-  const result = await runShun(env, args);
+  const result = await runShunCommand(env, args);
 
   if (result.kind === 'failed') {
     process.stderr.write(`${result.message}\n`);

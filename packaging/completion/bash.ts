@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { SUBCOMMANDS } from '../../src/cli/main.ts';
 import type { Subcommand } from '../../src/cli/shared.ts';
-import { REASONS } from '../../src/problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../../src/problems/reasons.ts';
 
 const NAMES = '$(cat /var/lib/ganeti/ssconf_node_list /var/lib/ganeti/ssconf_instance_list 2>/dev/null)';
 
@@ -13,7 +13,7 @@ const SOURCES: Readonly<Record<string, string>> = {
   instance: '-W "$(cat /var/lib/ganeti/ssconf_instance_list 2>/dev/null)"',
   // Those of `gnt-ha report` and `gnt-ha why`.
   name: `-W "${NAMES}"`,
-  'NODE|INSTANCE|CODE': `-W "${NAMES} $([[ $cur == G* ]] && echo ${Object.keys(REASONS).join(' ')})"`,
+  'NODE|INSTANCE|CODE': `-W "${NAMES} $([[ $cur == G* ]] && echo ${Object.keys(REASON_CODE_DEFINITIONS).join(' ')})"`,
   folder: '-d',
   path: '-f',
   file: '-f',

@@ -9,13 +9,13 @@ import {
   DOCS_DIR,
   EVENT_LOG_FILE,
   HOOKS_DIR,
-  NOTIFY_DIR,
+  NOTIFICATION_SCRIPTS_DIR,
   OWN_LOG_DIR,
   SETUP_EXAMPLE_FILE,
   SHIPPED_HOOKS_DIR,
   SIMULATED_FAULTS_DIR,
 } from '../../src/env/paths.ts';
-import { GATE_HOOKS } from '../../src/ganeti/conditions.ts';
+import { INSTANCE_START_GATE_HOOKS } from '../../src/ganeti/job-preconditions.ts';
 import { bashCompletion } from '../completion/bash.ts';
 import { agentPage, type Edition } from '../docs/man/agent-page.ts';
 import { fencePage, fenceWaitPage } from '../docs/man/fence-page.ts';
@@ -120,7 +120,12 @@ export function stageContents(
   bundledPackages: readonly string[],
 ): void {
   cpSync(root, stage, { recursive: true, verbatimSymlinks: true });
-  for (const folder of [dirname(EVENT_LOG_FILE), OWN_LOG_DIR, SIMULATED_FAULTS_DIR, NOTIFY_DIR]) {
+  for (const folder of [
+    dirname(EVENT_LOG_FILE),
+    OWN_LOG_DIR,
+    SIMULATED_FAULTS_DIR,
+    NOTIFICATION_SCRIPTS_DIR,
+  ]) {
     mkdirSync(join(stage, folder), { recursive: true });
   }
   for (const [pattern, folder] of COPIES) {
@@ -129,7 +134,7 @@ export function stageContents(
     }
   }
   stageHooks(stage, 'ganeti-hook', NODE_HOOKS);
-  stageHooks(stage, 'instance-hook', GATE_HOOKS);
+  stageHooks(stage, 'instance-hook', INSTANCE_START_GATE_HOOKS);
   linkHooks(stage);
   // No administrator must have to enable these: a node that lacks one gives no sign of that until it is too late.
   mkdirSync(join(stage, UNITS, 'multi-user.target.wants'), { recursive: true });

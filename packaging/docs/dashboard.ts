@@ -1,8 +1,8 @@
 // Generates the Grafana dashboard. It shows the health that ganeti-ha reports, and has no opinion of its own.
 
 import type { Health } from '../../src/health/rules/health.ts';
-import { ALL_RISKS } from '../../src/health/rules/instances.ts';
-import type { MODE_TEXTS } from '../../src/permissions/rules/observe-only.ts';
+import { ALL_FAILOVER_RISK_TEXTS } from '../../src/health/rules/instances.ts';
+import type { OPERATING_MODE_TEXTS } from '../../src/permissions/rules/observe-only.ts';
 
 export const DASHBOARD_FILE = 'packaging/monitoring/ganeti-ha-dashboard.json';
 
@@ -110,7 +110,7 @@ const SEVERITIES: Looks<Health> = {
   unknown: ['UNKNOWN', 'gray'],
 };
 
-const MODES: Looks<keyof typeof MODE_TEXTS> = {
+const MODES: Looks<keyof typeof OPERATING_MODE_TEXTS> = {
   armed: ['armed', 'green'],
   observe: ['observe', 'orange'],
   'no-fencing': ['not armed', 'orange'],
@@ -119,7 +119,7 @@ const MODES: Looks<keyof typeof MODE_TEXTS> = {
 const HEALTH = toChoice('health', 'state', SEVERITIES);
 
 const RISKS: Looks = Object.fromEntries(
-  Object.entries(ALL_RISKS).map(([risk, text]) => [risk, [text, 'text']]),
+  Object.entries(ALL_FAILOVER_RISK_TEXTS).map(([risk, text]) => [risk, [text, 'text']]),
 );
 
 const SUMMARY = [

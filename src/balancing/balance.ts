@@ -2,11 +2,11 @@
 
 import type { Failure } from '../env/attempt.ts';
 import type { CommandOutcome, Env } from '../env/env.ts';
-import { describeOutcome } from '../env/tools.ts';
-import { readGuestConfig } from '../ganeti/guest-config.ts';
+import { describeCommandFailure } from '../env/tools.ts';
+import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { type InstanceJob, queryMoveJobs } from '../ganeti/instances.ts';
 import { type LuxiResult, withLuxi } from '../ganeti/luxi.ts';
-import { findUnmetRequirement, surveyNodes } from '../ganeti/requirements.ts';
+import { checkRequirementsOnNodes, findUnmetRequirement } from '../ganeti/node-requirements.ts';
 import { runHbal } from '../permissions/jobs.ts';
 import type { RepairFacts, RepairInstance } from '../repair/facts.ts';
 import { groupOnlineNodes } from '../repair/rules/diagnose.ts';
@@ -93,10 +93,10 @@ async function listRestrictedInstances(
   env: Env,
   { nodes, instances }: RepairFacts,
 ): Promise<readonly string[]> {
-  const config = readGuestConfig(env);
+  const config = readInstancePlacementConfig(env);
   const online = groupOnlineNodes(nodes);
   const names = instances.map(({ name }) => name);
-  const survey = await surveyNodes(env, config.value, [...online.values()].flat(), names);
+  const survey = await checkRequirementsOnNodes(env, config.value, [...online.values()].flat(), names);
 
   const canRunEverywhere = ({ name, primary }: RepairInstance): boolean => {
     const group = online.get(nodes.get(primary)?.group ?? '') ?? [];
@@ -115,7 +115,7 @@ type BalancedEvent = Extract<LogEvent, { event: 'balanced' }>;
  *
  * @param facts The state of the cluster before the jobs ran.
  */
-export async function loadMoveEvents(
+export async function loadInstanceMoveEvents(
   env: Env,
   jobIds: readonly number[],
   facts: RepairFacts,
@@ -169,9 +169,9 @@ function readJobIds(outcome: CommandOutcome | Failure): readonly number[] {
 /** Returns why hbal has failed, or undefined if it has succeeded. A run without moves is a success. */
 function findFailure(outcome: CommandOutcome | Failure): string | undefined {
   if (outcome.kind === 'failed') return outcome.message;
-  if (outcome.kind !== 'exited') return describeOutcome(outcome);
+  if (outcome.kind !== 'exited') return describeCommandFailure(outcome);
 
   // Pick hbal's `Error:` line, because warnings about the cluster data may precede it.
   const stderr = /^Error: (.+)$/m.exec(outcome.stderr)?.[1] ?? outcome.stderr;
-  return outcome.code === 0 ? undefined : describeOutcome({ ...outcome, stderr });
+  return outcome.code === 0 ? undefined : describeCommandFailure({ ...outcome, stderr });
 }

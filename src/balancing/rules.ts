@@ -2,7 +2,7 @@
 
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { formatTime } from '../env/format.ts';
-import { MAINTD_JOB_MARK } from '../ganeti/conditions.ts';
+import { MAINTD_REASON_TRAIL_TEXT } from '../ganeti/job-preconditions.ts';
 import { isObservedHealthy } from '../instances/rules/health.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import type { RepairFacts, RepairInstance, RepairNode, RepairPlan } from '../repair/facts.ts';
@@ -10,7 +10,7 @@ import { getStorageKind, groupOnlineNodes } from '../repair/rules/diagnose.ts';
 import { createPolicyLookup } from '../repair/rules/policy.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 import { findEvacuationMode } from '../state/incident-tags.ts';
-import { findPlannedWork } from '../state/maintenance-tags.ts';
+import { describeOngoingMaintenance } from '../state/maintenance-tags.ts';
 
 /** The values of the `balance.*` settings. */
 export interface BalanceSettings {
@@ -90,7 +90,7 @@ export function planBalancing(input: BalancingFacts): BalancingPlan {
  * The reason that the status shows when balancing waits because automatic repairs are paused, disabled or
  * failing.
  */
-export const REPAIRS_STOPPED_TEXT = 'repairs are paused, switched off or not possible now';
+export const BALANCING_NOT_ALLOWED_TEXT = 'repairs are paused, switched off or not possible now';
 
 /**
  * Returns why no instance may move now. The text appears on the unauthenticated status page, so it must
@@ -101,7 +101,7 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
 
   // Return a fixed text. The detailed reason may quote the note that an administrator gave to `gnt-ha pause`,
   // which the unauthenticated status page must not show.
-  if (!isAllowed(situation, 'balance')) return REPAIRS_STOPPED_TEXT;
+  if (!isAllowed(situation, 'balance')) return BALANCING_NOT_ALLOWED_TEXT;
 
   const work = findWorkInProgress(facts, plan);
   if (work !== undefined) return work;
@@ -126,7 +126,7 @@ function findObstacle({ settings, facts, plan, lastMs }: BalancingFacts): string
 
 /** Describes a maintenance, evacuation, repair or job that has to end before hbal runs. */
 function findWorkInProgress({ nodes, jobs, nowMs }: RepairFacts, plan: RepairPlan): string | undefined {
-  const plannedWork = findPlannedWork(nodes.values(), nowMs);
+  const plannedWork = describeOngoingMaintenance(nodes.values(), nowMs);
   if (plannedWork !== undefined) return plannedWork;
 
   const faultyNode = [...nodes.values()].find(({ tags }) => findEvacuationMode(tags) !== undefined);
@@ -209,7 +209,7 @@ function listArguments(
 
   // Mark the jobs as ours through the reason text, because their reason source is always `hbal`. Nothing may
   // be appended to the mark, because a Ganeti job filter compares the whole text.
-  args.push('--reason', MAINTD_JOB_MARK);
+  args.push('--reason', MAINTD_REASON_TRAIL_TEXT);
 
   if (!diskMoves) args.push('--no-disk-moves');
   if (load !== undefined) args.push('--mond=yes', '--exit-on-missing-mond-data');

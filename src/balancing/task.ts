@@ -7,14 +7,19 @@ import { readClusterTags } from '../ganeti/ssconf.ts';
 import { logEvents } from '../repair/log.ts';
 import type { RepairPassReport } from '../repair/pass.ts';
 import { describeLogEntry } from '../state/event-texts.ts';
-import type { PassOutcome, Task } from '../state/task.ts';
-import { balanceCluster, loadMoveEvents } from './balance.ts';
-import { type BalancingFacts, planBalancing, REPAIRS_STOPPED_TEXT, readBalanceSettings } from './rules.ts';
+import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
+import { balanceCluster, loadInstanceMoveEvents } from './balance.ts';
+import {
+  BALANCING_NOT_ALLOWED_TEXT,
+  type BalancingFacts,
+  planBalancing,
+  readBalanceSettings,
+} from './rules.ts';
 
 const FAILED_TEXT = `The last run has failed. See: ${MAINTD_LOG_FILE}`;
 
 /** Runs hbal after a repair pass if balancing is due, and keeps a status text about balancing. */
-export class BalanceTask implements Task<RepairPassReport> {
+export class BalanceTask implements PeriodicTask<RepairPassReport> {
   readonly name = 'balancing';
   /**
    * A counter whose increase makes the daemon run a repair pass. It grows when an hbal run ends, and when the
@@ -46,7 +51,7 @@ export class BalanceTask implements Task<RepairPassReport> {
     return this.#input !== undefined;
   }
 
-  follow(outcome: PassOutcome<RepairPassReport>): void {
+  follow(outcome: RepairPassOutcomeForTask<RepairPassReport>): void {
     const pass = outcome.value;
     const settings = readBalanceSettings(pass?.facts.clusterTags ?? readClusterTags(this.#env.files));
     this.status = settings && this.#plan(settings, pass);
@@ -62,7 +67,7 @@ export class BalanceTask implements Task<RepairPassReport> {
     if (dueMs > this.#env.clock.now()) this.#dueMs = dueMs;
 
     if (this.#input === undefined) {
-      if (pass === undefined) return this.#describeWait(REPAIRS_STOPPED_TEXT);
+      if (pass === undefined) return this.#describeWait(BALANCING_NOT_ALLOWED_TEXT);
 
       const input = { settings, facts: pass.facts, plan: pass.plan, lastMs: this.#lastMs };
       const plan = planBalancing({ ...input, pinned: new Set() });
@@ -100,7 +105,7 @@ async function balanceAndLog(env: Env, input: Omit<BalancingFacts, 'pinned'>): P
   if (result.kind === 'wait') return 'At the last run no instance was allowed to move';
 
   const { jobs, failures } = result;
-  const events = await loadMoveEvents(env, jobs, input.facts);
+  const events = await loadInstanceMoveEvents(env, jobs, input.facts);
   logEvents(env, 'maintd', events);
   for (const event of events) env.log('info', describeLogEntry(event));
   if (jobs.length > events.length) {

@@ -3,7 +3,7 @@
 import { findNode } from '../cluster/rules/node.ts';
 import { keepsQuorumWithout, listNodesThatMayBeOff } from '../cluster/rules/quorum.ts';
 import type { NodesSnapshot } from '../cluster/rules/snapshot.ts';
-import { mapLimited } from '../env/concurrency.ts';
+import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { findPacemakerMasters } from '../pacemaker/cib.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
@@ -47,11 +47,11 @@ export async function simulateFailures(
     ...groups.map((group) => () => askTogether(env, facts, group)),
     ...singles.map((failed) => async () => [await askAlone(failed)]),
   ];
-  const results = await mapLimited(runs, atOnce, (run) => run());
+  const results = await mapWithConcurrencyLimit(runs, atOnce, (run) => run());
   const answered = new Map(results.flat().map((failure) => [failure.failed.join(), failure]));
 
   // Simulate a node's failure separately if simulating it together with other nodes gave no clear result.
-  return await mapLimited(
+  return await mapWithConcurrencyLimit(
     failures,
     atOnce,
     async (failed) => answered.get(failed.join()) ?? askAlone(failed),
@@ -142,7 +142,10 @@ async function runScheduler(
 }
 
 /** Asks the scheduler what a member would do if it were cut off from all other members. */
-export function simulateIsolation(env: Env, snapshot: NodesSnapshot): Promise<SchedulerPredictionAnswer> {
+export function simulateIsolatedMember(
+  env: Env,
+  snapshot: NodesSnapshot,
+): Promise<SchedulerPredictionAnswer> {
   const members = listPacemakerNodes(snapshot).filter(({ type, online }) => type === 'member' && online);
   return simulateNodeFailures(env, members.slice(1), false, []);
 }

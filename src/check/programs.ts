@@ -1,9 +1,9 @@
 // Checks on a master candidate that the programs needed for a master failover can start.
 
 import type { CommandOutcome, Env } from '../env/env.ts';
-import { GNT_CLUSTER_TRIAL_FILE } from '../env/paths.ts';
+import { GNT_CLUSTER_TEST_RUN_FILE } from '../env/paths.ts';
 import { readUptimeMs } from '../env/process.ts';
-import { describeOutcome } from '../env/tools.ts';
+import { describeCommandFailure } from '../env/tools.ts';
 import { isNumber, isText, readStateFile } from '../state/state-file.ts';
 
 /**
@@ -20,7 +20,7 @@ const TIMEOUT_MS = 15_000;
  *
  * @param mayRemember Whether a cached success of `gnt-cluster` may be used.
  */
-export function tryMasterPrograms(
+export function checkMasterProgramsStart(
   env: Env,
   mayRemember: boolean,
 ): Promise<(MasterRoleObstacle | undefined)[]> {
@@ -40,7 +40,7 @@ function findObstacle(program: string, outcome: CommandOutcome): MasterRoleObsta
   if (outcome.kind === 'not-found') return `has no program ${program}`;
   return outcome.kind === 'exited' && outcome.code === 0
     ? undefined
-    : `cannot run ${program}: ${describeOutcome(outcome).slice(-200)}`;
+    : `cannot run ${program}: ${describeCommandFailure(outcome).slice(-200)}`;
 }
 
 /** The cached result of the last successful start of `gnt-cluster`. */
@@ -79,14 +79,14 @@ async function tryGntCluster(env: Env, mayRemember: boolean): Promise<MasterRole
   const program = 'gnt-cluster';
   const atMs = readUptimeMs(env) ?? Number.NaN;
 
-  const last = readStateFile<Success>(env, GNT_CLUSTER_TRIAL_FILE, {
+  const last = readStateFile<Success>(env, GNT_CLUSTER_TEST_RUN_FILE, {
     atMs: isNumber,
     files: Array.isArray,
     hash: isText,
   });
   const isRecent = mayRemember && last !== undefined && atMs - last.atMs < SUCCESS_VALID_MS;
   if (isRecent && last.hash === hashFiles(env, last.files)) return undefined;
-  env.files.remove(GNT_CLUSTER_TRIAL_FILE);
+  env.files.remove(GNT_CLUSTER_TEST_RUN_FILE);
 
   // PYTHONVERBOSE makes Python print each file that it loads.
   const vars = { PYTHONVERBOSE: '1' };
@@ -99,7 +99,7 @@ async function tryGntCluster(env: Env, mayRemember: boolean): Promise<MasterRole
   const modules = new Set(outcome.stderr.match(/(?<=[ '])\/[^\s']+\.(?:pyc?|so)\b/g));
   const files = [...ALSO_LOADED, ...modules];
   const success: Success = { atMs, files, hash: hashFiles(env, files) };
-  if (modules.size > 0) env.files.write(GNT_CLUSTER_TRIAL_FILE, JSON.stringify(success));
+  if (modules.size > 0) env.files.write(GNT_CLUSTER_TEST_RUN_FILE, JSON.stringify(success));
   return undefined;
 }
 

@@ -15,13 +15,13 @@ import {
   listRemoteConnections,
   parseScore,
   parseSeconds,
+  REMOTE_RESOURCE_DESCRIPTION,
+  readCibConfigurationFromDisk,
   readNvpairs,
-  readStoredConfiguration,
-  SETUP_CONNECTION_DESCRIPTION,
 } from '../pacemaker/cib.ts';
 import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
-import { type DistrustedDevice, readDistrustedDevices } from '../pacemaker/distrust.ts';
-import { MAX_ATTEMPTS_SETTING } from '../pacemaker/holds.ts';
+import { type FenceDeviceBan, readFenceDeviceBans } from '../pacemaker/fence-device-bans.ts';
+import { STONITH_MAX_ATTEMPTS_SETTING } from '../pacemaker/fencing-delays.ts';
 import { childOf, childrenOf, queryXml, type XmlElement } from '../pacemaker/xml.ts';
 
 /** The parts of Pacemaker's configuration that `gnt-ha check` compares with the documentation. */
@@ -40,7 +40,7 @@ export interface PacemakerSetup {
   readonly fencesForNodeAgent: boolean;
   readonly constraints: ConstraintSetup;
   readonly fencing: FencingSetup;
-  readonly distrusted: readonly DistrustedDevice[];
+  readonly distrusted: readonly FenceDeviceBan[];
   /** The ids of the fence devices without a recurring monitor. */
   readonly unmonitored: readonly string[];
   /** The ids of the fence devices and agents without `failure-timeout`. */
@@ -84,7 +84,7 @@ interface ConstraintSetup {
  * unreadable.
  */
 export async function readPacemakerSetup(env: Env, timeoutMs: number): Promise<PacemakerSetup | undefined> {
-  const configuration = await readStoredConfiguration(env);
+  const configuration = await readCibConfigurationFromDisk(env);
   if (configuration === undefined) return undefined;
 
   const defaults = readNvpairs(childOf(configuration, 'op_defaults'), 'meta_attributes');
@@ -103,17 +103,19 @@ export async function readPacemakerSetup(env: Env, timeoutMs: number): Promise<P
     agents: agentSetups,
     hasRemoteNodes: connections.length > 0,
     ownConnections: connections
-      .filter(({ settings }) => settings.attributes.description === SETUP_CONNECTION_DESCRIPTION)
+      .filter(({ settings }) => settings.attributes.description === REMOTE_RESOURCE_DESCRIPTION)
       .map(({ id, settings }) => ({
         name: id,
         address: readNvpairs(settings, 'instance_attributes').server ?? id,
       })),
     hasStartupFencing: isTrue(properties['startup-fencing'] ?? 'true'),
-    givesUpFencing: !(parseScore(properties[MAX_ATTEMPTS_SETTING.property]) >= MAX_ATTEMPTS_SETTING.value),
+    givesUpFencing: !(
+      parseScore(properties[STONITH_MAX_ATTEMPTS_SETTING.property]) >= STONITH_MAX_ATTEMPTS_SETTING.value
+    ),
     fencesForNodeAgent: agents.some((agent) => agent.type === 'ganeti-node' && isFencedAfterStop(agent)),
     constraints: readConstraints(childOf(configuration, 'constraints'), agents),
     fencing: readFencingSetup(configuration),
-    distrusted: readDistrustedDevices(env),
+    distrusted: readFenceDeviceBans(env),
     unmonitored: listFenceResources(configuration)
       .filter((device) => !hasMonitor(device))
       .map(({ id }) => id),

@@ -4,19 +4,24 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Env } from '../env/env.ts';
 import { readUptimeMs } from '../env/process.ts';
-import { readNodeRequirements } from '../ganeti/requirements.ts';
-import { readCheckVerdict, writeInstanceList } from '../health/instances.ts';
+import { readNodeRequirements } from '../ganeti/node-requirements.ts';
+import { readLastClusterCheckResult, writeInstanceList } from '../health/instances.ts';
 import type { ClusterStatus, StatusCache } from '../health/observe.ts';
-import { fingerprintCluster, isNodeChanging } from '../health/rules/health.ts';
-import type { CheckVerdict } from '../health/rules/instances.ts';
+import { fingerprintCluster, isNodeStateChangePending } from '../health/rules/health.ts';
+import type { LastClusterCheckResult } from '../health/rules/instances.ts';
 import { readCibFingerprint, readRingFingerprint } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { loadPlacementFacts } from '../repair/load-placement.ts';
 import { toProblemKey } from '../state/problems.ts';
-import type { LastRun, PassOutcome, Task } from '../state/task.ts';
-import { addHailAdvice, evaluateAndPublishCheck, listKnownProblems, observeForCheck } from './observe.ts';
+import type { LastRunTiming, PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
+import {
+  addHailPlacementAdvice,
+  evaluateAndPublishCheck,
+  listHealthProblemsNotFromCheck,
+  observeForCheck,
+} from './observe.ts';
 import type { CheckFacts } from './rules/facts.ts';
 
 interface CheckPace {
@@ -55,7 +60,7 @@ interface CachedAnswers {
 interface VerdictState {
   /** The fingerprint of the cluster's current state, from `fingerprintCluster`. */
   readonly basis: string;
-  readonly last: CheckVerdict | null;
+  readonly last: LastClusterCheckResult | null;
   /**
    * Whether the last check result is for the current cluster state, and not yet due for a periodic recheck.
    */
@@ -63,7 +68,7 @@ interface VerdictState {
 }
 
 /** Runs `gnt-ha check` in the maintenance daemon, to keep the stored result up to date. */
-export class CheckTask implements Task<RepairSnapshot> {
+export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
   readonly name = 'check';
   /**
    * A counter that the task increments to make the daemon run a new repair pass, which rereads all instances.
@@ -96,7 +101,7 @@ export class CheckTask implements Task<RepairSnapshot> {
   /**
    * Stores the instance states that a repair pass has observed, for the next check and for other processes.
    */
-  follow(pass: PassOutcome<RepairSnapshot>): void {
+  follow(pass: RepairPassOutcomeForTask<RepairSnapshot>): void {
     // A repair pass that was skipped because `gnt-ha repair` is running has observed no instances. Keep the
     // previous list in that case.
     if (pass.kind === 'refused' && pass.code === Reason.repairsAlreadyRunning) return;
@@ -108,7 +113,7 @@ export class CheckTask implements Task<RepairSnapshot> {
   /**
    * Whether a check may begin now. No check begins during a failover, because its load would slow the nodes.
    */
-  isDue({ sinceEndMs, tookMs }: LastRun): boolean {
+  isDue({ sinceEndMs, tookMs }: LastRunTiming): boolean {
     const env = this.#env;
     const nowMs = this.#env.clock.monotonic();
     if (sinceEndMs < REST_MS.min + Math.min(tookMs, REST_MS.max)) return false;
@@ -139,11 +144,11 @@ export class CheckTask implements Task<RepairSnapshot> {
 
     // Skip the check while a node is changing state. A recovery may then have begun, although the daemon has
     // not recorded a failure yet.
-    if (status.plan.nodes.some(isNodeChanging)) return false;
+    if (status.plan.nodes.some(isNodeStateChangePending)) return false;
 
-    const problems = listKnownProblems(status);
+    const problems = listHealthProblemsNotFromCheck(status);
     const basis = fingerprintCluster(status, problems);
-    const last = readCheckVerdict(env);
+    const last = readLastClusterCheckResult(env);
     const isRecent = last?.basis.cluster === basis && !this.#isOutdated(last);
     if (!isRecent && pass.facts.instances.length > 0) {
       const isPassPending = this.#requestPass([basis, last?.askedMs]);
@@ -166,7 +171,7 @@ export class CheckTask implements Task<RepairSnapshot> {
    * Whether a check result is old enough to be rechecked. The longer the same problems persist, the longer
    * the interval becomes.
    */
-  #isOutdated({ basis, problems, isSettled, askedMs }: CheckVerdict): boolean {
+  #isOutdated({ basis, problems, isSettled, askedMs }: LastClusterCheckResult): boolean {
     const key = JSON.stringify([basis.cluster, problems.map(toProblemKey), isSettled]);
     if (key !== this.#findings.key) this.#findings = { key, sinceMs: askedMs };
 
@@ -234,5 +239,5 @@ async function loadRepairFacts(
     (answer) => answer.kind === 'unknown' || answer.value.missing.length > 0,
   );
   const failures = schedules.map(({ failed }) => failed);
-  return isLacking ? await addHailAdvice(env, facts, failures) : facts;
+  return isLacking ? await addHailPlacementAdvice(env, facts, failures) : facts;
 }

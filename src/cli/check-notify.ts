@@ -5,9 +5,9 @@ import { formatCount } from '../env/format.ts';
 import { readClusterName } from '../ganeti/ssconf.ts';
 import { HEALTH_STATES } from '../health/rules/health.ts';
 import { listUndeliveredMessages, sendToReceiver } from '../notify/deliver.ts';
-import { completeMessage } from '../notify/rules.ts';
+import { buildNotificationFromDraft } from '../notify/rules.ts';
 import { readLogbook } from '../report/logbook.ts';
-import { describeReceiver, listReceivers } from '../state/receivers.ts';
+import { describeReceiver, listReceivers } from '../state/notification-receivers.ts';
 
 /**
  * Sends a test notification to each receiver, and prints the results.
@@ -20,7 +20,7 @@ export async function testNotifications(env: Env, io: CommandIo): Promise<number
   const { receivers, refusals } = listReceivers(env);
 
   const text = `This is a test from ${nodename}. You get a notification like this one when a node fails.\n`;
-  const message = completeMessage(
+  const message = buildNotificationFromDraft(
     { id: `${nowMs}-${nodename}-test`, event: 'test', subject: 'test notification from ganeti-ha', text },
     { nowMs, receivers, cluster: readClusterName(env.files) ?? 'Ganeti' },
   );

@@ -15,7 +15,7 @@ import { resumeCommand } from './resume.ts';
 import { setupCommand } from './setup.ts';
 import { failWith, type Subcommand, USAGE_ERROR } from './shared.ts';
 import { statusCommand } from './status.ts';
-import { overwriteText, type Terminal } from './terminal.ts';
+import { formatScreenRedraw, type Terminal } from './terminal.ts';
 import { whyCommand } from './why.ts';
 
 /** All subcommands, in the order in which the help and the man page list them. */
@@ -85,7 +85,7 @@ export async function runCommandLine(
   const print: CommandIo['print'] = (text, colour) => show(replaceControlCharacters(text), colour);
   const warn = (text: string): void => write('stderr', replaceControlCharacters(text));
   const redraw: CommandIo['redraw'] = (text, colour) =>
-    show(overwriteText(replaceControlCharacters(text), terminal()), colour);
+    show(formatScreenRedraw(replaceControlCharacters(text), terminal()), colour);
   const io: CommandIo = { print, warn, redraw, ...user };
 
   const safeEnv = {

@@ -2,15 +2,15 @@
 
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { readGuestConfig } from '../ganeti/guest-config.ts';
+import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
-import { describeFailedMasterStarts, type RecoverContext } from '../maintenance/recover.ts';
+import { describeFailedMasterStarts, type RecoverCommandContext } from '../maintenance/recover.ts';
 import { formatProblemForTerminal } from '../problems/problem.ts';
 import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
 import { readLogbook } from '../report/logbook.ts';
 import type { AffectedInstance, FailureRecord } from '../report/records.ts';
-import { findClusterObstacle } from './why-facts.ts';
+import { findProblemBlockingRecovery } from './why-facts.ts';
 
 const POLL_MS = 1_000;
 
@@ -52,7 +52,7 @@ interface NodesToRecover {
  * @returns The exit code, or a failure if nothing has happened for six minutes.
  */
 export async function followRecovery(
-  { env, io, nodes }: RecoverContext,
+  { env, io, nodes }: RecoverCommandContext,
   before: ClusterStatus,
 ): Promise<number | Attempt> {
   const lost = readNodesToRecover(env, nodes, before);
@@ -97,14 +97,14 @@ async function describeObstacles(env: Env): Promise<readonly string[]> {
   if (result.kind !== 'ok') return [];
   const status = result.value;
 
-  const obstacle = findClusterObstacle(status.health);
+  const obstacle = findProblemBlockingRecovery(status.health);
   return obstacle === undefined
     ? []
     : [formatProblemForTerminal(obstacle), ...describeFailedMasterStarts(status)];
 }
 
 function readNodesToRecover(env: Env, nodes: readonly string[], { snapshot }: ClusterStatus): NodesToRecover {
-  const config = readGuestConfig(env);
+  const config = readInstancePlacementConfig(env);
   if (config.kind !== 'ok') return { nodes, primaries: undefined, pending: nodes };
 
   const primariesOf = (node: string): readonly string[] => config.value.nodes.get(node)?.primaries ?? [];

@@ -1,29 +1,35 @@
 // `gnt-ha recover`: lets an administrator confirm that a node is off, and follows the recovery to its end.
 
 import { Command, Option } from 'commander';
-import { hasQuorum, situationFromSnapshot } from '../cluster/rules/snapshot.ts';
+import { hasQuorum, permissionContextFromSnapshot } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { resolveNames } from '../ganeti/names.ts';
 import { listSsconfLines } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
-import { NOT_SET_UP } from '../health/rules/health.ts';
+import { HA_NOT_SET_UP_PROBLEM } from '../health/rules/health.ts';
 import {
-  beginRecovery,
-  checkRecovery,
-  describeBadCopies,
+  beginDeadNodeRecovery,
   describeFailedMasterStarts,
-  gainQuorum,
+  describeUnusableDrbdCopies,
+  forceQuorumOnLoneNode,
   liftOfflineLimit,
   listNodesNotConfirmedOff,
+  mayConfirmNodesOff,
   NOTHING_CHANGED_MESSAGE,
-  type RecoverContext,
+  type RecoverCommandContext,
 } from '../maintenance/recover.ts';
-import { confirmOff } from '../permissions/power.ts';
+import { confirmNodeIsOff } from '../permissions/power.ts';
 import { isAllowed } from '../permissions/rules/table.ts';
 import { formatProblemForTerminal } from '../problems/problem.ts';
 import { followRecovery } from './recover-progress.ts';
-import { type ChangeFlags, failWith, NOT_CONFIRMED, type Subcommand, USAGE_ERROR } from './shared.ts';
+import {
+  type DryRunAndYesFlags,
+  failWith,
+  type Subcommand,
+  USAGE_ERROR,
+  USER_DID_NOT_CONFIRM_FAILURE,
+} from './shared.ts';
 
 export const recoverCommand: Subcommand = {
   describe: () =>
@@ -48,7 +54,7 @@ export const recoverCommand: Subcommand = {
   run: (env, command, io) => recover(env, command.args, command.opts<RecoverFlags>(), io),
 };
 
-interface RecoverFlags extends ChangeFlags {
+interface RecoverFlags extends DryRunAndYesFlags {
   readonly ignoreInstance?: readonly string[];
   readonly ignoreLimit?: boolean;
 }
@@ -64,7 +70,9 @@ async function recover(
   const result = await observeStatus(env);
   if (result.kind !== 'ok') return failure(`${result.text}\n${NOTHING_CHANGED_MESSAGE}`);
   const status = result.value;
-  if (!status.isSetUp) return failure(`${formatProblemForTerminal(NOT_SET_UP)}\n${NOTHING_CHANGED_MESSAGE}`);
+  if (!status.isSetUp) {
+    return failure(`${formatProblemForTerminal(HA_NOT_SET_UP_PROBLEM)}\n${NOTHING_CHANGED_MESSAGE}`);
+  }
 
   const nonGanetiNode = status.snapshot.cluster.notInGaneti.find((name) => name === typed.join());
   if (nonGanetiNode !== undefined && !options.ignoreLimit) {
@@ -88,7 +96,7 @@ async function recover(
   const recovery = { env, io, nodes, ignored: instances.found };
   if (options.ignoreLimit) return await liftOfflineLimit(recovery, status, options.dryRun === true);
 
-  const isRecoverable = await checkRecovery(recovery, status);
+  const isRecoverable = await mayConfirmNodesOff(recovery, status);
   if (!isRecoverable) return failure(NOTHING_CHANGED_MESSAGE);
 
   const isConfirmed = options.yes || listNodesNotConfirmedOff(nodes, status).length === 0;
@@ -98,7 +106,7 @@ async function recover(
 
 /** Shows what may hinder the recovery. Except in a dry run, it then asks whether the nodes are off, and recovers them. */
 async function previewAndConfirm(
-  recovery: RecoverContext,
+  recovery: RecoverCommandContext,
   status: ClusterStatus,
   options: RecoverFlags,
 ): Promise<number | Attempt> {
@@ -117,15 +125,18 @@ async function previewAndConfirm(
   io.print(`${WARNING}\n`);
   const unconfirmed = listNodesNotConfirmedOff(nodes, status).join(', ');
   const isConfirmed = await io.confirm(`Have you made sure that ${unconfirmed} is off, and stays off?`);
-  if (!isConfirmed) return NOT_CONFIRMED;
+  if (!isConfirmed) return USER_DID_NOT_CONFIRM_FAILURE;
 
   io.print('Checking again, in case something changed while you answered.\n');
   return await recover(env, nodes, { ...options, yes: true }, io);
 }
 
-async function printBadCopies({ env, io, nodes }: RecoverContext, status: ClusterStatus): Promise<void> {
+async function printBadCopies(
+  { env, io, nodes }: RecoverCommandContext,
+  status: ClusterStatus,
+): Promise<void> {
   for (const node of listNodesNotConfirmedOff(nodes, status)) {
-    for (const line of await describeBadCopies(env, node, status)) io.print(line);
+    for (const line of await describeUnusableDrbdCopies(env, node, status)) io.print(line);
   }
 }
 
@@ -137,10 +148,10 @@ async function confirmNonGanetiNode(
   env: Env,
   name: string,
   { snapshot }: ClusterStatus,
-  { dryRun, yes, ...io }: ChangeFlags & CommandIo,
+  { dryRun, yes, ...io }: DryRunAndYesFlags & CommandIo,
 ): Promise<number | Attempt> {
   const { answer } = snapshot.cluster;
-  const situation = situationFromSnapshot(snapshot, 'person');
+  const situation = permissionContextFromSnapshot(snapshot, 'person');
   const isGone =
     answer.kind === 'ok' &&
     isAllowed(situation, 'confirm-off') &&
@@ -152,10 +163,10 @@ async function confirmNonGanetiNode(
     const question = `${name} is not a Ganeti node, so it was not probed. Have you made sure that it is off?`;
     const isConfirmed = await io.confirm(question);
     // The administrator may take minutes to answer, so everything is checked again.
-    return isConfirmed ? await recover(env, [name], { yes: true }, io) : NOT_CONFIRMED;
+    return isConfirmed ? await recover(env, [name], { yes: true }, io) : USER_DID_NOT_CONFIRM_FAILURE;
   }
 
-  const confirmed = await confirmOff(env, situation, name);
+  const confirmed = await confirmNodeIsOff(env, situation, name);
   if (confirmed.kind === 'done') io.print(`${name} now counts as fenced.\n`);
   return confirmed;
 }
@@ -169,11 +180,16 @@ const NO_LUXID = `luxid may start now. If Pacemaker does not start it, Ganeti's 
  * Starts the recovery and follows it to its end. If this node has no quorum, the function first restores
  * quorum and then runs the whole command again.
  */
-async function beginAndFollow(recovery: RecoverContext, status: ClusterStatus): Promise<number | Attempt> {
+async function beginAndFollow(
+  recovery: RecoverCommandContext,
+  status: ClusterStatus,
+): Promise<number | Attempt> {
   const { env, io, nodes } = recovery;
 
   const isQuorate = hasQuorum(status.snapshot.cluster);
-  const begun = isQuorate ? await beginRecovery(recovery, status) : await gainQuorum(recovery);
+  const begun = isQuorate
+    ? await beginDeadNodeRecovery(recovery, status)
+    : await forceQuorumOnLoneNode(recovery);
   if (begun.kind === 'failed') return failWith(io, `${begun.message}\nTo try again, run the same command.`);
   if (!isQuorate) return await recover(env, nodes, { yes: true, ignoreInstance: recovery.ignored }, io);
 

@@ -4,12 +4,12 @@ import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { formatOperatorName } from '../env/process.ts';
 import { changeTags } from '../ganeti/opcodes.ts';
 import { runJobOnMaster } from '../maintenance/session.ts';
-import { findRefusal } from '../permissions/rules/table.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
-import type { RepairRequest } from '../repair/facts.ts';
+import type { RepairPassOptions } from '../repair/facts.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/log.ts';
-import { planFailureTagRemoval } from '../repair/rules/forget.ts';
+import { planFailureTagRemoval } from '../repair/rules/failure-tag-removal.ts';
 
 /**
  * Removes the tags that record failed repairs. Fails and keeps the tags if a new repair could not start now,
@@ -18,14 +18,14 @@ import { planFailureTagRemoval } from '../repair/rules/forget.ts';
  * @param snapshot A snapshot whose plan covers only the selected instances.
  */
 export async function forgetFailedRepairs(
-  { env, trigger }: RepairRequest,
+  { env, trigger }: RepairPassOptions,
   snapshot: RepairSnapshot,
 ): Promise<Attempt> {
   const { facts, plan } = snapshot;
   const refuse = (why: string): Attempt =>
     failure(formatWithRemedy(`Nothing was done: ${why}`, advise('See', 'gnt-ha status --all')));
 
-  const refusal = findRefusal(facts.situation, 'start-instance');
+  const refusal = findPermissionRefusal(facts.situation, 'start-instance');
   if (refusal !== undefined) return refuse(refusal.text);
   const held = plan.instances.find(({ policy }) => policy.kind === 'suspended' || policy.kind === 'unclear');
   if (held !== undefined) return refuse(`a tag forbids repairs of ${held.instance}`);

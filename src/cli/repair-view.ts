@@ -2,28 +2,28 @@
 
 import { formatTime, formatTruncatedList } from '../env/format.ts';
 import { toShownState } from '../instances/rules/health.ts';
-import { findRefusal } from '../permissions/rules/table.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { getRemedy } from '../problems/problem.ts';
 import { formatRemedy, formatRemedyLines, type Remedy, toSentence } from '../problems/remedy.ts';
 import {
-  type InstancePlan,
+  type InstanceRepairPlan,
   type PlannedAction,
   type PolicySource,
   REPAIR_HEALTH_STATES,
   type RepairFacts,
   type RepairPlan,
   type RepairPolicy,
-  type StepKind,
+  type RepairStepKind,
   type TagChange,
 } from '../repair/facts.ts';
-import { adviseOnInstance } from '../repair/rules/advice.ts';
-import { describeCause } from '../repair/rules/problems.ts';
+import { adviseOnUnhealthyInstance } from '../repair/rules/advice.ts';
+import { describeInstanceProblemCause } from '../repair/rules/problems.ts';
 import { readRepairTagState } from '../repair/tags.ts';
 import { REPAIR_STEP_TEXTS } from '../state/event-texts.ts';
 import { formatSection } from './shared.ts';
 
 /** The repair plan, in the form in which it is printed as text or JSON. */
-export interface RepairView {
+export interface RepairPlanView {
   /** Why no new repair may start, or null if repairs are allowed. */
   readonly stopped: string | null;
   /** The number of instances in each repair state. */
@@ -34,10 +34,10 @@ export interface RepairView {
 }
 
 /** The state of the repair of one instance, and its next step. */
-interface InstanceView extends Pick<InstancePlan, 'instance' | 'state' | 'because' | 'policy'> {
+interface InstanceView extends Pick<InstanceRepairPlan, 'instance' | 'state' | 'because' | 'policy'> {
   readonly remedy: Remedy | null;
   readonly observed: ReturnType<typeof toShownState>;
-  readonly mirror: InstancePlan['subject']['observed']['mirror'];
+  readonly mirror: InstanceRepairPlan['subject']['observed']['mirror'];
   readonly next: NextStepView;
   /** When the repair failed or began, in milliseconds since the epoch. */
   readonly sinceMs: number | null;
@@ -51,25 +51,25 @@ type NextStepView =
   | Extract<PlannedAction, { kind: 'none' | 'wait' }>
   | (Partial<TagChange> & {
       readonly kind: 'repair';
-      readonly step: StepKind;
+      readonly step: RepairStepKind;
       readonly target: string | undefined;
     })
-  | (TagChange & { readonly kind: 'tag'; readonly outcome: InstancePlan['ended'] });
+  | (TagChange & { readonly kind: 'tag'; readonly outcome: InstanceRepairPlan['ended'] });
 
 /**
  * Prepares a plan for display, without the healthy instances that need no action. `facts` is the cluster
  * state from which the plan was computed.
  */
-export function toRepairView(plan: RepairPlan, facts: RepairFacts): RepairView {
+export function toRepairPlanView(plan: RepairPlan, facts: RepairFacts): RepairPlanView {
   const count = (state: string): number =>
     plan.instances.filter((entry) => entry.state === state).length + (state === 'healthy' ? plan.healthy : 0);
 
   return {
-    stopped: findRefusal(facts.situation, 'move-instance')?.text ?? null,
+    stopped: findPermissionRefusal(facts.situation, 'move-instance')?.text ?? null,
     counts: Object.fromEntries(REPAIR_HEALTH_STATES.map((state) => [state, count(state)])),
     instances: plan.instances
       .filter(({ state, action }) => state !== 'healthy' || action.kind !== 'none')
-      .map((entry) => toInstanceView(entry, facts)),
+      .map((entry) => toInstanceRepairView(entry, facts)),
     expired: plan.expired,
     warnings: plan.warnings.map(
       (warning) => `${toSentence(warning.text)} ${formatRemedy(getRemedy(warning))}`,
@@ -78,7 +78,10 @@ export function toRepairView(plan: RepairPlan, facts: RepairFacts): RepairView {
 }
 
 /** Prepares the plan for one instance for display. */
-export function toInstanceView(plan: InstancePlan, { jobs, nodes, situation }: RepairFacts): InstanceView {
+export function toInstanceRepairView(
+  plan: InstanceRepairPlan,
+  { jobs, nodes, situation }: RepairFacts,
+): InstanceView {
   const { instance, state, policy } = plan;
   const { observed, tags } = plan.subject;
   const { failures, active } = readRepairTagState(tags);
@@ -87,9 +90,11 @@ export function toInstanceView(plan: InstancePlan, { jobs, nodes, situation }: R
   return {
     instance,
     state,
-    because: describeCause(plan),
+    because: describeInstanceProblemCause(plan),
     remedy:
-      state === 'healthy' ? null : adviseOnInstance(plan, nodes, findRefusal(situation, 'start-instance')),
+      state === 'healthy'
+        ? null
+        : adviseOnUnhealthyInstance(plan, nodes, findPermissionRefusal(situation, 'start-instance')),
     observed: toShownState(observed.state),
     mirror: observed.mirror,
     policy,
@@ -102,7 +107,7 @@ export function toInstanceView(plan: InstancePlan, { jobs, nodes, situation }: R
   };
 }
 
-function toNextStep({ action, ended, tags }: InstancePlan): NextStepView {
+function toNextStep({ action, ended, tags }: InstanceRepairPlan): NextStepView {
   if (action.kind === 'repair') {
     return { kind: action.kind, step: action.step, target: action.target, ...tags };
   }
@@ -113,16 +118,21 @@ function toNextStep({ action, ended, tags }: InstancePlan): NextStepView {
  * Formats the repair plan as text: the number of instances in each repair state, the instances grouped by the
  * reason for their state, and the warnings.
  */
-export function formatRepairStatus(view: RepairView): string {
+export function formatRepairStatus(view: RepairPlanView): string {
   const counts = formatRepairCounts({ ...view.counts, healthy: 0 }) || 'none needed';
-  return [`repairs: ${counts}`, ...listRepairLines(view), ''].join('\n');
+  return [`repairs: ${counts}`, ...formatRepairPlanLines(view), ''].join('\n');
 }
 
 /**
  * Formats the details of a repair plan: the instances grouped by the reason for their repair state, the
  * expired autorepair suspension tags, and the warnings.
  */
-export function listRepairLines({ stopped, instances, expired, warnings }: RepairView): readonly string[] {
+export function formatRepairPlanLines({
+  stopped,
+  instances,
+  expired,
+  warnings,
+}: RepairPlanView): readonly string[] {
   const byCause = Map.groupBy(instances, (entry) =>
     [describeRepair(entry), listReasons(entry, 'INSTANCE')].join(),
   );

@@ -6,17 +6,17 @@ import type { CommandIo, Env } from '../env/env.ts';
 import { formatOperatorName } from '../env/process.ts';
 import {
   clearPacemakerFailures,
-  queryBlockingSettings,
-  removeBlockingSetting,
+  queryCibSettingsBlockingHa,
+  removeCibSettingBlockingHa,
 } from '../maintenance/cleanup.ts';
 import { describePauses, listActivePauses, type Pause } from '../permissions/rules/overrides.ts';
 import { endPause, readOverrides } from '../permissions/stored-overrides.ts';
 import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
-import { acceptOldConfiguration } from '../state/run-state.ts';
+import { allowMasterWithOutdatedConfig } from '../state/run-state.ts';
 import { readMasterTime } from './pause.ts';
-import { type ChangeFlags, NOT_CONFIRMED, type Subcommand } from './shared.ts';
+import { type DryRunAndYesFlags, type Subcommand, USER_DID_NOT_CONFIRM_FAILURE } from './shared.ts';
 
-interface Options extends ChangeFlags {
+interface Options extends DryRunAndYesFlags {
   readonly acceptOldConfig?: boolean;
 }
 
@@ -105,12 +105,12 @@ function listPauses(env: Env, pauses: readonly Pause[]): readonly Restraint[] {
 }
 
 async function listSettings(env: Env, io: CommandIo): Promise<readonly Restraint[]> {
-  const search = await queryBlockingSettings(env);
+  const search = await queryCibSettingsBlockingHa(env);
   if (search.kind === 'ok') {
     return search.value.map((found) => ({
       ...found,
       kind: 'setting',
-      end: () => removeBlockingSetting(env, found),
+      end: () => removeCibSettingBlockingHa(env, found),
     }));
   }
 
@@ -183,8 +183,8 @@ async function acceptOldConfigHere(env: Env, io: CommandIo): Promise<Attempt> {
   const isConfirmed = await io.confirm(
     'Let this node become master, although the newest changes in Ganeti may be lost?',
   );
-  if (!isConfirmed) return NOT_CONFIRMED;
+  if (!isConfirmed) return USER_DID_NOT_CONFIRM_FAILURE;
 
-  const accepted = acceptOldConfiguration(env);
+  const accepted = allowMasterWithOutdatedConfig(env);
   return accepted.kind === 'failed' ? accepted : await clearPacemakerFailures(env, io);
 }

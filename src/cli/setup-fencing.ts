@@ -4,28 +4,32 @@ import { type Failure, failure } from '../env/attempt.ts';
 import type { CommandIo } from '../env/env.ts';
 import { formatCount, formatTable } from '../env/format.ts';
 import {
+  type FenceDeviceStatusResult,
+  queryConfiguredDeviceStatus,
+  resolveBmcAddresses,
+} from '../fencing/power-status.ts';
+import {
   type FenceDevice,
+  type FenceDeviceWithAddresses,
   findBmcMismatch,
   findUnsafeDevice,
-  type ResolvedDevice,
 } from '../fencing/rules.ts';
-import { type DeviceTrialResult, resolveBmc, tryConfiguredDevice } from '../fencing/trial.ts';
 import type { XmlElement } from '../pacemaker/xml.ts';
 import { hasFenceDevices, readManagedFenceDevices, toFenceDeviceId } from '../setup/cib.ts';
-import { type BmcProposal, findCommonNetwork } from '../setup/rules/bmc.ts';
+import { type BmcAddressProposal, findCommonNetwork } from '../setup/rules/bmc.ts';
+import { toFenceDeviceConfigKey } from '../setup/rules/config-schema.ts';
+import { type ConfigFileEdits, type ConfigMistake, toConfigMistake } from '../setup/rules/config-values.ts';
+import type { MembershipPlan, SetupStep } from '../setup/rules/facts.ts';
 import {
-  compareDevice,
-  type DevicePlan,
-  EMPTY_DEVICE_PLAN,
+  compareFenceDeviceWithCib,
+  EMPTY_FENCE_DEVICE_PLAN,
+  type FenceDevicePlan,
   findDeviceConfigKey,
-  isNewMachine,
+  isNewOrReinstalledNode,
   listDevicePasswordFiles,
   planDevices,
   planDevicesForNewNodes,
-} from '../setup/rules/devices.ts';
-import { type ConfigEdits, type ConfigMistake, toConfigMistake } from '../setup/rules/entries.ts';
-import type { MembershipPlan, SetupStep } from '../setup/rules/facts.ts';
-import { toDeviceKey } from '../setup/rules/schema.ts';
+} from '../setup/rules/fence-devices.ts';
 import type { SetupFlags, SetupRun } from './setup-options.ts';
 
 /**
@@ -36,16 +40,16 @@ import type { SetupFlags, SetupRun } from './setup-options.ts';
  * nobody has reviewed. A dry run skips the question, so its caller must not contact the unconfirmed
  * addresses.
  */
-export async function confirmBmcs(
-  proposals: readonly BmcProposal[],
+export async function confirmBmcAddresses(
+  proposals: readonly BmcAddressProposal[],
   { yes, dryRun, hasNetwork }: SetupFlags & { readonly hasNetwork: boolean },
   io: CommandIo,
-): Promise<{ readonly kind: 'confirmed'; readonly edits: ConfigEdits } | Failure> {
+): Promise<{ readonly kind: 'confirmed'; readonly edits: ConfigFileEdits } | Failure> {
   const table = formatTable(proposals.map(({ node, address }) => ['', node, address]));
   io.print(`The nodes report these BMC addresses:\n${table.join('\n')}\n`);
 
   const edits = Object.fromEntries(
-    proposals.map(({ node, address }) => [toDeviceKey(0, 'nodes', node), address]),
+    proposals.map(({ node, address }) => [toFenceDeviceConfigKey(0, 'nodes', node), address]),
   );
   if (dryRun || proposals.every(({ isAccepted }) => isAccepted)) return { kind: 'confirmed', edits };
 
@@ -61,19 +65,19 @@ export async function confirmBmcs(
 
   if (network) {
     const isAccepted = await io.confirm(`Accept BMC addresses in ${network} for nodes that you add later?`);
-    if (isAccepted) edits[toDeviceKey(0, 'network')] = network;
+    if (isAccepted) edits[toFenceDeviceConfigKey(0, 'network')] = network;
   }
   return { kind: 'confirmed', edits };
 }
 
 /** A run of setup that has planned the members of the cluster, and plans their fencing next. */
-export interface SetupRunWithMembers extends SetupRun, Extract<MembershipPlan, { kind: 'planned' }> {
+export interface SetupRunWithMembershipPlan extends SetupRun, Extract<MembershipPlan, { kind: 'planned' }> {
   /** Pacemaker's configuration. Undefined if the cluster does not exist yet. */
   readonly present: XmlElement | undefined;
 }
 
 /** The fence devices to configure, after the new and the changed ones have passed their test. */
-export interface WorkingDevices {
+export interface TestedFenceDevices {
   readonly kind: 'working';
   readonly devices: readonly FenceDevice[];
   /** The steps that remove options which the devices should no longer have. */
@@ -84,9 +88,9 @@ export interface WorkingDevices {
  * Plans the fence devices, and tests those that are new or have changed. The others are left to the check at the end of
  * setup, so that a broken BMC does not block an unrelated change.
  */
-export async function findWorkingDevices(
-  cluster: SetupRunWithMembers,
-): Promise<WorkingDevices | ConfigMistake> {
+export async function planAndTestFenceDevices(
+  cluster: SetupRunWithMembershipPlan,
+): Promise<TestedFenceDevices | ConfigMistake> {
   const { env, present, settings, nodesOnly } = cluster;
   if (!cluster.isArmed) return { kind: 'working', devices: [], removals: [] };
 
@@ -97,7 +101,7 @@ export async function findWorkingDevices(
 
   const devices = [...first.devices, ...second.devices];
   const resolved = await Promise.all(
-    devices.map(async (device) => ({ ...device, addresses: await resolveBmc(env, device) })),
+    devices.map(async (device) => ({ ...device, addresses: await resolveBmcAddresses(env, device) })),
   );
   const unsafe = findUnsafe(resolved, cluster);
   if (unsafe !== undefined) return unsafe;
@@ -105,7 +109,7 @@ export async function findWorkingDevices(
   if (missing !== undefined) return failure(missing);
 
   const changes = resolved.map((device) =>
-    compareDevice(device, present, settings.record?.optionNames ?? []),
+    compareFenceDeviceWithCib(device, present, settings.record?.optionNames ?? []),
   );
   const hasChangedFile = (device: FenceDevice): boolean =>
     listDevicePasswordFiles(device).some((path) => settings.changed.includes(path));
@@ -129,8 +133,8 @@ export async function findWorkingDevices(
  * offending device.
  */
 function findUnsafe(
-  devices: readonly ResolvedDevice[],
-  { settings, facts }: SetupRunWithMembers,
+  devices: readonly FenceDeviceWithAddresses[],
+  { settings, facts }: SetupRunWithMembershipPlan,
 ): ConfigMistake | undefined {
   const message = findUnsafeDevice(devices);
   if (message === undefined) return undefined;
@@ -140,13 +144,13 @@ function findUnsafe(
 }
 
 /** Returns an error message if the cluster or a new node would have no fencing, given that no device is planned. */
-function findMissingFencing(cluster: SetupRunWithMembers): string | undefined {
+function findMissingFencing(cluster: SetupRunWithMembershipPlan): string | undefined {
   const { nodesOnly, facts, present, steps, waitSeconds } = cluster;
   if (nodesOnly === true) return undefined;
   if (!hasFenceDevices(present)) return waitSeconds === undefined ? WITHOUT_FENCING : undefined;
 
   const hasNewNode = facts.nodes.some(
-    ({ name, report }) => report !== undefined && isNewMachine(facts, name),
+    ({ name, report }) => report !== undefined && isNewOrReinstalledNode(facts, name),
   );
   return steps.length > 0 && hasNewNode && readManagedFenceDevices(present).length === 0
     ? NODES_CHANGED
@@ -158,7 +162,13 @@ function findMissingFencing(cluster: SetupRunWithMembers): string | undefined {
  * lists no device, the existing devices are kept. A new node then gets a device modelled on the existing
  * ones, if that is safe.
  */
-function planFirstMethod({ nodesOnly, settings, facts, present, steps }: SetupRunWithMembers): DevicePlan {
+function planFirstMethod({
+  nodesOnly,
+  settings,
+  facts,
+  present,
+  steps,
+}: SetupRunWithMembershipPlan): FenceDevicePlan {
   const described = planDevices(settings, facts, present);
   const hasOwn = readManagedFenceDevices(present).length > 0;
 
@@ -178,12 +188,17 @@ function planFirstMethod({ nodesOnly, settings, facts, present, steps }: SetupRu
  * Plans the fence devices of the second fencing level, such as PDUs. If a Ganeti hook runs setup, only the
  * devices of new nodes are added, provided that the configuration file lists their plugs.
  */
-function planSecondMethod({ nodesOnly, settings, facts, present }: SetupRunWithMembers): DevicePlan {
+function planSecondMethod({
+  nodesOnly,
+  settings,
+  facts,
+  present,
+}: SetupRunWithMembershipPlan): FenceDevicePlan {
   const described = planDevices(settings, facts, present, 1);
   if (nodesOnly !== true) return described;
 
   const known = readManagedFenceDevices(present, 'second').map(({ node }) => node);
-  if (described.kind === 'failed' || known.length === 0) return EMPTY_DEVICE_PLAN;
+  if (described.kind === 'failed' || known.length === 0) return EMPTY_FENCE_DEVICE_PLAN;
   return { kind: 'planned', devices: described.devices.filter(({ node }) => !known.includes(node)) };
 }
 
@@ -205,8 +220,8 @@ const DEVICE_TIMEOUT_MS = 60_000;
  * points at another machine's BMC.
  */
 async function tryDevices(
-  devices: readonly ResolvedDevice[],
-  cluster: SetupRunWithMembers,
+  devices: readonly FenceDeviceWithAddresses[],
+  cluster: SetupRunWithMembershipPlan,
 ): Promise<boolean> {
   const { env, settings } = cluster;
   const { print, warn } = cluster.io;
@@ -219,7 +234,13 @@ async function tryDevices(
     const path = listDevicePasswordFiles(device).find((file) => settings.copies.has(file)) ?? '';
     const { content, source } = settings.copies.get(path) ?? {};
     const configured = { ...device, id: toFenceDeviceId(device) };
-    const trial = await tryConfiguredDevice(env, configured, device.node, DEVICE_TIMEOUT_MS, content?.trim());
+    const trial = await queryConfiguredDeviceStatus(
+      env,
+      configured,
+      device.node,
+      DEVICE_TIMEOUT_MS,
+      content?.trim(),
+    );
 
     const problem = findProblem(device, trial, cluster);
     if (problem !== undefined) problems.add(settings.explain(problem));
@@ -237,7 +258,7 @@ async function tryDevices(
   if (problems.size === 0) print(`All answer, the slowest after ${(slowestMs / 1_000).toFixed(1)} s.\n`);
   if (slowestMs > SLOW_DEVICE_MS) {
     warn(
-      `That is slow, and delays each failover. With fence_ipmilan try: --set ${toDeviceKey(0, 'options', 'cipher')}=3\n`,
+      `That is slow, and delays each failover. With fence_ipmilan try: --set ${toFenceDeviceConfigKey(0, 'options', 'cipher')}=3\n`,
     );
   }
   return problems.size === 0;
@@ -248,9 +269,9 @@ async function tryDevices(
  * device works.
  */
 function findProblem(
-  device: ResolvedDevice,
-  trial: DeviceTrialResult,
-  { settings: { entries, record }, facts }: SetupRunWithMembers,
+  device: FenceDeviceWithAddresses,
+  trial: FenceDeviceStatusResult,
+  { settings: { entries, record }, facts }: SetupRunWithMembershipPlan,
 ): ConfigMistake | undefined {
   const { node, agent, cord, options, addresses = [] } = device;
   const name =

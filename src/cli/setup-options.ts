@@ -3,23 +3,28 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { CommandIo, Env } from '../env/env.ts';
 import { SETUP_EXAMPLE_FILE, SETUP_FILE } from '../env/paths.ts';
-import type { DrbdFacts } from '../setup/rules/drbd.ts';
-import type { ConfigEdits } from '../setup/rules/entries.ts';
+import {
+  CONFIG_KEYS,
+  explainUnknownKey,
+  toFenceDeviceConfigKey,
+  VALIDATION_RULE_BY_CONFIG_KEY,
+} from '../setup/rules/config-schema.ts';
+import type { ConfigFileEdits } from '../setup/rules/config-values.ts';
+import type { DrbdHandlerSetupFacts } from '../setup/rules/drbd.ts';
 import type { SetupFacts } from '../setup/rules/facts.ts';
-import { CONFIG_KEYS, explainUnknownKey, KEY_RULES, toDeviceKey } from '../setup/rules/schema.ts';
 import type { SetupSettings } from '../setup/settings.ts';
-import type { ChangeFlags } from './shared.ts';
+import type { DryRunAndYesFlags } from './shared.ts';
 
 /** The parsed options of `gnt-ha setup`. */
-export interface SetupFlags extends ChangeFlags {
+export interface SetupFlags extends DryRunAndYesFlags {
   readonly mode?: string;
   readonly fence?: string;
-  readonly bmc?: ConfigEdits;
+  readonly bmc?: ConfigFileEdits;
   readonly user?: string;
   readonly passwordFile?: string;
   readonly autorepair?: string;
   readonly notify?: readonly string[];
-  readonly set?: ConfigEdits;
+  readonly set?: ConfigFileEdits;
   readonly undo?: boolean;
   readonly report?: boolean;
   readonly nodesOnly?: boolean;
@@ -29,7 +34,7 @@ export interface SetupFlags extends ChangeFlags {
 export interface SetupContext extends SetupFlags {
   readonly env: Env;
   readonly io: CommandIo;
-  readonly facts: SetupFacts & { readonly drbd: DrbdFacts };
+  readonly facts: SetupFacts & { readonly drbd: DrbdHandlerSetupFacts };
 }
 
 /** The context of a `gnt-ha setup` that applies the configuration file, as opposed to `--undo`. */
@@ -94,11 +99,11 @@ export function defineSetupCommand(): Command {
     .addOption(new Option('--report', 'for setup on the master').conflicts([...editing, 'undo']).hideHelp());
 }
 
-function addSetting(text: string, before: ConfigEdits = {}): ConfigEdits {
+function addSetting(text: string, before: ConfigFileEdits = {}): ConfigFileEdits {
   const [, key, value = ''] = /^([\w.-]+\+?)=(.*)$/s.exec(text) ?? [];
   if (key === undefined) throw new InvalidArgumentError('Expected NAME=VALUE.');
 
-  const isList = KEY_RULES.get(key.replace('+', ''))?.type === 'list';
+  const isList = VALIDATION_RULE_BY_CONFIG_KEY.get(key.replace('+', ''))?.type === 'list';
   if (key.endsWith('+') && !isList) throw new InvalidArgumentError('Only a list can be extended with +=.');
   const unknown = isList ? undefined : explainUnknownKey(key);
   if (unknown !== undefined) throw new InvalidArgumentError(`${key}: ${unknown}`);
@@ -107,28 +112,30 @@ function addSetting(text: string, before: ConfigEdits = {}): ConfigEdits {
   return { ...before, [key]: isList ? [...earlier, ...value.split(',').filter(Boolean)] : value };
 }
 
-function addBmcs(list: string, before: ConfigEdits = {}): ConfigEdits {
+function addBmcs(list: string, before: ConfigFileEdits = {}): ConfigFileEdits {
   const toSetting = (item: string): string =>
-    /^[\d.]+\/\d+$/.test(item) ? `${toDeviceKey(0, 'network')}=${item}` : toDeviceKey(0, 'nodes', item);
+    /^[\d.]+\/\d+$/.test(item)
+      ? `${toFenceDeviceConfigKey(0, 'network')}=${item}`
+      : toFenceDeviceConfigKey(0, 'nodes', item);
   return list.split(',').reduce((edits, item) => addSetting(toSetting(item), edits), before);
 }
 
 /** Returns the changes that the options make to the configuration file. */
-export function toSettingEdits({ files }: Env, flags: SetupFlags): ConfigEdits {
+export function flagsToConfigFileEdits({ files }: Env, flags: SetupFlags): ConfigFileEdits {
   // The path is stored as an absolute one, because a later run has another working directory.
   const directory = files.readLink('/proc/self/cwd') ?? '.';
   const passwordFile = flags.passwordFile?.replace(/^(?=[^/])/, () => `${directory}/`);
 
   const values = {
     mode: flags.mode ?? (flags.fence ? 'armed' : undefined),
-    [toDeviceKey(0, 'agent')]: flags.fence,
-    [toDeviceKey(0, 'user')]: flags.user,
-    [toDeviceKey(0, 'password-file')]: passwordFile,
+    [toFenceDeviceConfigKey(0, 'agent')]: flags.fence,
+    [toFenceDeviceConfigKey(0, 'user')]: flags.user,
+    [toFenceDeviceConfigKey(0, 'password-file')]: passwordFile,
     'repairs.policy': flags.autorepair,
     'notifications.receivers': flags.notify,
   };
 
-  const edits: Record<string, ConfigEdits[string]> = {};
+  const edits: Record<string, ConfigFileEdits[string]> = {};
   for (const [key, value] of Object.entries(values)) {
     if (value !== undefined) edits[key] = value;
   }

@@ -3,38 +3,45 @@
 import { findSettingsDrift, readSetting } from '../cluster/rules/setting-tags.ts';
 import { formatTruncatedList } from '../env/format.ts';
 import { hashText } from '../env/hash.ts';
-import { FENCE_WAIT_AGENT } from '../fencing/devices.ts';
+import { FENCE_DELAY_AGENT_NAME } from '../fencing/devices.ts';
 import { isWrittenBySetup } from '../pacemaker/corosync-conf.ts';
 import { parseXml } from '../pacemaker/xml.ts';
 import { formatWithRemedy } from '../problems/remedy.ts';
 import {
   buildAgentResourcesXml,
-  buildParametersXml,
-  findDifferences,
-  listCustomAgentIds,
+  buildResourceParametersXml,
+  listCustomAgentResourceIds,
+  listDifferingCibElementIds,
 } from '../setup/cib.ts';
-import { addWaitSteps, type ConfigurationPart, planConfiguration } from '../setup/rules/configuration.ts';
-import { listIneffectiveSettings } from '../setup/rules/differences.ts';
-import { hasSiteFencingPolicy, planDisableHandler, planEnableHandler } from '../setup/rules/drbd.ts';
+import { listIneffectiveSettings } from '../setup/rules/config-differences.ts';
+import { type CibFragment, planCibFragments, toSetupStepsWithWaits } from '../setup/rules/configuration.ts';
+import {
+  hasCustomDrbdFencingPolicy,
+  planDisableFencePeerHandler,
+  planEnableFencePeerHandler,
+} from '../setup/rules/drbd.ts';
 import type { SetupStep } from '../setup/rules/facts.ts';
-import { planHookLinks } from '../setup/rules/hook-links.ts';
+import { type FencingLevelPlan, planFencingLevels } from '../setup/rules/fencing-levels.ts';
+import { planMissingHookSymlinks } from '../setup/rules/hook-links.ts';
 import { hasManagedHostsLines, planHostsFiles } from '../setup/rules/hosts-file.ts';
-import { type FencingLevelPlan, planFencingLevels } from '../setup/rules/levels.ts';
 import { planModeChange } from '../setup/rules/mode.ts';
 import { planNodeNameAttributes } from '../setup/rules/names.ts';
 import { mayTearDownCluster } from '../setup/rules/plan.ts';
-import { planReceivers } from '../setup/rules/receivers.ts';
+import { planNotificationReceivers } from '../setup/rules/receivers.ts';
 import { listOnlineNodes } from '../setup/rules/remote.ts';
 import { addNewPropertyNamesToSteps, addNewPropertyNamesToXml } from '../setup/rules/renamed-properties.ts';
 import { planFileDistribution } from '../setup/rules/shared-files.ts';
-import { planTags } from '../setup/rules/tags.ts';
-import { describeWatchdog } from '../setup/rules/watchdog.ts';
+import { planClusterTagChanges } from '../setup/rules/tags.ts';
+import { formatWatchdogWarning } from '../setup/rules/watchdog.ts';
 import { listNotificationTargets } from '../setup/settings.ts';
-import type { SetupRunWithMembers, WorkingDevices } from './setup-fencing.ts';
+import type { SetupRunWithMembershipPlan, TestedFenceDevices } from './setup-fencing.ts';
 import type { SetupPlan } from './setup-run.ts';
 
 /** Returns all steps of a run of setup in their order, and prints what the administrator must know before confirming. */
-export async function planSetup(cluster: SetupRunWithMembers, tried: WorkingDevices): Promise<SetupPlan> {
+export async function planSetup(
+  cluster: SetupRunWithMembershipPlan,
+  tried: TestedFenceDevices,
+): Promise<SetupPlan> {
   const { outline, steps } = addMode(await planAll(cluster, tried), cluster);
   return { outline, steps: addNewPropertyNamesToSteps(cluster.facts, steps) };
 }
@@ -46,13 +53,13 @@ export async function planSetup(cluster: SetupRunWithMembers, tried: WorkingDevi
  */
 function addMode(
   plan: SetupPlan,
-  { facts, present, settings, isArmed, nodesOnly }: SetupRunWithMembers,
+  { facts, present, settings, isArmed, nodesOnly }: SetupRunWithMembershipPlan,
 ): SetupPlan {
   if (nodesOnly) return plan;
 
   const { outline, first, disable, last } = planModeChange(facts, settings.entries, present);
-  const off = isArmed ? [] : planDisableHandler(facts, facts.drbd);
-  const on = isArmed ? planEnableHandler(facts, facts.drbd) : [];
+  const off = isArmed ? [] : planDisableFencePeerHandler(facts, facts.drbd);
+  const on = isArmed ? planEnableFencePeerHandler(facts, facts.drbd) : [];
   return {
     outline: [...outline, ...plan.outline, ...listTexts([...off, ...on])],
     steps: [...first, ...off, ...disable, ...plan.steps, ...last, ...on],
@@ -67,7 +74,7 @@ function listTexts(steps: readonly { readonly text: string }[]): readonly string
  * Plans all setup steps except the switch between observe mode and armed mode, and prints what the
  * administrator must know about the plan.
  */
-async function planAll(cluster: SetupRunWithMembers, tried: WorkingDevices): Promise<SetupPlan> {
+async function planAll(cluster: SetupRunWithMembershipPlan, tried: TestedFenceDevices): Promise<SetupPlan> {
   const { facts, present, waitSeconds, remote, settings, nodesOnly, last: afterStart = [] } = cluster;
   const members = facts.nodes.filter((node) => !remote.includes(node));
   const forming = [...cluster.steps, ...planNodeNameAttributes(facts, members, present)];
@@ -86,15 +93,15 @@ async function planAll(cluster: SetupRunWithMembers, tried: WorkingDevices): Pro
   // Each notification script is named after a hash of its mail address or URL. The name thus changes with the
   // target, without revealing a secret in the URL.
   const targets = listNotificationTargets(settings).map((target) => ({ target, hash: hashText(target) }));
-  const notify = planReceivers(facts, nodesOnly ? undefined : targets);
+  const notify = planNotificationReceivers(facts, nodesOnly ? undefined : targets);
   const copies = planFileDistribution(facts, settings, settings.entries.devices.length > 0, remote);
   // Update /etc/hosts only if setup has added lines there before. Adding them for the first time is offered
   // separately, after the final `gnt-ha check`.
   const upkeep = [
-    ...planHookLinks(facts),
+    ...planMissingHookSymlinks(facts),
     ...(hasManagedHostsLines(facts) ? planHostsFiles(facts).steps : []),
   ];
-  const tags = nodesOnly ? [] : planTags(settings.record?.tags ?? [], facts.tags);
+  const tags = nodesOnly ? [] : planClusterTagChanges(settings.record?.tags ?? [], facts.tags);
 
   const outline = [
     describeMembershipChange(cluster, members, forming),
@@ -109,8 +116,8 @@ async function planAll(cluster: SetupRunWithMembers, tried: WorkingDevices): Pro
 
 /** Returns the line of the plan's summary that says how the Pacemaker cluster is formed or changed. */
 function describeMembershipChange(
-  { facts, steps, nodesOnly }: SetupRunWithMembers,
-  members: SetupRunWithMembers['facts']['nodes'],
+  { facts, steps, nodesOnly }: SetupRunWithMembershipPlan,
+  members: SetupRunWithMembershipPlan['facts']['nodes'],
   forming: readonly SetupStep[],
 ): string {
   const isNew = steps.length > 0 && !mayTearDownCluster(facts);
@@ -131,16 +138,16 @@ function describeMembershipChange(
 
 /** Returns the steps that add what Pacemaker's configuration lacks. */
 async function planMissingParts(
-  cluster: SetupRunWithMembers,
+  cluster: SetupRunWithMembershipPlan,
   { devices, xml: levels }: FencingLevelPlan,
 ): Promise<readonly SetupStep[]> {
   const { facts, present, settings, isArmed, nodesOnly = false } = cluster;
   const setsFencing = devices.length > 0 || (!isArmed && !nodesOnly) || facts.watchdog;
-  const planned = planConfiguration(cluster, setsFencing ? devices : undefined, present, nodesOnly);
+  const planned = planCibFragments(cluster, setsFencing ? devices : undefined, present, nodesOnly);
   const wanted = [...planned.wanted];
 
   if (levels !== undefined) {
-    const text = levels.includes(FENCE_WAIT_AGENT)
+    const text = levels.includes(FENCE_DELAY_AGENT_NAME)
       ? 'delay fencing during a pause, and while a node may be restarting'
       : 'set the order of the fencing methods';
     wanted.push({ text, xml: levels });
@@ -148,18 +155,20 @@ async function planMissingParts(
 
   const value = settings.entries['agents.non-candidate'];
   if (value !== undefined && !nodesOnly) {
-    const xml = buildParametersXml('ganeti-master', { non_candidate: value });
+    const xml = buildResourceParametersXml('ganeti-master', { non_candidate: value });
     wanted.push({ text: `set agents.non-candidate to ${value}`, xml });
   }
 
   // Keep only the parts that differ from the present configuration.
-  const parts: ConfigurationPart[] = [];
+  const parts: CibFragment[] = [];
   for (const part of wanted) {
     const xml = addNewPropertyNamesToXml(facts, part.xml, present);
     const element = await parseXml(xml);
-    if (element !== undefined && findDifferences(element, present).length > 0) parts.push({ ...part, xml });
+    if (element !== undefined && listDifferingCibElementIds(element, present).length > 0) {
+      parts.push({ ...part, xml });
+    }
   }
-  return addWaitSteps(parts, planned.remote);
+  return toSetupStepsWithWaits(parts, planned.remote);
 }
 
 /**
@@ -167,11 +176,11 @@ async function planMissingParts(
  *
  * @param foreign The nodes whose fencing levels were configured by hand.
  */
-function printNotes(cluster: SetupRunWithMembers, foreign: readonly string[]): void {
+function printNotes(cluster: SetupRunWithMembershipPlan, foreign: readonly string[]): void {
   const { facts, present, settings } = cluster;
   const { print } = cluster.io;
 
-  const others = listCustomAgentIds(present);
+  const others = listCustomAgentResourceIds(present);
   if (others.length > 0) {
     print(`Pacemaker already runs the agents of ganeti-ha: ${others.join(', ')}. They stay as they are.\n`);
   }
@@ -193,12 +202,12 @@ function printNotes(cluster: SetupRunWithMembers, foreign: readonly string[]): v
   if (
     cluster.isArmed &&
     facts.drbd.parameters?.isEnabled === true &&
-    hasSiteFencingPolicy(facts.drbd.parameters)
+    hasCustomDrbdFencingPolicy(facts.drbd.parameters)
   ) {
     print('DRBD gets no fence-peer handler until you remove --fencing from drbd:disk-custom.\n');
   }
 
-  if (facts.watchdog === true && cluster.steps.length > 0) print(describeWatchdog(facts));
+  if (facts.watchdog === true && cluster.steps.length > 0) print(formatWatchdogWarning(facts));
   if (cluster.isRestart === true) print(RESTART);
 }
 

@@ -5,14 +5,14 @@ import { type Attempt, DONE } from '../env/attempt.ts';
 import { SETTINGS_DIR } from '../env/paths.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
-import { planClusterTeardown, planResourceRemoval } from '../setup/apply.ts';
+import { planAgentResourceRemoval, planClusterTeardown } from '../setup/apply.ts';
 import { queryCibConfiguration } from '../setup/observe.ts';
-import { planDisableHandler } from '../setup/rules/drbd.ts';
+import { planDisableFencePeerHandler } from '../setup/rules/drbd.ts';
+import { planFenceDelayDeviceRemoval } from '../setup/rules/fencing-levels.ts';
 import { planHostsUndo } from '../setup/rules/hosts-file.ts';
-import { planWaitDeviceRemoval } from '../setup/rules/levels.ts';
-import { REMOVE_OBSERVE_TAG_STEP } from '../setup/rules/mode.ts';
+import { REMOVE_OBSERVE_MODE_TAG_STEP } from '../setup/rules/mode.ts';
 import { mayTearDownCluster } from '../setup/rules/plan.ts';
-import { planRemoteUndo } from '../setup/rules/remote.ts';
+import { planRemoteNodeTeardown } from '../setup/rules/remote.ts';
 import { addNewPropertyNamesToSteps } from '../setup/rules/renamed-properties.ts';
 import type { SetupContext } from './setup-options.ts';
 import { confirmAndRun } from './setup-run.ts';
@@ -29,11 +29,11 @@ export async function undoSetup(context: SetupContext): Promise<Attempt> {
   const isOwn = mayTearDownCluster(facts);
   // A cluster that does not run has no resources to stop.
   const isRunning = !isOwn || present !== undefined;
-  const steps = [...planDisableHandler(facts, facts.drbd), ...planHostsUndo(facts)];
-  if (!isOwn) steps.push(...addNewPropertyNamesToSteps(facts, planWaitDeviceRemoval(present)));
-  if (isRunning) steps.push(...planResourceRemoval());
+  const steps = [...planDisableFencePeerHandler(facts, facts.drbd), ...planHostsUndo(facts)];
+  if (!isOwn) steps.push(...addNewPropertyNamesToSteps(facts, planFenceDelayDeviceRemoval(present)));
+  if (isRunning) steps.push(...planAgentResourceRemoval());
   if (isOwn) steps.push(...planClusterTeardown(facts));
-  if (isObserveOnly(facts.tags)) steps.push(REMOVE_OBSERVE_TAG_STEP);
+  if (isObserveOnly(facts.tags)) steps.push(REMOVE_OBSERVE_MODE_TAG_STEP);
 
   const undone = await confirmAndRun(context, steps);
   if (undone.kind === 'done') io.print('Done.\n');
@@ -41,7 +41,7 @@ export async function undoSetup(context: SetupContext): Promise<Attempt> {
 }
 
 function printWhatIsRemoved({ facts, io: { print } }: SetupContext): void {
-  if (planDisableHandler(facts, facts.drbd).length > 0) {
+  if (planDisableFencePeerHandler(facts, facts.drbd).length > 0) {
     print('The fence-peer handler is removed from DRBD, and suspended I/O resumes.\n');
   }
   print('The resources ganeti-master and ganeti-node are removed from Pacemaker.\n');
@@ -50,7 +50,7 @@ function printWhatIsRemoved({ facts, io: { print } }: SetupContext): void {
   if (isOwn) {
     print('Then Pacemaker and Corosync are stopped on all nodes, and their configuration is deleted.\n');
   }
-  if (isOwn && planRemoteUndo(facts).length > 0) {
+  if (isOwn && planRemoteNodeTeardown(facts).length > 0) {
     print('Pacemaker Remote is stopped, too. Nodes that were master capable before become so again.\n');
   }
   if (isOwn && facts.offline.length > 0) {

@@ -10,7 +10,7 @@ import { HEALTH_STATES } from '../health/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Severity } from '../problems/meanings/meaning.ts';
 import { getRemedy, type Problem } from '../problems/problem.ts';
-import { REASONS } from '../problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import type { Remedy } from '../problems/remedy.ts';
 import { runGntHaOnMaster } from './shared.ts';
 
@@ -18,7 +18,10 @@ import { runGntHaOnMaster } from './shared.ts';
 export const EXIT_UNKNOWN = HEALTH_STATES.indexOf('unknown');
 
 /** Whether a command should be forwarded to the master. A master that is gone is not asked, because ssh would hang. */
-export function canAskMaster({ snapshot: { onMaster, cluster, ssconf }, found }: ClusterStatus): boolean {
+export function canForwardToMaster({
+  snapshot: { onMaster, cluster, ssconf },
+  found,
+}: ClusterStatus): boolean {
   const isSimulated = found.some(({ code }) => code === Reason.simulated);
   return !onMaster && !isSimulated && findNodeState(cluster, ssconf.masterNode) === 'member';
 }
@@ -33,7 +36,7 @@ export async function forwardToMaster(
   command: Command,
   io: CommandIo,
 ): Promise<number | undefined> {
-  if (command.opts().here === true || !canAskMaster(status)) return undefined;
+  if (command.opts().here === true || !canForwardToMaster(status)) return undefined;
 
   const answer = await runGntHaOnMaster(env, status.snapshot.ssconf, command.parent?.args ?? []);
   if (answer !== undefined) io.print(answer.stdout);
@@ -52,7 +55,15 @@ export interface ProblemJson extends Pick<Problem, 'code' | 'text' | 'cause' | '
  */
 export function toProblemJson(problem: Problem): ProblemJson {
   const { code, text, cause, node, instances } = problem;
-  return { code, severity: REASONS[code].severity, text, remedy: getRemedy(problem), cause, node, instances };
+  return {
+    code,
+    severity: REASON_CODE_DEFINITIONS[code].severity,
+    text,
+    remedy: getRemedy(problem),
+    cause,
+    node,
+    instances,
+  };
 }
 
 /**

@@ -3,27 +3,27 @@
 import type { NodeStateName } from '../cluster/rules/node-state.ts';
 import { isInMaintenanceMode } from '../cluster/rules/snapshot.ts';
 import { formatCount, formatTruncatedList } from '../env/format.ts';
-import { isAgentSource, type UnfinishedJob } from '../ganeti/jobs.ts';
+import { isOcfAgentJobSource, type UnfinishedJob } from '../ganeti/jobs.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import { isInstanceDown } from '../health/rules/instances.ts';
-import { listShownProblems, mergeNodeProblems, outlineProblem } from '../health/texts.ts';
+import { formatProblemTitle, listShownProblems, mergeSameProblemAcrossNodes } from '../health/texts.ts';
 import { computeOfflineLimit, listNodesCountedAgainstLimit } from '../nodes/rules/offline.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
-import { findMode } from '../permissions/rules/observe-only.ts';
+import { findOperatingMode } from '../permissions/rules/observe-only.ts';
 import type { Pause } from '../permissions/rules/overrides.ts';
 import { listActivePauses } from '../permissions/rules/overrides.ts';
 import type { Problem } from '../problems/problem.ts';
-import { matchReason } from '../problems/reasons.ts';
+import { createReasonCodeFilter } from '../problems/reasons.ts';
 import type { FailureRecord } from '../report/records.ts';
 import type { FailureReport } from '../report/rules/report.ts';
-import { makeReport } from '../report/rules/report.ts';
+import { buildFailureReport } from '../report/rules/report.ts';
 import type { RepairState } from '../state/repair-state.ts';
-import type { RepairView } from './repair-view.ts';
+import type { RepairPlanView } from './repair-view.ts';
 import type { ProblemJson } from './show.ts';
 import { toProblemJson } from './show.ts';
-import type { DecisionView } from './why-node.ts';
-import { findGanetiRole, findNodeDecision } from './why-node.ts';
+import type { PlannedNodeActionView } from './why-node.ts';
+import { findGanetiRole, findPlannedNodeAction } from './why-node.ts';
 
 /** The output of `gnt-ha status`, in which null means unknown. docs/reference/json.md describes the fields. */
 export interface StatusView extends Pick<ClusterStatus, 'mayFail' | 'successors' | 'gaps'> {
@@ -31,7 +31,7 @@ export interface StatusView extends Pick<ClusterStatus, 'mayFail' | 'successors'
   readonly summary: string;
   readonly isActing: boolean;
   readonly problems: readonly ProblemJson[];
-  readonly mode: ReturnType<typeof findMode>;
+  readonly mode: ReturnType<typeof findOperatingMode>;
   readonly quorum: boolean | null;
   readonly master: {
     readonly ganeti: string;
@@ -50,7 +50,7 @@ export interface StatusView extends Pick<ClusterStatus, 'mayFail' | 'successors'
     | readonly { readonly id: number; readonly status: UnfinishedJob['status']; readonly summary: string }[]
     | null;
   readonly repairs: NonNullable<RepairState['counts']> | null;
-  readonly repairPlan: RepairView | undefined;
+  readonly repairPlan: RepairPlanView | undefined;
   readonly incidents: NonNullable<RepairState['incidents']> | null;
   readonly balancing: string | null;
   readonly failure: FailureReport | null;
@@ -62,7 +62,7 @@ interface NodeStatusView {
   /** The node's flags in Pacemaker, such as `online standby`. */
   readonly pacemaker: string;
   readonly ganeti: ReturnType<typeof findGanetiRole>;
-  readonly pending: DecisionView;
+  readonly pending: PlannedNodeActionView;
 }
 
 /**
@@ -74,21 +74,21 @@ interface NodeStatusView {
 export function toStatusView(
   status: ClusterStatus,
   failure: FailureRecord | undefined,
-  repairPlan?: RepairView,
+  repairPlan?: RepairPlanView,
 ): StatusView {
   const { snapshot, plan, health } = status;
   const { cluster, overrides, ssconf, ganeti, nowMs } = snapshot;
   const { input } = plan;
   const repairs = status.repairs?.off === true ? undefined : status.repairs;
-  const jobs = ganeti?.jobs.filter(({ source }) => isAgentSource(source));
+  const jobs = ganeti?.jobs.filter(({ source }) => isOcfAgentJobSource(source));
   const problems = listProblemsByUrgency(health);
 
   return {
     health: health.state,
-    summary: summarize(status, mergeNodeProblems(problems)),
+    summary: summarize(status, mergeSameProblemAcrossNodes(problems)),
     isActing: health.isActing,
     problems: problems.map(toProblemJson),
-    mode: findMode(snapshot),
+    mode: findOperatingMode(snapshot),
     quorum: cluster.answer.kind === 'ok' ? cluster.answer.value.quorum : null,
     mayFail: status.mayFail,
     master: { ganeti: ssconf.masterNode, pacemaker: status.roleHolders, agree: status.mastersAgree },
@@ -98,7 +98,7 @@ export function toStatusView(
       state,
       pacemaker: pacemaker === undefined ? 'unknown' : formatFlags(pacemaker),
       ganeti: findGanetiRole(node, snapshot),
-      pending: findNodeDecision(plan, node),
+      pending: findPlannedNodeAction(plan, node),
     })),
     instances: health.instances?.map(({ isAbsent: _, ...line }) => line) ?? null,
     limit: {
@@ -112,7 +112,7 @@ export function toStatusView(
     repairPlan,
     incidents: repairs?.incidents ?? null,
     balancing: repairs?.balancing ?? null,
-    failure: failure === undefined ? null : makeReport(failure, health),
+    failure: failure === undefined ? null : buildFailureReport(failure, health),
     gaps: status.gaps,
   };
 }
@@ -125,7 +125,7 @@ function listProblemsByUrgency(health: ClusterHealth): readonly Problem[] {
   const down = new Set(health.instances?.filter(isInstanceDown).map(({ instance }) => instance));
   const ofDown = shown.filter(({ instances }) => instances?.some((name) => down.has(name)));
 
-  return [...new Set([...shown.filter(matchReason('critical')), ...ofDown, ...shown])];
+  return [...new Set([...shown.filter(createReasonCodeFilter('critical')), ...ofDown, ...shown])];
 }
 
 /** Returns the line that a monitoring system shows: the worst problem, and the numbers of nodes and instances. */
@@ -155,7 +155,7 @@ function describeWorstProblem(health: ClusterHealth, problems: readonly Problem[
   // If the health is merely unknown, show the problem's own text. The generic title of its reason code would
   // claim that something has failed.
   const isDoubt = health.state === 'unknown' && worst.isPublic;
-  const title = isDoubt ? worst.text.replace(/\.$/, '') : outlineProblem(worst);
+  const title = isDoubt ? worst.text.replace(/\.$/, '') : formatProblemTitle(worst);
   const names = worst.instances?.length ? `: ${formatTruncatedList(worst.instances, ', ', 3)}` : '';
   const more = problems.length > 1 ? ` (and ${formatCount(problems.length - 1, 'more problem')})` : '';
   return title + names + more;

@@ -3,16 +3,16 @@
 import { OFFLINE_LIMIT_WINDOW_MS } from '../cluster/rules/pass-settings.ts';
 import { formatAge, formatCount, formatTable, formatTruncatedList } from '../env/format.ts';
 import {
-  describeProtection,
+  describeFailoverProtection,
   formatProblemLines,
-  mergeNodeProblems,
-  sortByUrgency,
+  mergeSameProblemAcrossNodes,
+  sortInstancesByUrgency,
   summarizeInstances,
 } from '../health/texts.ts';
-import { MODE_TEXTS } from '../permissions/rules/observe-only.ts';
+import { OPERATING_MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { describePauses } from '../permissions/rules/overrides.ts';
 import type { Problem } from '../problems/problem.ts';
-import { REASONS } from '../problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { formatRepairCounts, formatRepairStatus } from './repair-view.ts';
 import { formatSection } from './shared.ts';
 import type { StatusView } from './status-json.ts';
@@ -33,7 +33,7 @@ const MAX_NAMES = 3;
  */
 export function formatStatus(status: StatusView, nowMs: number, isAll: boolean): string {
   const { health, summary, problems, incidents, repairPlan, gaps } = status;
-  const shown = isAll ? problems : mergeNodeProblems(problems);
+  const shown = isAll ? problems : mergeSameProblemAcrossNodes(problems);
   const faults = (incidents ?? []).map(({ node, status: stage, text }) => `${node}, ${stage}: ${text}`);
 
   return [
@@ -44,7 +44,7 @@ export function formatStatus(status: StatusView, nowMs: number, isAll: boolean):
     ...formatTable(listClusterLines(status, nowMs).filter(([, text]) => text !== '')),
     '',
     ...listNodes(status),
-    ...listInstances(sortByUrgency(status.instances ?? []), isAll),
+    ...listInstances(sortInstancesByUrgency(status.instances ?? []), isAll),
     ...(repairPlan === undefined ? [] : ['', formatRepairStatus(repairPlan).trimEnd()]),
     ...formatSection('not known on this node', gaps),
     '',
@@ -52,7 +52,7 @@ export function formatStatus(status: StatusView, nowMs: number, isAll: boolean):
 }
 
 function formatWithSeverity(problem: Problem): readonly string[] {
-  const severity = REASONS[problem.code].severity.toUpperCase();
+  const severity = REASON_CODE_DEFINITIONS[problem.code].severity.toUpperCase();
   return formatProblemLines(problem).map((line, index) => (index === 0 ? severity : '').padEnd(9) + line);
 }
 
@@ -61,7 +61,7 @@ function listClusterLines(status: StatusView, nowMs: number): readonly (readonly
   const failed = failure && `${failure.what} ${formatAge(nowMs - failure.atMs)} ago. ${failure.result}`;
 
   return [
-    ['mode', MODE_TEXTS[status.mode]],
+    ['mode', OPERATING_MODE_TEXTS[status.mode]],
     ['quorum', formatQuorum(quorum, mayFail)],
     ['master', formatMaster(status)],
     ['instances', summarizeInstances(instances)],
@@ -137,7 +137,7 @@ function listInstances(
     const nodeCount = new Set([first, ...others].map(({ node }) => node)).size;
     const name = others.length === 0 ? first.instance : `${first.instance} and ${others.length} more`;
     const place = nodeCount === 1 ? first.node : `${nodeCount} nodes`;
-    rows.push([name, place, first.state, describeProtection(first.protection)]);
+    rows.push([name, place, first.state, describeFailoverProtection(first.protection)]);
   }
 
   return [

@@ -16,7 +16,7 @@ const REST_OF_SCREEN = '\x1b[J';
  * do not fit are left out: the terminal would scroll, and old text would stay visible. Without a terminal, each text
  * follows the previous one.
  */
-export function overwriteText(text: string, terminal: Terminal | undefined): string {
+export function formatScreenRedraw(text: string, terminal: Terminal | undefined): string {
   if (terminal === undefined) return `${text}\n`;
 
   const lines: string[] = [];
@@ -47,7 +47,7 @@ const STATE = new RegExp(
 );
 
 /** Colours the words that name a state, such as `running` or `CRITICAL`, with ANSI escape sequences. */
-export function colourStates(text: string): string {
+export function colourStateWords(text: string): string {
   return text.replace(STATE, (word, ...groups: readonly unknown[]) => {
     const [colour] = COLOURS.find((_, index) => groups[index] !== undefined) ?? [0];
     return `\x1b[${colour}m${word}\x1b[0m`;

@@ -6,14 +6,14 @@ import { errorMessageOf } from '../env/format.ts';
 import { readConfig } from '../ganeti/config.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { listSsconfLines } from '../ganeti/ssconf.ts';
-import { inspectRole } from '../health/inspect.ts';
+import { inspectMasterRole } from '../health/inspect.ts';
 import type { ClusterStatus } from '../health/observe.ts';
 import type { ClusterHealth } from '../health/rules/health.ts';
 import type { RoleFacts } from '../master/rules/role.ts';
 import { planNodePass } from '../nodes/rules/plan.ts';
 import { Reason, type ReasonCode } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import { matchReason } from '../problems/reasons.ts';
+import { createReasonCodeFilter } from '../problems/reasons.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import type { RepairFacts } from '../repair/facts.ts';
 import { observeRepairs } from '../repair/pass.ts';
@@ -37,7 +37,8 @@ export interface Explanation {
  * Everything from which `gnt-ha why` answers. A bug report contains all of it, so it must include neither Ganeti's own
  * objects nor the fence devices, whose parameters may be secret.
  */
-export interface WhyFacts extends Pick<ClusterStatus, 'snapshot' | 'plan' | 'health' | 'gaps' | 'events'> {
+export interface WhyCommandFacts
+  extends Pick<ClusterStatus, 'snapshot' | 'plan' | 'health' | 'gaps' | 'events'> {
   /** The primary node of each instance, as far as this host knows it. */
   readonly primaries: ReadonlyMap<string, string | undefined>;
   /** The input of the decision whether the master role would start on this host. */
@@ -49,13 +50,17 @@ export interface WhyFacts extends Pick<ClusterStatus, 'snapshot' | 'plan' | 'hea
 }
 
 /** Collects the facts for a question about the node or instance `typed`, or for any question if no name is given. */
-export async function gatherWhyFacts(env: Env, status: ClusterStatus, typed?: string): Promise<WhyFacts> {
+export async function gatherWhyCommandFacts(
+  env: Env,
+  status: ClusterStatus,
+  typed?: string,
+): Promise<WhyCommandFacts> {
   const { snapshot, plan, health, gaps, events } = status;
   const primaries = readPrimaries(env);
   const needsInstances = typed === undefined || resolveName(typed, [...primaries.keys()]) !== undefined;
 
   const [role, observed] = await Promise.all([
-    inspectRole(env, snapshot, typed),
+    inspectMasterRole(env, snapshot, typed),
     needsInstances && snapshot.onMaster
       ? observeRepairs({ env, trigger: 'why', isUnattended: true })
       : undefined,
@@ -82,7 +87,7 @@ function readPrimaries(env: Env): ReadonlyMap<string, string | undefined> {
 }
 
 /** Returns the most urgent problem of the whole cluster that holds up a recovery, such as a pause or lost quorum. */
-export function findClusterObstacle({ problems }: ClusterHealth): Problem | undefined {
+export function findProblemBlockingRecovery({ problems }: ClusterHealth): Problem | undefined {
   const stopsAll: readonly ReasonCode[] = [
     Reason.noQuorum,
     Reason.clusterStateUnknown,
@@ -95,7 +100,8 @@ export function findClusterObstacle({ problems }: ClusterHealth): Problem | unde
   ];
 
   return problems.find(
-    (problem) => stopsAll.includes(problem.code) || matchReason('stops-repairs', 'stalls')(problem),
+    (problem) =>
+      stopsAll.includes(problem.code) || createReasonCodeFilter('stops-repairs', 'stalls')(problem),
   );
 }
 
@@ -109,7 +115,7 @@ const MAX_BYTES = 256 * 1024 * 1024;
  * Formats the facts as the JSON of a bug report. The planned node changes are left out, because `gnt-ha why
  * --from` recomputes them from the facts.
  */
-export function formatFactsFile({ plan: _, ...facts }: WhyFacts): string {
+export function formatBugReportFile({ plan: _, ...facts }: WhyCommandFacts): string {
   return `${JSON.stringify({ format: FORMAT, ...facts }, toJson, 1)}\n`;
 }
 
@@ -131,7 +137,11 @@ function fromJson(_: string, value: unknown): unknown {
  * Reads a file written by `gnt-ha report --bug`, calls `use` with its facts, and returns the result. Returns
  * a failure if the file is unusable, for example because another version wrote it.
  */
-export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyFacts) => T): T | Failure {
+export function readBugReportFile<T>(
+  { files }: Env,
+  path: string,
+  use: (facts: WhyCommandFacts) => T,
+): T | Failure {
   const unusable = (why: string): Failure =>
     failure(
       formatWithRemedy(`${path} ${why}`, advise('To write a new one, run', 'gnt-ha report --bug FILE')),
@@ -145,7 +155,7 @@ export function readFactsFile<T>({ files }: Env, path: string, use: (facts: WhyF
   try {
     // The content is not validated, because it is only displayed and never changes a cluster. At worst,
     // malformed content causes an exception, which is caught below.
-    const saved: WhyFacts & { format: unknown } = JSON.parse(read.value, fromJson);
+    const saved: WhyCommandFacts & { format: unknown } = JSON.parse(read.value, fromJson);
     if (saved.format !== FORMAT) throw new Error('unknown format');
     return use({ ...saved, plan: planNodePass(saved.snapshot) });
   } catch (error) {

@@ -1,23 +1,27 @@
 // `gnt-ha why INSTANCE`: selects the cause of an instance's state from the problems of the cluster.
 
-import { RISK_REMEDIES } from '../check/rules/failover.ts';
+import { REMEDY_BY_FAILOVER_RISK } from '../check/rules/failover.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { formatTime } from '../env/format.ts';
-import { isAtRisk } from '../health/rules/instances.ts';
-import { describeProtection } from '../health/texts.ts';
+import { hasUnacceptedFailoverRisk } from '../health/rules/instances.ts';
+import { describeFailoverProtection } from '../health/texts.ts';
 import { describeState, isGuestAbsent, toShownState } from '../instances/rules/health.ts';
-import { formatStoppedTag } from '../maintenance/rules/tags.ts';
+import { formatInstanceStoppedTag } from '../maintenance/rules/tags.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import { fillPlaceholders } from '../problems/problem.ts';
+import { fillRemedyPlaceholders } from '../problems/problem.ts';
 import { advise, formatAdvice, formatRemedyLines } from '../problems/remedy.ts';
-import type { InstancePlan, RepairInstance } from '../repair/facts.ts';
-import { planTagsAndSteps } from '../repair/rules/plan.ts';
-import { describeCause, findHoldup, listInstanceProblems } from '../repair/rules/problems.ts';
+import type { InstanceRepairPlan, RepairInstance } from '../repair/facts.ts';
+import { planRepairsWithTagChanges } from '../repair/rules/plan.ts';
+import {
+  describeInstanceProblemCause,
+  findRepairObstacle,
+  listInstanceProblems,
+} from '../repair/rules/problems.ts';
 import { isRepairProgressing } from '../repair/summary.ts';
-import { formatRepairs, toInstanceView } from './repair-view.ts';
+import { formatRepairs, toInstanceRepairView } from './repair-view.ts';
 import { formatSection } from './shared.ts';
-import { type Explanation, findClusterObstacle, type WhyFacts } from './why-facts.ts';
+import { type Explanation, findProblemBlockingRecovery, type WhyCommandFacts } from './why-facts.ts';
 import { NODE_STATE_TEXTS } from './why-node.ts';
 
 /**
@@ -25,21 +29,22 @@ import { NODE_STATE_TEXTS } from './why-node.ts';
  * restarted after a node failure.
  * Scenario: `why-answers-for-an-instance-in-each-state`.
  */
-export function explainInstance(name: string, facts: WhyFacts): Explanation {
+export function explainInstance(name: string, facts: WhyCommandFacts): Explanation {
   const { repairs } = facts;
   const instance = repairs?.instances.find((found) => found.name === name);
   if (repairs === undefined || instance === undefined) return explainWithoutMaster(name, facts);
 
-  const instancePlan = planTagsAndSteps(repairs, () => 'ID').instances.find(
+  const instancePlan = planRepairsWithTagChanges(repairs, () => 'ID').instances.find(
     (found) => found.instance === name,
   );
-  const repair = instancePlan && toInstanceView(instancePlan, repairs);
+  const repair = instancePlan && toInstanceRepairView(instancePlan, repairs);
   const outer = instancePlan && findOuterCause(instance, instancePlan, facts);
   const problems = outer === undefined ? findCauses(instance, instancePlan, facts) : [outer];
 
   const { template, primary, secondary = 'none', adminState, observed } = instance;
   const isForMaintenance =
-    observed.state.kind === 'stopped' && repairs.nodes.get(primary)?.tags?.includes(formatStoppedTag(name));
+    observed.state.kind === 'stopped' &&
+    repairs.nodes.get(primary)?.tags?.includes(formatInstanceStoppedTag(name));
   const state = isForMaintenance
     ? `${name} is stopped for the maintenance of ${primary}`
     : describeInstance(instance);
@@ -80,25 +85,25 @@ function describeInstance({ name, primary, observed: { state } }: RepairInstance
  */
 function findOuterCause(
   { primary, secondary }: RepairInstance,
-  instancePlan: InstancePlan,
-  { health }: WhyFacts,
+  instancePlan: InstanceRepairPlan,
+  { health }: WhyCommandFacts,
 ): Problem | undefined {
-  const holdup = findHoldup(instancePlan);
+  const holdup = findRepairObstacle(instancePlan);
   if (holdup === 'node-unknown') return findFirstProblem([primary, secondary], health);
 
   const isDue = holdup === undefined && isRepairProgressing(instancePlan);
-  return holdup === 'stopped' || isDue ? findClusterObstacle(health) : undefined;
+  return holdup === 'stopped' || isDue ? findProblemBlockingRecovery(health) : undefined;
 }
 
 function findFirstProblem(
   nodes: readonly (string | undefined)[],
-  health: WhyFacts['health'],
+  health: WhyCommandFacts['health'],
 ): Problem | undefined {
   const problems = nodes.flatMap((node) =>
     health.problems.filter((problem) => node !== undefined && problem.node === node),
   );
   // Skip the problems that name instances: they are either shown already, or concern other instances.
-  return problems.find(({ instances }) => instances === undefined) ?? findClusterObstacle(health);
+  return problems.find(({ instances }) => instances === undefined) ?? findProblemBlockingRecovery(health);
 }
 
 /**
@@ -108,8 +113,8 @@ function findFirstProblem(
  */
 function findCauses(
   instance: RepairInstance,
-  instancePlan: InstancePlan | undefined,
-  { health, repairs }: WhyFacts,
+  instancePlan: InstanceRepairPlan | undefined,
+  { health, repairs }: WhyCommandFacts,
 ): readonly Problem[] {
   if (health.problems.some(({ code }) => code === Reason.notSetUp)) return health.problems;
 
@@ -137,8 +142,8 @@ function findCauses(
  */
 function describeOutlook(
   { name, primary, observed: { state } }: RepairInstance,
-  instancePlan: InstancePlan | undefined,
-  { health, failures }: WhyFacts,
+  instancePlan: InstanceRepairPlan | undefined,
+  { health, failures }: WhyCommandFacts,
 ): readonly string[] {
   if (state.kind === 'stopped' || state.kind === 'user-down') {
     return formatRemedyLines(
@@ -152,7 +157,7 @@ function describeOutlook(
           `Work is in progress: ${instancePlan.because}.`,
           ...formatRemedyLines(advise('To follow it, run', 'gnt-ha status --watch')),
         ]
-      : [`It is not being repaired: ${describeCause(instancePlan)}.`];
+      : [`It is not being repaired: ${describeInstanceProblemCause(instancePlan)}.`];
   }
 
   const hit = failures
@@ -166,7 +171,11 @@ function describeOutlook(
 }
 
 /** Describes whether an instance would survive the failure of its node, and how to protect it if not. */
-function describeNextFailure(name: string, primary: string, health: WhyFacts['health']): readonly string[] {
+function describeNextFailure(
+  name: string,
+  primary: string,
+  health: WhyCommandFacts['health'],
+): readonly string[] {
   const protection = health.instances?.find(({ instance }) => instance === name)?.protection ?? 'not-checked';
   const forecast =
     protection === 'not-checked'
@@ -176,15 +185,15 @@ function describeNextFailure(name: string, primary: string, health: WhyFacts['he
             `gnt-ha check --fail ${primary}`,
           ),
         )
-      : `If its node fails: ${describeProtection(protection)}`;
+      : `If its node fails: ${describeFailoverProtection(protection)}`;
   const lines = protection === 'not-needed' ? [] : [forecast];
-  if (!isAtRisk(protection)) return lines;
+  if (!hasUnacceptedFailoverRisk(protection)) return lines;
 
-  const ofRisk = new Map(Object.entries(RISK_REMEDIES)).get(protection);
+  const ofRisk = new Map(Object.entries(REMEDY_BY_FAILOVER_RISK)).get(protection);
   // Leave the placeholder NODE unfilled in the advice for a secondary node that is not online, because there
   // it stands for that secondary, not for the primary.
   const node = protection === 'no-secondary' ? undefined : primary;
-  const remedy = fillPlaceholders(ofRisk ?? advise('See', 'gnt-ha check --fail NODE'), {
+  const remedy = fillRemedyPlaceholders(ofRisk ?? advise('See', 'gnt-ha check --fail NODE'), {
     INSTANCE: name,
     NODE: node,
   });
@@ -195,7 +204,10 @@ function describeNextFailure(name: string, primary: string, health: WhyFacts['he
  * Explains why the state of an instance is unknown while the master does not answer.
  * Scenario: `why-answers-for-an-instance-while-the-master-is-dead`.
  */
-function explainWithoutMaster(name: string, { primaries, plan, health, snapshot }: WhyFacts): Explanation {
+function explainWithoutMaster(
+  name: string,
+  { primaries, plan, health, snapshot }: WhyCommandFacts,
+): Explanation {
   const { masterNode } = snapshot.ssconf;
   const primary = primaries.get(name);
 

@@ -6,17 +6,17 @@ import type { GanetiSnapshot, NodesSnapshot } from '../cluster/rules/snapshot.ts
 import { describeVotesForOtherMaster } from '../cluster/rules/votes.ts';
 import { formatTable, formatTime, formatTruncatedList } from '../env/format.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
-import { decideStartWithoutWaiting } from '../health/inspect.ts';
+import { predictMasterRoleStart } from '../health/inspect.ts';
 import { isInstanceUnavailable } from '../health/rules/instances.ts';
-import { isRoleFactRequest, type MasterStatus, type OwnNodeIdentity } from '../master/rules/role.ts';
+import { isMissingFactRequest, type MasterStatus, type OwnNodeIdentity } from '../master/rules/role.ts';
 import type { StartAction } from '../master/rules/start.ts';
-import type { NodeDecision, NodePassPlan } from '../nodes/rules/plan.ts';
-import { findLastFencing, findRequesterOf } from '../pacemaker/fencing.ts';
+import type { NodePassPlan, OfflineOrReadmitDecision } from '../nodes/rules/plan.ts';
+import { findLastFencing, parseFencingRequester } from '../pacemaker/fencing.ts';
 import { Reason } from '../problems/codes.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
-import type { Evidence } from '../state/event-log.ts';
+import type { NodeStateEvidence } from '../state/event-log.ts';
 import { formatSection } from './shared.ts';
-import { type Explanation, findClusterObstacle, type WhyFacts } from './why-facts.ts';
+import { type Explanation, findProblemBlockingRecovery, type WhyCommandFacts } from './why-facts.ts';
 
 /** The wording of each node state, as the rest of a sentence that begins with the node's name. */
 export const NODE_STATE_TEXTS: Readonly<Record<NodeStateName, string>> = {
@@ -31,7 +31,7 @@ export const NODE_STATE_TEXTS: Readonly<Record<NodeStateName, string>> = {
  * Explains the state of a node. The advice comes from the health assessment, so that `gnt-ha status` and
  * `gnt-ha why` never disagree.
  */
-export function explainNode(node: string, facts: WhyFacts): Explanation {
+export function explainNode(node: string, facts: WhyCommandFacts): Explanation {
   const { snapshot, plan, health } = facts;
   const { state } = findNode(plan, node);
   const role = findGanetiRole(node, snapshot);
@@ -41,7 +41,7 @@ export function explainNode(node: string, facts: WhyFacts): Explanation {
   const own = health.problems.filter(
     (problem) => problem.node === node && (!problem.instances || problem.code === Reason.ioSuspended),
   );
-  const obstacle = state === 'member' ? undefined : findClusterObstacle(health);
+  const obstacle = state === 'member' ? undefined : findProblemBlockingRecovery(health);
 
   // Only the current master reports the node's state in Ganeti. Any other host may have an outdated ssconf,
   // because Ganeti does not update the files of an offline node.
@@ -61,7 +61,10 @@ export function explainNode(node: string, facts: WhyFacts): Explanation {
   };
 }
 
-function describeIncidentsAndInstances(node: string, { incidents, health }: WhyFacts): readonly string[] {
+function describeIncidentsAndInstances(
+  node: string,
+  { incidents, health }: WhyCommandFacts,
+): readonly string[] {
   const notes = incidents
     .filter((incident) => incident.node === node)
     .map(({ status, text }) => `Its incident is ${status}: ${text}`);
@@ -81,14 +84,16 @@ function describeIncidentsAndInstances(node: string, { incidents, health }: WhyF
 }
 
 /** Describes who fenced the node and who marked it offline, as far as there are records of it. */
-function describeFailureOf(node: string, { plan, events }: WhyFacts): readonly string[] {
+function describeFailureOf(node: string, { plan, events }: WhyCommandFacts): readonly string[] {
   const { state, fencings } = findNode(plan, node);
   const fencing = state === 'fenced' ? findLastFencing(fencings) : undefined;
   if (fencing?.completedMs === undefined) return [];
 
   const { client, completedMs } = fencing;
   const what =
-    findRequesterOf(client) === 'recover' ? 'An administrator confirmed that it is off' : 'It was fenced';
+    parseFencingRequester(client) === 'recover'
+      ? 'An administrator confirmed that it is off'
+      : 'It was fenced';
 
   const ended = events
     .filter((entry) => entry.event === 'offline-submitted' || entry.event === 'job-ended')
@@ -102,9 +107,9 @@ function describeFailureOf(node: string, { plan, events }: WhyFacts): readonly s
   return [`${what} at ${formatTime(completedMs)}${marked}.`];
 }
 
-function collectDetails(node: string, facts: WhyFacts): Pick<Explanation, 'evidence' | 'json'> {
+function collectDetails(node: string, facts: WhyCommandFacts): Pick<Explanation, 'evidence' | 'json'> {
   const { state, reasons } = findNode(facts.plan, node);
-  const decision = findNodeDecision(facts.plan, node);
+  const decision = findPlannedNodeAction(facts.plan, node);
   const evidence = evidenceAbout(node, facts.snapshot);
   const role = describeRole(node, facts);
 
@@ -124,13 +129,13 @@ function collectDetails(node: string, facts: WhyFacts): Pick<Explanation, 'evide
 type WithoutNode<Decision> = Decision extends unknown ? Omit<Decision, 'node'> : never;
 
 /** The action that ganeti-ha plans for a node, as the JSON output shows it, without the node's name. */
-export type DecisionView = WithoutNode<NodeDecision>;
+export type PlannedNodeActionView = WithoutNode<OfflineOrReadmitDecision>;
 
 /**
  * Returns what ganeti-ha will do next with a node, such as marking it offline. Throws for a node that is not
  * in the plan.
  */
-export function findNodeDecision(plan: NodePassPlan, node: string): DecisionView {
+export function findPlannedNodeAction(plan: NodePassPlan, node: string): PlannedNodeActionView {
   const found = plan.nodes.find((entry) => entry.node === node);
   if (found === undefined) throw new Error(`no decision about ${node}`);
   const { node: _node, ...decision } = found;
@@ -149,9 +154,9 @@ interface MasterRoleView {
  * Describes the state of the master role on a node. Returns undefined unless the facts were collected on that
  * very node.
  */
-function describeRole(node: string, { role }: WhyFacts): MasterRoleView | undefined {
-  const decision = role && decideStartWithoutWaiting(role);
-  if (decision === undefined || isRoleFactRequest(decision)) return undefined;
+function describeRole(node: string, { role }: WhyCommandFacts): MasterRoleView | undefined {
+  const decision = role && predictMasterRoleStart(role);
+  if (decision === undefined || isMissingFactRequest(decision)) return undefined;
 
   const { master, actions, refusal, warning } = decision;
   if (!('me' in master) || master.me !== node) return undefined;
@@ -193,7 +198,7 @@ function describeStatus(master: MasterStatus & OwnNodeIdentity): string {
  * Returns the evidence that `gnt-ha why --verbose` lists for a node: what the cluster stack reports, the
  * node's role and jobs in Ganeti, and the results of network probes.
  */
-function evidenceAbout(node: string, snapshot: NodesSnapshot): readonly Evidence[] {
+function evidenceAbout(node: string, snapshot: NodesSnapshot): readonly NodeStateEvidence[] {
   const { cluster, ganeti, network, nowMs } = snapshot;
   const role = `${node} is ${ROLES[findGanetiRole(node, snapshot)]}`;
   const texts =
@@ -201,10 +206,10 @@ function evidenceAbout(node: string, snapshot: NodesSnapshot): readonly Evidence
 
   return [
     ...(cluster.evidence.get(node) ?? []),
-    ...texts.map((what): Evidence => ({ source: 'ganeti', what, atMs: nowMs })),
+    ...texts.map((what): NodeStateEvidence => ({ source: 'ganeti', what, atMs: nowMs })),
     ...network
       .filter((answer) => answer.node === node)
-      .map(({ what, atMs }): Evidence => ({ source: 'network', what, atMs })),
+      .map(({ what, atMs }): NodeStateEvidence => ({ source: 'network', what, atMs })),
   ];
 }
 

@@ -4,28 +4,32 @@
 import type { Env } from '../env/env.ts';
 import {
   CLOCK_OFFSET_FILE,
-  HEALTHY_SINCE_FILE,
-  OBSERVATIONS_FILE,
-  OBSERVATIONS_LOCK_FILE,
+  NODE_HEALTHY_SINCE_FILE,
+  NODE_OBSERVATIONS_FILE,
+  NODE_OBSERVATIONS_LOCK_FILE,
 } from '../env/paths.ts';
-import { readText, readUptimeMs } from '../env/process.ts';
-import { mapGanetiToPacemakerNames, toListedSpelling } from '../ganeti/names.ts';
+import { readFileOrEmpty, readUptimeMs } from '../env/process.ts';
+import { mapGanetiToPacemakerNames, normalizeNodeNameCase } from '../ganeti/names.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
-import { readSimulations, type Simulations } from '../ocf/simulation.ts';
-import { readStoredConfiguration } from '../pacemaker/cib.ts';
+import { readSimulatedFaults, type SimulatedFaults } from '../ocf/simulation.ts';
+import { readCibConfigurationFromDisk } from '../pacemaker/cib.ts';
 import { readWatchdogSeconds } from '../pacemaker/cluster-properties.ts';
 import { type ClusterState, hasRemoteNodes, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { readDistrustedDevices } from '../pacemaker/distrust.ts';
+import { readFenceDeviceBans } from '../pacemaker/fence-device-bans.ts';
 import { queryCorosyncMembers, readRingAgeMs, readRingSequence } from '../pacemaker/membership.ts';
 import { withLock } from '../state/lock.ts';
 import { hasFields, isNumber, isObject, isOptional, readStateFile } from '../state/state-file.ts';
-import { collectEvidence } from './rules/evidence.ts';
-import { addObservation, type FencingObservations, markAnsweredAfterFencing } from './rules/fencing-proof.ts';
+import { collectNodeStateEvidence } from './rules/evidence.ts';
+import {
+  type FencingObservations,
+  markNodesAliveAfterFencing,
+  updateFencingObservations,
+} from './rules/fencing-proof.ts';
 import { type HealthySinceRecord, isHealthy, updateHealthySince } from './rules/members.ts';
 import { type ClusterNode, toClusterNodes } from './rules/node.ts';
 import { determineNodeStates, type NodeStateInput } from './rules/node-state.ts';
-import { parseObservations } from './rules/parse-observations.ts';
+import { parseFencingObservations } from './rules/parse-observations.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from './rules/pass-settings.ts';
 import type { ClusterSnapshot } from './rules/snapshot.ts';
 
@@ -61,7 +65,7 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
 
   const input = { ...memory, ganetiNodes, simulatedUnproven, names: names.byGaneti, cluster: answer };
   const states = toClusterNodes(determineNodeStates(input), answer, names);
-  const evidence = collectEvidence({ ...input, nowMs: env.clock.now() });
+  const evidence = collectNodeStateEvidence({ ...input, nowMs: env.clock.now() });
   return { observedMs, ring, answer, states, notInGaneti: names.notGanetis, evidence };
 }
 
@@ -94,12 +98,12 @@ async function recordAnswer(
   // Corosync and notifications may spell a node's name differently than crm_mon.
   const listed = nodes.map(({ name }) => name);
   const toListed = (nodeNames: readonly string[]): readonly string[] =>
-    nodeNames.map((name) => toListedSpelling(listed, name));
+    nodeNames.map((name) => normalizeNodeNameCase(listed, name));
   const corosync = members?.kind === 'ok' ? toListed(members.value) : undefined;
   const notifiedFenced = toListed(request.notifiedFenced);
 
-  const watchdogSeconds = readWatchdogSeconds(await readStoredConfiguration(env, '-watchdog-timeout"'));
-  const distrusted = watchdogSeconds === undefined ? [] : readDistrustedDevices(env);
+  const watchdogSeconds = readWatchdogSeconds(await readCibConfigurationFromDisk(env, '-watchdog-timeout"'));
+  const distrusted = watchdogSeconds === undefined ? [] : readFenceDeviceBans(env);
   const brokenWatchdogs = distrusted.filter(({ fault }) => fault === 'no-reset').map(({ node }) => node);
 
   const snapshot = {
@@ -112,7 +116,7 @@ async function recordAnswer(
   };
   const observeNow = (): FencingObservations => {
     const ringAgeMs = watchdogSeconds === undefined ? undefined : readRingAgeMs(env);
-    return addObservation(readObservations(env), { ...snapshot, ringAgeMs }, env.clock.now());
+    return updateFencingObservations(readObservations(env), { ...snapshot, ringAgeMs }, env.clock.now());
   };
 
   const observations = request.remember ? await updateObservations(env, observeNow) : observeNow();
@@ -133,7 +137,7 @@ async function updateObservations(
     return observations;
   };
 
-  const updated = await withLock(env, OBSERVATIONS_LOCK_FILE, OBSERVATIONS_LOCK_TIMEOUT_MS, async () =>
+  const updated = await withLock(env, NODE_OBSERVATIONS_LOCK_FILE, OBSERVATIONS_LOCK_TIMEOUT_MS, async () =>
     update(),
   );
   return updated ?? update();
@@ -143,7 +147,7 @@ async function updateObservations(
  * Records that these nodes still answered after they had been fenced. Their fencing then no longer proves
  * that they are down.
  */
-export async function recordAnswersAfterFencing(
+export async function recordNodesAliveAfterFencing(
   env: Env,
   nodes: readonly ClusterNode[],
   askedMs: number,
@@ -151,22 +155,22 @@ export async function recordAnswersAfterFencing(
   const names = nodes.map(({ pacemaker }) => pacemaker?.name).filter((name) => name !== undefined);
   if (names.length === 0) return;
 
-  await withLock(env, OBSERVATIONS_LOCK_FILE, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => {
+  await withLock(env, NODE_OBSERVATIONS_LOCK_FILE, OBSERVATIONS_LOCK_TIMEOUT_MS, async () => {
     const stored = readObservations(env);
     if (stored === undefined) return;
 
-    const marked = markAnsweredAfterFencing(stored, names, askedMs);
+    const marked = markNodesAliveAfterFencing(stored, names, askedMs);
     if (marked !== stored) writeObservations(env, marked);
   });
 }
 
 function writeObservations(env: Env, observations: FencingObservations): void {
-  const stored = env.files.write(OBSERVATIONS_FILE, JSON.stringify(observations));
+  const stored = env.files.write(NODE_OBSERVATIONS_FILE, JSON.stringify(observations));
   warnIfFailed(env, stored, 'the observations could not be saved: ');
 }
 
 function readObservations(env: Env): FencingObservations | undefined {
-  return parseObservations(readText(env, OBSERVATIONS_FILE));
+  return parseFencingObservations(readFileOrEmpty(env, NODE_OBSERVATIONS_FILE));
 }
 
 /**
@@ -235,8 +239,8 @@ function readClockOffsets(env: Env): readonly ClockOffset[] {
  *
  * @param notifiedFenced Pacemaker's names of the nodes that the current notification reports as fenced.
  */
-export function observeForAgent(
-  { env, simulations }: { readonly env: Env; readonly simulations: Simulations },
+export function observeClusterForAgent(
+  { env, simulations }: { readonly env: Env; readonly simulations: SimulatedFaults },
   ssconf: Ssconf,
   notifiedFenced: readonly string[] = [],
 ): Promise<ClusterSnapshot> {
@@ -251,11 +255,11 @@ export function observeForAgent(
 }
 
 /** Observes the cluster for a command, without changing the observations that the agents have stored. */
-export function observeForCommand(env: Env, ganetiNodes: readonly string[]): Promise<ClusterSnapshot> {
+export function observeClusterForCli(env: Env, ganetiNodes: readonly string[]): Promise<ClusterSnapshot> {
   return observeCluster(env, {
     ganetiNodes,
     notifiedFenced: [],
-    simulatedUnproven: readSimulations(env, 'ganeti-node').active('fencing-unproven') !== undefined,
+    simulatedUnproven: readSimulatedFaults(env, 'ganeti-node').active('fencing-unproven') !== undefined,
     remember: false,
   });
 }
@@ -277,7 +281,7 @@ export function isSnapshotCurrent(
 /** Updates and stores since when each node has been healthy. */
 export function recordHealthySince(env: Env, states: readonly ClusterNode[]): HealthySinceRecord {
   const record = computeHealthySince(env, states);
-  const written = env.files.write(HEALTHY_SINCE_FILE, JSON.stringify(record));
+  const written = env.files.write(NODE_HEALTHY_SINCE_FILE, JSON.stringify(record));
   warnIfFailed(env, written, 'how long nodes have been healthy could not be saved: ');
   return record;
 }
@@ -290,7 +294,7 @@ export function computeHealthySince(env: Env, states: readonly ClusterNode[]): H
 
 /** Reads since when each node has been healthy. A damaged or incompatible file restarts all these times. */
 function readHealthySince(env: Env): HealthySinceRecord | undefined {
-  return readStateFile<HealthySinceRecord>(env, HEALTHY_SINCE_FILE, {
+  return readStateFile<HealthySinceRecord>(env, NODE_HEALTHY_SINCE_FILE, {
     atMs: isNumber,
     ring: isOptional(isNumber),
     nodes: (nodes) => isObject(nodes) && Object.values({ ...(nodes as object) }).every(isNumber),

@@ -5,10 +5,10 @@ import type { Env } from '../env/env.ts';
 import { readClusterTags, type Ssconf } from '../ganeti/ssconf.ts';
 import { queryVotes } from '../pacemaker/quorum.ts';
 import { cutPower } from '../permissions/power.ts';
-import { assessSituation } from '../permissions/rules/situation.ts';
-import type { Purpose } from '../permissions/rules/table.ts';
+import { buildPermissionContext } from '../permissions/rules/context.ts';
+import type { ActionInitiator } from '../permissions/rules/table.ts';
 import { readOverrides } from '../permissions/stored-overrides.ts';
-import { observeForCommand } from './observe.ts';
+import { observeClusterForCli } from './observe.ts';
 import { toFencingTarget } from './rules/fencing-target.ts';
 
 /**
@@ -20,19 +20,19 @@ import { toFencingTarget } from './rules/fencing-target.ts';
 export async function observeAndFence(
   env: Env,
   ssconf: Ssconf,
-  purpose: Purpose,
+  purpose: ActionInitiator,
   node: string,
   resting: readonly string[],
 ): Promise<Attempt> {
   const [cluster, votes, overrides] = await Promise.all([
-    observeForCommand(env, ssconf.nodeList),
+    observeClusterForCli(env, ssconf.nodeList),
     queryVotes(env),
     readOverrides(env),
   ]);
 
   // Read the cluster tags again, because the caller's ssconf may be hours old in a long `gnt-ha rehearse`.
   const clusterTags = readClusterTags(env.files);
-  const situation = assessSituation(purpose, {
+  const situation = buildPermissionContext(purpose, {
     clusterTags,
     cluster,
     overrides,

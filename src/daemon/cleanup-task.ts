@@ -1,13 +1,21 @@
 // The task that cleans up what a failure has left behind in Pacemaker.
 
 import type { Env } from '../env/env.ts';
-import { retryDistrustedDevices } from '../fencing/distrust.ts';
-import { restartAnsweringDevices } from '../fencing/restart.ts';
-import { isGanetiManagedByPacemaker, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
-import { hasRestartedMonitor, type MonitorHistory, queryMonitorHistory } from '../pacemaker/lost-monitors.ts';
+import { retestBannedFenceDevices } from '../fencing/device-bans.ts';
+import { restartRecoveredFenceDevices } from '../fencing/restart.ts';
+import {
+  type MonitorOperationHistory,
+  queryMonitorOperationHistory,
+  wasAnyRecurringMonitorRestarted,
+} from '../pacemaker/cancelled-monitors.ts';
+import {
+  isGanetiManagedByPacemaker,
+  queryResourcePlacement,
+  type ResourcePlacement,
+} from '../pacemaker/cib.ts';
 import { readCibFingerprint } from '../pacemaker/membership.ts';
-import { clearResources } from '../permissions/pacemaker.ts';
-import type { LastRun, Task } from '../state/task.ts';
+import { clearFailedResources } from '../permissions/pacemaker.ts';
+import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
 
 /**
  * The time between runs. It is shorter after the CIB changes, as maintenance mode may have begun or ended.
@@ -27,7 +35,7 @@ const UNBLOCK_INTERVAL_MS = 600_000;
  * Makes Pacemaker retry stopped fence devices and resources blocked by a failed stop, and restart the
  * recurring monitors that maintenance mode has cancelled.
  */
-export class PacemakerCleanupTask implements Task {
+export class PacemakerCleanupTask implements PeriodicTask {
   readonly name = 'pacemaker-cleanup';
   readonly waitsFirst = true;
   readonly #env: Env;
@@ -46,7 +54,7 @@ export class PacemakerCleanupTask implements Task {
   /**
    * The last known transition keys of each recurring monitor, used to detect that Pacemaker has restarted it.
    */
-  #running: MonitorHistory['running'] = new Map();
+  #running: MonitorOperationHistory['running'] = new Map();
   #unblockedMs = Number.NEGATIVE_INFINITY;
 
   constructor(env: Env) {
@@ -54,7 +62,7 @@ export class PacemakerCleanupTask implements Task {
     this.#cib = readCibFingerprint(env);
   }
 
-  isDue({ sinceStartMs }: LastRun): boolean {
+  isDue({ sinceStartMs }: LastRunTiming): boolean {
     const hasCibChanged = readCibFingerprint(this.#env) !== this.#cib;
     return sinceStartMs >= (hasCibChanged ? INTERVAL_MS.afterChange : INTERVAL_MS.normal);
   }
@@ -62,7 +70,9 @@ export class PacemakerCleanupTask implements Task {
   async run(): Promise<boolean> {
     const env = this.#env;
     this.#cib = readCibFingerprint(env);
-    const placement = isGanetiManagedByPacemaker(env) ? await queryPlacement(env, TIMEOUT_MS) : undefined;
+    const placement = isGanetiManagedByPacemaker(env)
+      ? await queryResourcePlacement(env, TIMEOUT_MS)
+      : undefined;
     if (placement === undefined) return false;
 
     const blocked = placement.instances.filter(
@@ -76,11 +86,11 @@ export class PacemakerCleanupTask implements Task {
       await this.#restartMonitors(placement);
     }
 
-    const restartedDevices = await restartAnsweringDevices(env, placement);
+    const restartedDevices = await restartRecoveredFenceDevices(env, placement);
     for (const id of restartedDevices) {
       env.log('info', `the fence device ${id} answers again, so Pacemaker was told to start it`);
     }
-    await retryDistrustedDevices(env);
+    await retestBannedFenceDevices(env);
     return true;
   }
 
@@ -92,7 +102,7 @@ export class PacemakerCleanupTask implements Task {
     const env = this.#env;
     if (env.clock.monotonic() - this.#unblockedMs < UNBLOCK_INTERVAL_MS) return;
 
-    const done = await Promise.all(blocked.map(({ id, nodes }) => clearResources(env, [id], nodes[0])));
+    const done = await Promise.all(blocked.map(({ id, nodes }) => clearFailedResources(env, [id], nodes[0])));
     if (!done.includes(true)) return;
 
     this.#unblockedMs = env.clock.monotonic();
@@ -113,18 +123,20 @@ export class PacemakerCleanupTask implements Task {
     const hasFailedResource = bans.some(({ kind, resource }) => kind === 'failed' && resources.has(resource));
     if (hasFailedResource) return;
 
-    const history = await queryMonitorHistory(env, TIMEOUT_MS);
+    const history = await queryMonitorOperationHistory(env, TIMEOUT_MS);
     if (history === undefined) return;
 
     // Detect a maintenance mode that began and ended between two runs of this task. Its only trace is that
     // Pacemaker has restarted some of the recurring monitors.
-    if (history.isDoubtful && hasRestartedMonitor(this.#running, history)) this.#wasUnmanaged = true;
+    if (history.isDoubtful && wasAnyRecurringMonitorRestarted(this.#running, history)) {
+      this.#wasUnmanaged = true;
+    }
     this.#running = new Map([...this.#running, ...history.running]);
 
     const lostMonitors = history.lost.join(', ');
     const hasNewLoss = lostMonitors !== '' && lostMonitors !== this.#cleanedFor;
     if (this.#wasUnmanaged || hasNewLoss) {
-      const isCleared = await clearResources(env, [...resources]);
+      const isCleared = await clearFailedResources(env, [...resources]);
       if (!isCleared) return;
       env.log('info', 'Pacemaker was told to start the monitors that its maintenance mode may have stopped');
     }

@@ -4,35 +4,35 @@ import { isDeepStrictEqual } from 'node:util';
 import { askPeers } from '../cluster/peers.ts';
 import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { findMajorityMaster } from '../cluster/rules/votes.ts';
-import { identifyMaster } from '../cluster/self.ts';
+import { checkIfMasterIsSelf } from '../cluster/self.ts';
 import type { Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import { EVENT_LOG_FILE, MAINTD_PID_FILE } from '../env/paths.ts';
-import { formatProcessIdentity, readText } from '../env/process.ts';
-import { MAINTD_JOB_MARK } from '../ganeti/conditions.ts';
+import { formatProcessIdentity, readFileOrEmpty } from '../env/process.ts';
+import { MAINTD_REASON_TRAIL_TEXT } from '../ganeti/job-preconditions.ts';
 import { listKilledJobs, listRunningOpcodes } from '../ganeti/jobs.ts';
 import { GANETI_CONFIG_FILE, readClusterTags, readSsconf, ssconfPath } from '../ganeti/ssconf.ts';
 import { createStatusCache, type StatusCache } from '../health/observe.ts';
 import { reactToFaults } from '../incidents/jobs.ts';
-import { withdrawOverduePreference } from '../incidents/pacemaker.ts';
-import { type MaintdView, toMaintdView } from '../monitoring/daemon-view.ts';
+import { cancelOverdueSwitchover } from '../incidents/pacemaker.ts';
+import { type MaintdStatusApiData, toMaintdStatusApiData } from '../monitoring/daemon-view.ts';
 import { listPendingJobs } from '../nodes/rules/jobs.ts';
 import { readRingFingerprint } from '../pacemaker/membership.ts';
-import { MAX_SITUATION_AGE_MS } from '../permissions/rules/conditions.ts';
+import { MAX_PERMISSION_CONTEXT_AGE_MS } from '../permissions/rules/conditions.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem, type Problem } from '../problems/problem.ts';
-import { type PassRefusal, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
+import { type RepairPassFailure, type RepairPassReport, runRepairPass } from '../repair/pass.ts';
 import { hasUninterruptibleExport } from '../repair/rules/blocking-jobs.ts';
 import {
   computeNextPassDelayMs,
-  type FaultSummary,
-  hasWaitingFailovers,
-  summarizePass,
+  hasFailoverBacklog,
+  type NodeFaultSummary,
+  summarizeRepairPass,
 } from '../repair/summary.ts';
 import { writeDaemonHeartbeat } from '../state/daemon-progress.ts';
-import { readEntriesForPass } from '../state/event-log.ts';
-import { NO_REPAIRS, type RepairState, writeRepairState } from '../state/repair-state.ts';
+import { readRecentLogEntries } from '../state/event-log.ts';
+import { IDLE_REPAIR_STATE, type RepairState, writeRepairState } from '../state/repair-state.ts';
 import { isMaintenanceDaemonRunning } from '../state/run-state.ts';
 import { createTasks, type DaemonTasks } from './tasks.ts';
 
@@ -61,13 +61,13 @@ const MAX_REST_MS = 20_000;
  * daemon. A repair pass gets more time, because it may wait 30 s for each of several answers from luxid. An
  * idle daemon renews the heartbeat after a third of the `idle` time.
  */
-const PROGRESS_MS = { pass: MAX_SITUATION_AGE_MS, idle: 60_000 } as const;
+const PROGRESS_MS = { pass: MAX_PERMISSION_CONTEXT_AGE_MS, idle: 60_000 } as const;
 
 interface DaemonOptions {
   /** Whether to skip the vote of the nodes, because the caller has made sure that this node is the master. */
   readonly noVoting?: boolean;
   /** A callback that receives the data for the daemon's HTTP server after each repair pass. */
-  readonly publish?: (view: MaintdView) => void;
+  readonly publish?: (view: MaintdStatusApiData) => void;
   /** The cluster status that the tasks share with the HTTP server. */
   readonly view?: StatusCache;
 }
@@ -117,7 +117,7 @@ export async function runMaintenanceDaemon(env: Env, options: DaemonOptions = {}
     return EXIT_FAILURE;
   }
 
-  const code = await workWhileMaster({ ...env, jobMark: MAINTD_JOB_MARK }, owner, options);
+  const code = await workWhileMaster({ ...env, jobMark: MAINTD_REASON_TRAIL_TEXT }, owner, options);
   const why = code === 0 ? 'it was stopped' : 'this node is not master';
   env.log('info', `the maintenance daemon ends: ${why}`);
   return code;
@@ -150,7 +150,7 @@ async function isConfirmedByVote(env: Env): Promise<boolean> {
  */
 async function workWhileMaster(env: Env, owner: string, options: DaemonOptions): Promise<number> {
   const { clock } = env;
-  let state: RepairState = { ...NO_REPAIRS, atMs: clock.now() };
+  let state: RepairState = { ...IDLE_REPAIR_STATE, atMs: clock.now() };
   const tasks = createTasks(env, options.view ?? createStatusCache(env));
   const { runner } = tasks;
 
@@ -168,7 +168,7 @@ async function workWhileMaster(env: Env, owner: string, options: DaemonOptions):
     const { pass, problems, state: newState } = await runMaintdPass(env, state, tasks);
     logNewReasons(env, state, newState);
     state = newState;
-    options.publish?.(toMaintdView(env, state, pass));
+    options.publish?.(toMaintdStatusApiData(env, state, pass));
 
     // The idle time after a repair pass grows with the duration of the pass, to limit CPU use. Exclude the
     // time spent waiting for nodes: it costs no CPU, and a dead node's timeouts would delay the failovers.
@@ -218,11 +218,11 @@ async function runTasksWhile(isResting: () => boolean, context: RestContext): Pr
 
 /** Whether the PID file still names this process. The master agent deletes the file to stop the daemon. */
 function ownsPidFile(env: Env, owner: string): boolean {
-  return readText(env, MAINTD_PID_FILE) === owner;
+  return readFileOrEmpty(env, MAINTD_PID_FILE) === owner;
 }
 
 async function isThisNodeMaster(env: Env): Promise<boolean> {
-  const master = await identifyMaster({ env, call: { onNode: undefined } });
+  const master = await checkIfMasterIsSelf({ env, call: { onNode: undefined } });
   return master === 'ours';
 }
 
@@ -244,8 +244,8 @@ async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): P
   const faultsWithProblems = faults && { ...faults, reasons: [...problems, ...faults.reasons] };
   const summary: RepairState =
     outcome.kind === 'off'
-      ? { ...NO_REPAIRS, atMs, off: true }
-      : summarizePass(last, outcome, atMs, faultsWithProblems);
+      ? { ...IDLE_REPAIR_STATE, atMs, off: true }
+      : summarizeRepairPass(last, outcome, atMs, faultsWithProblems);
 
   const pass = outcome.value;
   const answers = [...(pass?.instancesSnapshot.answers ?? [])];
@@ -254,13 +254,13 @@ async function runMaintdPass(env: Env, last: RepairState, tasks: DaemonTasks): P
 }
 
 interface RepairsAndFaults {
-  readonly outcome: Result<RepairPassReport, PassRefusal | { readonly kind: 'off' }>;
-  readonly faults?: FaultSummary;
+  readonly outcome: Result<RepairPassReport, RepairPassFailure | { readonly kind: 'off' }>;
+  readonly faults?: NodeFaultSummary;
   /**
    * The result of the repair pass, set only if the handling of node faults threw an exception afterwards.
    * `outcome` then holds that error, but the background tasks still need the result of the repairs.
    */
-  readonly repairs?: Result<RepairPassReport, PassRefusal> | undefined;
+  readonly repairs?: Result<RepairPassReport, RepairPassFailure> | undefined;
 }
 
 /**
@@ -268,12 +268,12 @@ interface RepairsAndFaults {
  * logged, and returned as an outcome of kind `refused`.
  */
 async function repairAndReact(env: Env, last: RepairState, tasks: DaemonTasks): Promise<RepairsAndFaults> {
-  await withdrawOverduePreference(env);
+  await cancelOverdueSwitchover(env);
 
   const isEnabled = readSetting(readClusterTags(env.files), 'repairs.enabled');
   if (!isEnabled) return { outcome: { kind: 'off' } };
 
-  let repairs: Result<RepairPassReport, PassRefusal> | undefined;
+  let repairs: Result<RepairPassReport, RepairPassFailure> | undefined;
   try {
     repairs = await runRepairPass({
       env,
@@ -305,7 +305,7 @@ function logNewReasons(env: Env, last: RepairState, state: RepairState): void {
 
 /** Returns the unfinished jobs with which this host marks nodes offline, by node. */
 function readOfflineJobs(env: Env): ReadonlyMap<string, number> {
-  const jobs = listPendingJobs(readEntriesForPass(env)).filter(({ what }) => what === 'offline');
+  const jobs = listPendingJobs(readRecentLogEntries(env)).filter(({ what }) => what === 'offline');
   return new Map(jobs.map(({ node, job }) => [node, job]));
 }
 
@@ -354,5 +354,5 @@ function hasRelevantChange(
 
   // While more failovers are waiting, ignore the changes that each finished failover causes. Extra repair
   // passes would take CPU time from the failover jobs, and a pass runs every few seconds anyway.
-  return pass === undefined || !hasWaitingFailovers(pass);
+  return pass === undefined || !hasFailoverBacklog(pass);
 }

@@ -5,7 +5,7 @@ import { GANETI_DATA_DIR } from '../env/paths.ts';
 import { queryQueueProgress } from '../ganeti/job-queue.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import type { Problem } from '../problems/problem.ts';
-import type { LastRun, Task } from '../state/task.ts';
+import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
 
 const INTERVAL_MS = 30_000;
 
@@ -13,7 +13,7 @@ const INTERVAL_MS = 30_000;
  * Polls Ganeti's job queue, and reports it if it has stalled. Polling is needed, because a job that never
  * starts causes no change that would wake the daemon.
  */
-export class StalledQueueTask implements Task {
+export class StalledQueueTask implements PeriodicTask {
   readonly name = 'job-queue';
   readonly waitsFirst = true;
   problems: readonly Problem[] = [];
@@ -28,7 +28,7 @@ export class StalledQueueTask implements Task {
     this.#env = env;
   }
 
-  isDue({ sinceStartMs }: LastRun): boolean {
+  isDue({ sinceStartMs }: LastRunTiming): boolean {
     return sinceStartMs >= INTERVAL_MS;
   }
 

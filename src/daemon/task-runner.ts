@@ -6,13 +6,13 @@ import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
 import { publishOneTimeProblem } from '../state/problems.ts';
-import type { PassOutcome, Task } from '../state/task.ts';
+import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 
 /**
  * The time after which a running task is reported as hung. Only a bug can cause that, because each call that
  * a task makes has a much shorter timeout.
  */
-export const RUN_LIMIT_MS = 20 * 60_000;
+export const TASK_HUNG_AFTER_MS = 20 * 60_000;
 
 /**
  * How often a hung task is reported again. The report must be repeated, because it expires after some
@@ -28,7 +28,7 @@ const PAUSE_AFTER_ERROR_MS = 10_000;
 
 /** A task and the times of its runs, on the monotonic clock. */
 interface TaskState<Pass> {
-  readonly task: Task<Pass>;
+  readonly task: PeriodicTask<Pass>;
   /**
    * The task's runs in progress, each with the time at which it will be reported as hung. The key is what the
    * run works on, such as a node name.
@@ -52,7 +52,7 @@ export class TaskRunner<Pass> {
    */
   readonly #errors = new Map<string, string>();
 
-  constructor(env: Env, tasks: readonly Task<Pass>[]) {
+  constructor(env: Env, tasks: readonly PeriodicTask<Pass>[]) {
     this.#env = env;
     this.#states = tasks.map((task) => {
       const lastMs = task.waitsFirst ? env.clock.monotonic() : Number.NEGATIVE_INFINITY;
@@ -71,7 +71,7 @@ export class TaskRunner<Pass> {
   }
 
   /** Gives each task the outcome of the latest repair pass. */
-  follow(pass: PassOutcome<Pass>): void {
+  follow(pass: RepairPassOutcomeForTask<Pass>): void {
     for (const { task } of this.#states) this.#isolate(task, () => task.follow?.(pass));
   }
 
@@ -105,7 +105,7 @@ export class TaskRunner<Pass> {
     const { clock } = this.#env;
     const startMs = clock.monotonic();
     state.startMs = startMs;
-    running.set(subject, startMs + (task.limitMs ?? RUN_LIMIT_MS));
+    running.set(subject, startMs + (task.limitMs ?? TASK_HUNG_AFTER_MS));
 
     try {
       const hasSucceeded = await task.run(subject);
@@ -132,7 +132,7 @@ export class TaskRunner<Pass> {
       if (nowMs < reportMs) continue;
       running.set(subject, nowMs + REPORT_INTERVAL_MS);
 
-      const limitMinutes = (task.limitMs ?? RUN_LIMIT_MS) / 60_000;
+      const limitMinutes = (task.limitMs ?? TASK_HUNG_AFTER_MS) / 60_000;
       const text = `The task "${task.name}" of ganeti-maintd has not ended within ${limitMinutes} minutes.`;
       publishOneTimeProblem(this.#env, {
         code: Reason.internalError,
@@ -145,7 +145,7 @@ export class TaskRunner<Pass> {
   }
 
   /** Calls into a task. If the call throws, it logs the error and returns undefined. */
-  #isolate<Result>(task: Task<Pass>, call: () => Result): Result | undefined {
+  #isolate<Result>(task: PeriodicTask<Pass>, call: () => Result): Result | undefined {
     try {
       return call();
     } catch (error) {
@@ -154,7 +154,7 @@ export class TaskRunner<Pass> {
     }
   }
 
-  #logError({ name }: Task<Pass>, error: unknown): void {
+  #logError({ name }: PeriodicTask<Pass>, error: unknown): void {
     if (this.#errors.get(name) !== errorMessageOf(error)) {
       this.#env.log('error', `GNH011 the task "${name}" failed: ${errorStackOf(error)}`);
     }

@@ -2,10 +2,10 @@
 
 import type { Env } from '../env/env.ts';
 import { GANETI_DATA_DIR } from '../env/paths.ts';
-import { readText } from '../env/process.ts';
+import { readFileOrEmpty } from '../env/process.ts';
 import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
 import { endPause, writePause } from '../permissions/stored-overrides.ts';
-import type { Task } from '../state/task.ts';
+import type { PeriodicTask } from '../state/task.ts';
 
 /**
  * The file that `gnt-cluster upgrade` creates on the master, with the content `OLD-VERSION,NEW-VERSION,PID`
@@ -27,7 +27,7 @@ const RENEW_MS = 60_000;
  * Keeps repairs and fencing paused while `gnt-cluster upgrade` stops Ganeti's daemons and rewrites its
  * configuration.
  */
-export class UpgradePauseTask implements Task {
+export class PauseDuringGanetiUpgradeTask implements PeriodicTask {
   readonly name = 'upgrade-pause';
   readonly #env: Env;
   /**
@@ -75,6 +75,6 @@ export class UpgradePauseTask implements Task {
  * upgrade leaves `intent-to-upgrade` behind, and the PID in that file may be reused.
  */
 function isUpgradeRunning(env: Env): boolean {
-  const pid = /,(\d+)$/.exec(readText(env, INTENT_FILE).trim())?.[1];
-  return pid !== undefined && readText(env, `/proc/${pid}/cmdline`).includes('gnt-cluster');
+  const pid = /,(\d+)$/.exec(readFileOrEmpty(env, INTENT_FILE).trim())?.[1];
+  return pid !== undefined && readFileOrEmpty(env, `/proc/${pid}/cmdline`).includes('gnt-cluster');
 }

@@ -1,12 +1,12 @@
 // Reads the DRBD devices of this node, keeps their connection history, and disconnects fenced peers.
 
 import { failure, type Result } from '../env/attempt.ts';
-import { mapLimited } from '../env/concurrency.ts';
+import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_CONNECTION_HISTORY_FILE, PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
-import { describeOutcome } from '../env/tools.ts';
+import { describeCommandFailure } from '../env/tools.ts';
 import { disconnectPeer } from '../permissions/drbd.ts';
-import { assessSituationFromTags } from '../permissions/guard.ts';
+import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
 import {
   type ConnectionHistories,
@@ -46,7 +46,7 @@ export async function queryDevices(env: Env): Promise<Result<readonly Configured
   // The output of `drbdsetup show` contains the connections' shared secrets, so it is never logged.
   const outcome = await env.run({ program: 'drbdsetup', args: ['show', 'all'], timeoutMs: TIMEOUT_MS });
   if (outcome.kind !== 'exited' || outcome.code !== 0) {
-    return failure(`drbdsetup show: ${describeOutcome(outcome)}`);
+    return failure(`drbdsetup show: ${describeCommandFailure(outcome)}`);
   }
   const settingsByMinor = new Map(parseSettings(outcome.stdout).map((entry) => [entry.minor, entry]));
 
@@ -111,7 +111,7 @@ export async function disconnectFencedPeers(env: Env, addresses: readonly string
   const staleMinors = stale.map(({ minor }) => minor);
   saveConnectionHistories(env, queried.value, staleMinors);
 
-  const situation = assessSituationFromTags(env);
+  const situation = readPermissionContextFromTags(env);
   const links = stale.map(({ link }) => link).filter((link) => link !== undefined);
-  await mapLimited(links, MAX_PARALLEL_DEVICES, (link) => disconnectPeer(env, situation, link));
+  await mapWithConcurrencyLimit(links, MAX_PARALLEL_DEVICES, (link) => disconnectPeer(env, situation, link));
 }

@@ -6,12 +6,12 @@ import type { Env } from '../env/env.ts';
 import { DRBD_STATE_FILE } from '../env/paths.ts';
 import { parseJson } from '../ganeti/json.ts';
 import { replacePersistentFile } from '../state/state-file.ts';
-import type { AheadSinceByVolume, GuardScope } from './rules/node.ts';
-import { type AheadRecord, type DrbdRecords, findRecord } from './rules/records.ts';
+import { type AheadRecord, type DrbdCibState, findAheadRecord } from './rules/ahead-records.ts';
+import type { AheadSinceByVolume, WriteGuardedVolumes } from './rules/node.ts';
 
 interface LocalDrbdState {
   /** The volumes for which this node must store an ahead record before it writes without its DRBD peer. */
-  readonly duty: GuardScope;
+  readonly duty: WriteGuardedVolumes;
   /**
    * The volumes to which this node has written without its peer, and has not yet recorded that in the CIB.
    */
@@ -20,7 +20,7 @@ interface LocalDrbdState {
   readonly recorded: AheadSinceByVolume;
   /**
    * The records that a peer's copy is ahead, which make the local copy outdated. See
-   * `listBlockingPeerRecords`.
+   * `listRecordsBlockingPromotion`.
    */
   readonly rivals: readonly AheadRecord[];
 }
@@ -70,13 +70,13 @@ export function readLocalDrbdState({ files }: Env): LocalDrbdState {
  */
 export function recallUnrecordedWrites(
   local: LocalDrbdState,
-  records: DrbdRecords,
-  currentScope: GuardScope,
+  records: DrbdCibState,
+  currentScope: WriteGuardedVolumes,
   me: string,
 ): AheadSinceByVolume {
   const hasLostGuard = local.duty.kind === 'all' && currentScope.kind === 'none';
   const formerRecords = hasLostGuard ? Object.entries(local.recorded) : [];
-  const lostRecords = formerRecords.filter(([volume]) => findRecord(records, volume, me) === undefined);
+  const lostRecords = formerRecords.filter(([volume]) => findAheadRecord(records, volume, me) === undefined);
 
   return { ...Object.fromEntries(lostRecords), ...local.unrecorded };
 }

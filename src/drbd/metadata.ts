@@ -2,10 +2,10 @@
 // state of a copy.
 
 import type * as v from 'valibot';
-import { mapLimited } from '../env/concurrency.ts';
+import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import type { DRBD_COPIES_SCHEMA } from '../ganeti/guests-hook.ts';
-import { orderedByMaster } from '../permissions/orders.ts';
+import { actionsOrderedByMaster } from '../permissions/orders.ts';
 import { MAX_PARALLEL_DEVICES, readDevices } from './devices.ts';
 import { type Device, isConnected } from './rules/device.ts';
 
@@ -36,11 +36,13 @@ async function readDiskState(
 }
 
 /** Returns the minors of the copies that DRBD would not promote. */
-export async function inspectCopies(
+export async function findUnpromotableCopies(
   env: Env,
   copies: readonly MetaDisk[],
 ): Promise<{ incomplete: number[]; outdated: number[] }> {
-  const states = await mapLimited(copies, MAX_PARALLEL_DEVICES, (copy) => readDiskState(env, copy));
+  const states = await mapWithConcurrencyLimit(copies, MAX_PARALLEL_DEVICES, (copy) =>
+    readDiskState(env, copy),
+  );
   const listMinorsIn = (state: string): number[] =>
     copies.filter((_, index) => states[index]?.disk === state).map(({ minor }) => minor);
 
@@ -54,26 +56,28 @@ export async function inspectCopies(
  * The metadata must be edited because Ganeti has no option to promote an outdated copy, and a secondary marks
  * itself as outdated when it disconnects cleanly.
  */
-export async function acceptOutdatedCopies(env: Env, copies: readonly MetaDisk[]): Promise<void> {
-  await mapLimited(copies, MAX_PARALLEL_DEVICES, async (copy) => {
+export async function clearOutdatedFlags(env: Env, copies: readonly MetaDisk[]): Promise<void> {
+  await mapWithConcurrencyLimit(copies, MAX_PARALLEL_DEVICES, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
     if (disk !== 'Outdated' || (device !== undefined && isConnected(device))) return;
 
-    if (device !== undefined) await orderedByMaster.runDrbdsetup(env, ['down', `resource${copy.minor}`]);
-    await orderedByMaster.runDrbdmeta(env, toDrbdmetaArgs(copy, 'set-gi', '::::1:1'));
+    if (device !== undefined) {
+      await actionsOrderedByMaster.runDrbdsetup(env, ['down', `resource${copy.minor}`]);
+    }
+    await actionsOrderedByMaster.runDrbdmeta(env, toDrbdmetaArgs(copy, 'set-gi', '::::1:1'));
   });
 }
 
 /** Marks copies as outdated, so that DRBD refuses to promote them. Skips those in use or connected. */
 export async function markCopiesOutdated(env: Env, copies: readonly MetaDisk[]): Promise<void> {
-  await mapLimited(copies, MAX_PARALLEL_DEVICES, async (copy) => {
+  await mapWithConcurrencyLimit(copies, MAX_PARALLEL_DEVICES, async (copy) => {
     const { disk, device } = await readDiskState(env, copy);
     const isIdleSecondary = device?.role === 'Secondary' && !isConnected(device);
 
     if (disk === undefined) {
-      await orderedByMaster.runDrbdmeta(env, toDrbdmetaArgs(copy, 'outdate'));
+      await actionsOrderedByMaster.runDrbdmeta(env, toDrbdmetaArgs(copy, 'outdate'));
     } else if (disk === 'UpToDate' && isIdleSecondary) {
-      await orderedByMaster.runDrbdsetup(env, ['outdate', String(copy.minor)]);
+      await actionsOrderedByMaster.runDrbdsetup(env, ['outdate', String(copy.minor)]);
     }
   });
 }

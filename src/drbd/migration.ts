@@ -2,11 +2,11 @@
 // call their fence-peer handlers.
 
 import type { Env } from '../env/env.ts';
-import { describeOutcome } from '../env/tools.ts';
+import { describeCommandFailure } from '../env/tools.ts';
 import { queryQemuState, readQemuPid } from '../ganeti/qmp.ts';
 import { readSsconfLines } from '../ganeti/ssconf.ts';
 import { closeMigrationSocket } from '../permissions/drbd.ts';
-import { findInstanceOfDevice, type HandlerCall } from './calls.ts';
+import { type FencePeerCall, findInstanceOfDevice } from './fence-peer-calls.ts';
 import type { LocalDevice } from './rules/node.ts';
 
 /**
@@ -32,7 +32,7 @@ function isMigrating({ allowsTwoPrimaries, role }: LocalDevice): boolean {
 export async function mustYieldToMigrationPeer(
   env: Env,
   device: LocalDevice,
-  call: HandlerCall | undefined,
+  call: FencePeerCall | undefined,
 ): Promise<boolean> {
   if (call === undefined || call.ageMs >= 2 * TURN_MS) return false;
 
@@ -92,6 +92,6 @@ async function listSockets(env: Env, port: string): Promise<readonly string[]> {
   const outcome = await env.run({ program: 'ss', args, timeoutMs: TIMEOUT_MS });
   if (outcome.kind === 'exited' && outcome.code === 0) return outcome.stdout.split('\n');
 
-  env.log('warning', `ss ${args.join(' ')}: ${describeOutcome(outcome)}`);
+  env.log('warning', `ss ${args.join(' ')}: ${describeCommandFailure(outcome)}`);
   return [];
 }

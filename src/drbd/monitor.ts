@@ -2,19 +2,19 @@
 
 import type { Env } from '../env/env.ts';
 import { errorStackOf } from '../env/format.ts';
-import { DRBD_RECORDS_SYNCED_FILE } from '../env/paths.ts';
+import { DRBD_AHEAD_RECORDS_SYNCED_FILE } from '../env/paths.ts';
 import { readCibFingerprint, readRingFingerprint } from '../pacemaker/membership.ts';
 import { readDevices, saveConnectionHistories } from './devices.ts';
 
 /**
- * The time after which the monitor runs `syncDrbd` even if it has detected no change. Some changes cannot be
+ * The time after which the monitor runs `syncAheadRecords` even if it has detected no change. Some changes cannot be
  * detected: a `gnt-ha pause` expires without changing a file, and a Pacemaker Remote node has neither a CIB
  * file nor a Corosync ring to watch.
  */
 const REPEAT_MS = 120_000;
 
 /**
- * Runs `syncDrbd` if a DRBD device, the CIB or the Corosync membership has changed. Errors are logged and
+ * Runs `syncAheadRecords` if a DRBD device, the CIB or the Corosync membership has changed. Errors are logged and
  * never thrown, because the next monitor operation tries again. If the fence-peer handler remains uninstalled
  * as a result, `gnt-ha check` reports that.
  */
@@ -33,14 +33,14 @@ async function syncIfChanged(env: Env): Promise<void> {
 
   const states = devices.map(({ percent, ...state }) => state);
   const fingerprint = JSON.stringify([states, readCibFingerprint(env), readRingFingerprint(env)]);
-  const last = env.files.read(DRBD_RECORDS_SYNCED_FILE);
+  const last = env.files.read(DRBD_AHEAD_RECORDS_SYNCED_FILE);
   const isUnchanged = last.kind === 'ok' && last.value === fingerprint;
   if (isUnchanged && Math.abs(env.clock.now() - last.mtimeMs) < REPEAT_MS) return;
 
-  const { syncDrbd } = await import('./sync.ts');
-  const synced = await syncDrbd(env, 'all');
+  const { syncAheadRecords } = await import('./sync.ts');
+  const synced = await syncAheadRecords(env, 'all');
   if (synced.kind === 'done') {
-    env.files.write(DRBD_RECORDS_SYNCED_FILE, fingerprint);
+    env.files.write(DRBD_AHEAD_RECORDS_SYNCED_FILE, fingerprint);
   } else {
     env.log('info', `the DRBD devices are checked again by the next monitor: ${synced.message}`);
   }

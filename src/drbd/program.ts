@@ -4,10 +4,10 @@ import { type Attempt, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
 import { isSameNode } from '../ganeti/names.ts';
-import { listHandlerCalls } from './calls.ts';
+import { listFencePeerCalls } from './fence-peer-calls.ts';
 import { hasMajority } from './rules/write-quorum.ts';
-import { checkWriteQuorum, releaseGuards } from './store.ts';
-import { switchHandlerOff, syncDrbd } from './sync.ts';
+import { checkWriteQuorum, releaseWriteGuards } from './store.ts';
+import { switchFencePeerHandlerOff, syncAheadRecords } from './sync.ts';
 
 /** Runs the subcommand of `ganeti-drbd` that `task` names. */
 export async function runDrbdTask(env: Env, task: string): Promise<Attempt> {
@@ -15,9 +15,9 @@ export async function runDrbdTask(env: Env, task: string): Promise<Attempt> {
     case 'answer':
       return await answerCalls(env);
     case 'sync':
-      return await syncDrbd(env, 'all');
+      return await syncAheadRecords(env, 'all');
     case 'off':
-      return await switchHandlerOff(env);
+      return await switchFencePeerHandlerOff(env);
     case 'pacemaker-stops':
       return await prepareStop(env);
     default:
@@ -26,10 +26,10 @@ export async function runDrbdTask(env: Env, task: string): Promise<Attempt> {
 }
 
 /** The delay between two attempts to answer the pending calls of DRBD's fence-peer handler. */
-export const ANSWER_RETRY_MS = 1_000;
+export const FENCE_PEER_RETRY_MS = 1_000;
 
 /**
- * Repeats `syncDrbd` until at least one pending fence-peer call is answered. The function does not wait for
+ * Repeats `syncAheadRecords` until at least one pending fence-peer call is answered. The function does not wait for
  * all calls: the handler script that started this process cannot return its own answer to DRBD until this
  * process exits.
  *
@@ -38,14 +38,14 @@ export const ANSWER_RETRY_MS = 1_000;
  */
 async function answerCalls(env: Env): Promise<Attempt> {
   for (;;) {
-    const before = listHandlerCalls(env);
-    const attempt = await syncDrbd(env, 'handler');
+    const before = listFencePeerCalls(env);
+    const attempt = await syncAheadRecords(env, 'handler');
 
-    const pendingPaths = listHandlerCalls(env).map(({ path }) => path);
+    const pendingPaths = listFencePeerCalls(env).map(({ path }) => path);
     const isAnyAnswered = before.some(({ path }) => !pendingPaths.includes(path));
     if (before.length === 0 || isAnyAnswered) return attempt;
 
-    await env.clock.sleep(ANSWER_RETRY_MS);
+    await env.clock.sleep(FENCE_PEER_RETRY_MS);
   }
 }
 
@@ -59,7 +59,7 @@ async function answerCalls(env: Env): Promise<Attempt> {
  */
 async function prepareStop(env: Env): Promise<Attempt> {
   env.files.write(PACEMAKER_STOPPING_FILE, '');
-  const synced = await syncDrbd(env, 'all');
+  const synced = await syncAheadRecords(env, 'all');
 
   // Release the write guards of the other nodes as late as possible. Until Pacemaker shows this node as
   // shutting down, the monitors on those nodes would set their guards again.
@@ -72,6 +72,6 @@ async function prepareStop(env: Env): Promise<Attempt> {
   );
   if (isMajorityLeft) return synced;
 
-  const released = await releaseGuards(env);
+  const released = await releaseWriteGuards(env);
   return released.kind === 'failed' ? released : synced;
 }

@@ -9,8 +9,8 @@ import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { queryCorosyncMembers, queryQuorum, readRingSequence } from '../pacemaker/membership.ts';
 import { deleteProperties, raiseAdminEpoch, setProperties } from '../permissions/records.ts';
 import { readConnectionHistories } from './devices.ts';
+import { type DrbdCibState, parseDrbdCibState, toWriteGuardPropertyName } from './rules/ahead-records.ts';
 import { hasConnectedSinceBoot } from './rules/connection-history.ts';
-import { type DrbdRecords, parseRecords, toGuardPropertyName } from './rules/records.ts';
 import { findWhyNoWriteQuorum, hasMajority } from './rules/write-quorum.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
@@ -19,9 +19,9 @@ export const CIB_TIMEOUT_MS = 5_000;
  * Returns the ahead records and other DRBD state in this node's CIB, even without quorum, or undefined if
  * Pacemaker does not answer.
  */
-export async function queryRecords(env: Env): Promise<DrbdRecords | undefined> {
+export async function queryAheadRecords(env: Env): Promise<DrbdCibState | undefined> {
   const read = await readProperties(env, CIB_TIMEOUT_MS);
-  return read.kind === 'ok' ? parseRecords(read.value) : undefined;
+  return read.kind === 'ok' ? parseDrbdCibState(read.value) : undefined;
 }
 
 /** Pacemaker's cluster state if this partition has write quorum, or else the reason why it has none. */
@@ -52,10 +52,10 @@ export async function checkWriteQuorum(env: Env): Promise<WriteQuorum> {
  * change its CIB at all.
  * Scenario: `a-record-survives-the-return-of-a-minority-with-more-changes`.
  */
-export async function commitProperties(
+export async function commitCibProperties(
   env: Env,
   properties: readonly (readonly [name: string, value: string])[],
-): Promise<Result<DrbdRecords>> {
+): Promise<Result<DrbdCibState>> {
   const written = await setProperties(env, properties, CIB_TIMEOUT_MS);
   if (written.kind === 'failed') return written;
 
@@ -70,7 +70,7 @@ export async function commitProperties(
   const isOverwritten = properties.some(([name, value]) => read.value[name] !== value);
   if (isOverwritten) return failure('the CIB of another node has replaced the record');
 
-  const records = parseRecords(read.value);
+  const records = parseDrbdCibState(read.value);
   const distrusted = await distrustAbsentNodes(env, writeQuorum.value, records);
   if (distrusted.kind === 'failed') return distrusted;
 
@@ -88,14 +88,18 @@ export async function commitProperties(
  * them. Each absent node stores its records again before it sets a new guard.
  * Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
  */
-async function distrustAbsentNodes(env: Env, state: ClusterState, { guards }: DrbdRecords): Promise<Attempt> {
+async function distrustAbsentNodes(
+  env: Env,
+  state: ClusterState,
+  { guards }: DrbdCibState,
+): Promise<Attempt> {
   const hasAllRecords =
     hasMajority(state) || hasConnectedSinceBoot(Object.values(readConnectionHistories(env)));
   if (hasAllRecords) return DONE;
 
   const guarded = [...guards.keys()];
   const absent = guarded.filter((node) => !isOnline(state, node, guarded));
-  return await deleteProperties(env, absent.map(toGuardPropertyName), CIB_TIMEOUT_MS);
+  return await deleteProperties(env, absent.map(toWriteGuardPropertyName), CIB_TIMEOUT_MS);
 }
 
 /** Whether Pacemaker shows `node`, which is one of `ganetiNames`, as online and clean. */
@@ -112,8 +116,8 @@ function isOnline({ nodes }: ClusterState, node: string, ganetiNames: readonly s
  * @param only Ganeti's name of the one node to release. The default is all online nodes: a lost node keeps
  * its guard, because a failover of its instances needs the proof that it has not written alone.
  */
-export async function releaseGuards(env: Env, only?: string): Promise<Attempt> {
-  const records = await queryRecords(env);
+export async function releaseWriteGuards(env: Env, only?: string): Promise<Attempt> {
+  const records = await queryAheadRecords(env);
   const guarded = [...(records?.guards.keys() ?? [])];
   if (guarded.length === 0) return DONE;
 
@@ -122,12 +126,12 @@ export async function releaseGuards(env: Env, only?: string): Promise<Attempt> {
 
   const names = guarded
     .filter((node) => (only === undefined ? isOnline(writeQuorum.value, node, guarded) : node === only))
-    .map(toGuardPropertyName);
+    .map(toWriteGuardPropertyName);
   if (names.length === 0) return DONE;
 
   // Commit the state `releasing` before deleting the write guards. A node without a guard may write alone
   // without recording that, so the other nodes must first have stopped relying on its records.
-  const announced = await commitProperties(
+  const announced = await commitCibProperties(
     env,
     names.map((name) => [name, 'releasing']),
   );

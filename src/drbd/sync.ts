@@ -4,7 +4,7 @@
 
 import { findOwnName } from '../cluster/self.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
-import { mapLimited } from '../env/concurrency.ts';
+import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { DRBD_LOCK_FILE, PACEMAKER_STOPPING_FILE } from '../env/paths.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
@@ -12,9 +12,8 @@ import { readProperties } from '../pacemaker/cib.ts';
 import { adjustDevice } from '../permissions/drbd.ts';
 import { deleteProperties } from '../permissions/records.ts';
 import { listActivePauses, parsePause } from '../permissions/rules/overrides.ts';
-import { isForbiddenByMode } from '../permissions/rules/table.ts';
+import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
-import { answerHandlerCall, type HandlerCall, listHandlerCalls, publishSuspendedDevices } from './calls.ts';
 import {
   type ConfiguredDrbdDevice,
   MAX_PARALLEL_DEVICES,
@@ -22,51 +21,61 @@ import {
   readDevices,
   saveConnectionHistories,
 } from './devices.ts';
-import { disableHandler, enableHandler, readSiteHelper } from './helper.ts';
+import {
+  answerFencePeerCall,
+  type FencePeerCall,
+  listFencePeerCalls,
+  publishSuspendedDevices,
+} from './fence-peer-calls.ts';
 import { readLocalDrbdState, recallUnrecordedWrites, updateLocalDrbdState } from './local-state.ts';
 import { abortMigrationOfDevice, mustYieldToMigrationPeer } from './migration.ts';
+import {
+  type DrbdCibState,
+  EMPTY_DRBD_CIB_STATE,
+  findAheadRecord,
+  findPeerAheadRecord,
+  formatAheadRecord,
+  parseDrbdCibState,
+  toAheadPropertyName,
+  toWriteGuardPropertyName,
+} from './rules/ahead-records.ts';
 import {
   type AheadSinceByVolume,
   type DrbdNodeFacts,
   decideFencePeerVerdict,
   type FencePeerVerdict,
-  findGuardScope,
-  type GuardScope,
-  isAwaitingVerdict,
+  findWriteGuardedVolumes,
+  isAwaitingFencePeerVerdict,
   type LocalDevice,
-  listBlockingPeerRecords,
-  listDueRecords,
-  listObsoleteRecords,
-  listOwnRecords,
+  listAheadRecordsToStore,
+  listObsoleteAheadRecords,
+  listOwnAheadRecords,
+  listRecordsBlockingPromotion,
   listUnrecordedWrites,
+  type WriteGuardedVolumes,
 } from './rules/node.ts';
-import {
-  type DrbdRecords,
-  findPeerRecord,
-  findRecord,
-  formatAheadRecord,
-  NO_RECORDS,
-  parseRecords,
-  toAheadPropertyName,
-  toGuardPropertyName,
-} from './rules/records.ts';
 import { hasMajority } from './rules/write-quorum.ts';
 import {
   CIB_TIMEOUT_MS,
   checkWriteQuorum,
-  commitProperties,
-  queryRecords,
-  releaseGuards,
+  commitCibProperties,
+  queryAheadRecords,
+  releaseWriteGuards,
   type WriteQuorum,
 } from './store.ts';
+import {
+  disableFencePeerHandler,
+  enableFencePeerHandler,
+  readOriginalUsermodeHelper,
+} from './usermode-helper.ts';
 
-/** What one run of `syncDrbd` has read from DRBD, the CIB and the local state file. */
+/** What one run of `syncAheadRecords` has read from DRBD, the CIB and the local state file. */
 interface DrbdSnapshot extends DrbdNodeFacts {
-  readonly calls: readonly HandlerCall[];
+  readonly calls: readonly FencePeerCall[];
   /** All of Ganeti's devices on this node, including the diskless ones that `devices` leaves out. */
   readonly configured: readonly ConfiguredDrbdDevice[];
   readonly writeQuorum: WriteQuorum;
-  readonly guardScope: GuardScope;
+  readonly guardScope: WriteGuardedVolumes;
   /** The volumes for which the CIB, when last read, said that this node's DRBD copy is ahead of its peer. */
   readonly recorded: AheadSinceByVolume;
   /**
@@ -77,7 +86,7 @@ interface DrbdSnapshot extends DrbdNodeFacts {
 }
 
 /**
- * How much work `syncDrbd` does.
+ * How much work `syncAheadRecords` does.
  * - `handler` only updates the ahead records and answers fence-peer calls, because guests wait for their I/O.
  * - `all` also installs or removes the fence-peer handler, and sets or releases this node's write guard (its
  * promise to store an ahead record before it writes without a peer).
@@ -85,7 +94,7 @@ interface DrbdSnapshot extends DrbdNodeFacts {
 type SyncScope = 'handler' | 'all';
 
 /**
- * How long to wait for the DRBD lock file. The time is enough for another process to finish `syncDrbd`, even
+ * How long to wait for the DRBD lock file. The time is enough for another process to finish `syncAheadRecords`, even
  * if two of its CIB calls time out.
  */
 const LOCK_WAIT_MS = 15_000;
@@ -96,7 +105,7 @@ const LOCK_WAIT_MS = 15_000;
  *
  * @returns A failure if any work is left, so that the function must be called again.
  */
-export async function syncDrbd(env: Env, scope: SyncScope): Promise<Attempt> {
+export async function syncAheadRecords(env: Env, scope: SyncScope): Promise<Attempt> {
   const attempt = await withLock(env, DRBD_LOCK_FILE, LOCK_WAIT_MS, () => runRound(env, scope));
   return attempt ?? failure('another process still works on the DRBD devices');
 }
@@ -112,20 +121,20 @@ async function runRound(env: Env, scope: SyncScope): Promise<Attempt> {
     duty: snapshot.guardScope,
     unrecorded: snapshot.unrecorded,
     recorded: snapshot.recorded,
-    rivals: listBlockingPeerRecords(me, devices, records.ahead),
+    rivals: listRecordsBlockingPromotion(me, devices, records.ahead),
   });
 
   // A suspended device without a pending fence-peer call is resumed only under two conditions. The caller
   // must not be the handler, which could see a device that it has just answered as still suspended. And our
   // handler must be enabled, because otherwise the site's own handler may keep the I/O suspended on purpose.
-  const mayResume = scope === 'all' && (records.siteHelper ?? readSiteHelper(env)) !== undefined;
+  const mayResume = scope === 'all' && (records.siteHelper ?? readOriginalUsermodeHelper(env)) !== undefined;
   const waiting = devices.filter(
-    (device) => isAwaitingVerdict(device) && (device.hasPendingCall || mayResume),
+    (device) => isAwaitingFencePeerVerdict(device) && (device.hasPendingCall || mayResume),
   );
   const answered = await answerDevices(env, snapshot, waiting);
   if (writeQuorum.kind === 'failed') return writeQuorum;
 
-  const obsolete = listObsoleteRecords(snapshot).map(toAheadPropertyName);
+  const obsolete = listObsoleteAheadRecords(snapshot).map(toAheadPropertyName);
   const cleaned = await deleteProperties(env, obsolete, CIB_TIMEOUT_MS);
   const guarded = scope === 'all' ? await syncGuard(env, snapshot) : DONE;
 
@@ -138,7 +147,7 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
 
   // List the fence-peer calls before reading the devices, so that each device's state already shows the event
   // for which DRBD called the handler.
-  const calls = listHandlerCalls(env);
+  const calls = listFencePeerCalls(env);
   const [ownName, queried, cib, writeQuorum] = await Promise.all([
     findOwnName(env, { onNode: undefined }, ganeti.value.nodeList),
     queryDevices(env),
@@ -156,9 +165,9 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
   const local = readLocalDrbdState(env);
   const hasCib = cib.kind === 'ok';
   const records = hasCib
-    ? parseRecords(cib.value)
-    : { ...NO_RECORDS, ahead: listBlockingPeerRecords(me, devices, local.rivals) };
-  const guardScope = hasCib ? findGuardScope(records, me) : local.duty;
+    ? parseDrbdCibState(cib.value)
+    : { ...EMPTY_DRBD_CIB_STATE, ahead: listRecordsBlockingPromotion(me, devices, local.rivals) };
+  const guardScope = hasCib ? findWriteGuardedVolumes(records, me) : local.duty;
   const facts = {
     me,
     nowMs,
@@ -172,14 +181,14 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
     value: {
       ...facts,
       unrecorded: listUnrecordedWrites(facts),
-      recorded: hasCib ? listOwnRecords(facts) : local.recorded,
+      recorded: hasCib ? listOwnAheadRecords(facts) : local.recorded,
       calls,
       configured: queried.value,
       writeQuorum: hasCib ? writeQuorum : failure('Pacemaker does not answer on this node'),
       guardScope,
       isReleased:
         (hasCib && hasActivePause(cib.value, nowMs)) ||
-        isForbiddenByMode(ganeti.value.clusterTags, 'control-drbd') ||
+        isForbiddenByObserveMode(ganeti.value.clusterTags, 'control-drbd') ||
         env.files.stat(PACEMAKER_STOPPING_FILE).kind === 'file',
     },
   };
@@ -187,7 +196,7 @@ async function observeDrbd(env: Env): Promise<Result<DrbdSnapshot>> {
 
 function listDevicesWithDisk(
   configured: readonly ConfiguredDrbdDevice[],
-  calls: readonly HandlerCall[],
+  calls: readonly FencePeerCall[],
 ): LocalDevice[] {
   const devices: LocalDevice[] = [];
   for (const { volume, ...device } of configured) {
@@ -211,7 +220,7 @@ function hasActivePause(properties: Readonly<Record<string, string>>, nowMs: num
  * Pending promotions are refused. Suspended I/O stays suspended, and is reported as a problem.
  */
 function holdDevices(env: Env, because: string): Attempt {
-  const calls = listHandlerCalls(env);
+  const calls = listFencePeerCalls(env);
   const suspended = readDevices(env)?.filter(({ isSuspended }) => isSuspended) ?? [];
 
   refuseCallsExcept(env, calls, suspended);
@@ -221,12 +230,12 @@ function holdDevices(env: Env, because: string): Attempt {
 
 function refuseCallsExcept(
   env: Env,
-  calls: readonly HandlerCall[],
+  calls: readonly FencePeerCall[],
   devices: readonly { minor: number }[],
 ): void {
   for (const call of calls) {
     const isExcepted = devices.some(({ minor }) => minor === call.minor);
-    if (!isExcepted) answerHandlerCall(env, call, 'refuse');
+    if (!isExcepted) answerFencePeerCall(env, call, 'refuse');
   }
 }
 
@@ -245,7 +254,9 @@ async function answerDevices(
 
   // Do not record a copy as ahead if its peer is already recorded as ahead. A device that lets the other node
   // of a live migration go first is neither recorded nor answered yet.
-  const current = waiting.filter(({ volume }) => findPeerRecord(snapshot.records, volume, me) === undefined);
+  const current = waiting.filter(
+    ({ volume }) => findPeerAheadRecord(snapshot.records, volume, me) === undefined,
+  );
   const yielding = await listYieldingDevices(env, current, calls);
   const toRecord = current.filter((device) => !yielding.includes(device));
   const toAnswer = waiting.filter((device) => !yielding.includes(device));
@@ -260,7 +271,7 @@ async function answerDevices(
 
   // A call for a device that is not waiting is stale: the device has reconnected or is gone.
   refuseCallsExcept(env, calls, waiting);
-  await mapLimited([...verdicts], MAX_PARALLEL_DEVICES, ([device, verdict]) =>
+  await mapWithConcurrencyLimit([...verdicts], MAX_PARALLEL_DEVICES, ([device, verdict]) =>
     applyVerdict(env, device, verdict, calls),
   );
   publishSuspendedDevices(env, verdicts);
@@ -275,9 +286,9 @@ async function answerDevices(
 async function listYieldingDevices(
   env: Env,
   devices: readonly LocalDevice[],
-  calls: readonly HandlerCall[],
+  calls: readonly FencePeerCall[],
 ): Promise<readonly LocalDevice[]> {
-  const findCall = ({ minor }: LocalDevice): HandlerCall | undefined =>
+  const findCall = ({ minor }: LocalDevice): FencePeerCall | undefined =>
     calls.find((call) => call.minor === minor);
 
   const yields = await Promise.all(
@@ -288,7 +299,7 @@ async function listYieldingDevices(
 
 interface StoredDrbdRecords {
   /** The DRBD state in the CIB after the write, or as read before if nothing was committed. */
-  readonly records: DrbdRecords;
+  readonly records: DrbdCibState;
   /** The reason why the new ahead records could not be stored in the CIB. */
   readonly failure?: string;
 }
@@ -303,17 +314,17 @@ async function storeRecords(
   devices: readonly LocalDevice[],
 ): Promise<StoredDrbdRecords> {
   const { records, writeQuorum } = snapshot;
-  const due = listDueRecords(snapshot, devices);
+  const due = listAheadRecordsToStore(snapshot, devices);
   if (due.length === 0) return { records };
   if (writeQuorum.kind === 'failed') return { records, failure: writeQuorum.message };
 
-  const committed = await commitProperties(env, due.map(formatAheadRecord));
+  const committed = await commitCibProperties(env, due.map(formatAheadRecord));
   return committed.kind === 'failed' ? { records, failure: committed.message } : { records: committed.value };
 }
 
 /**
  * Saves in the local state file which ahead records are in the CIB, and which could not be stored yet. A
- * later `syncDrbd` stores the missing records once this node has write quorum, even if their DRBD devices no
+ * later `syncAheadRecords` stores the missing records once this node has write quorum, even if their DRBD devices no
  * longer exist.
  */
 function saveOutcomeLocally(
@@ -323,13 +334,13 @@ function saveOutcomeLocally(
   allowed: readonly LocalDevice[],
 ): void {
   const isStored = stored.failure === undefined;
-  const stillDue = isStored ? [] : listDueRecords(snapshot, allowed);
+  const stillDue = isStored ? [] : listAheadRecordsToStore(snapshot, allowed);
   const unrecorded = Object.fromEntries(stillDue.map(({ volume, sinceMs }) => [volume, sinceMs]));
 
   if (isStored && snapshot.writeQuorum.kind === 'ok') {
     updateLocalDrbdState(env, {
       unrecorded,
-      recorded: listOwnRecords({ ...snapshot, records: stored.records }),
+      recorded: listOwnAheadRecords({ ...snapshot, records: stored.records }),
     });
   } else {
     updateLocalDrbdState(env, { unrecorded });
@@ -350,7 +361,7 @@ async function rollBackRecords(
   if (writeQuorum.kind !== 'ok') return;
 
   const hasEarlierWrites = (volume: string): boolean =>
-    volume in unrecorded || findRecord(records, volume, me) !== undefined;
+    volume in unrecorded || findAheadRecord(records, volume, me) !== undefined;
   const names = denied
     .filter(({ volume }) => !hasEarlierWrites(volume))
     .map(({ volume }) => toAheadPropertyName({ volume, node: me }));
@@ -362,7 +373,7 @@ async function applyVerdict(
   env: Env,
   device: LocalDevice,
   verdict: FencePeerVerdict,
-  calls: readonly HandlerCall[],
+  calls: readonly FencePeerCall[],
 ): Promise<void> {
   // Abort any live migration on this device before its source node writes without the DRBD peer. The target
   // node, whose copy is then outdated, aborts the migration too, in case the transfer had not begun when the
@@ -378,7 +389,7 @@ async function applyVerdict(
   }
 
   for (const call of calls) {
-    if (call.minor === device.minor) answerHandlerCall(env, call, verdict.kind);
+    if (call.minor === device.minor) answerFencePeerCall(env, call, verdict.kind);
   }
 
   // Resume the I/O directly if there is no fence-peer call to answer. That happens if the handler was killed,
@@ -397,8 +408,8 @@ async function syncGuard(env: Env, snapshot: DrbdSnapshot): Promise<Attempt> {
   const { siteHelper } = records;
   const isHandlerWanted = siteHelper !== undefined;
   const switched = isHandlerWanted
-    ? await enableHandler(env, siteHelper, configured)
-    : await disableHandler(env, configured);
+    ? await enableFencePeerHandler(env, siteHelper, configured)
+    : await disableFencePeerHandler(env, configured);
   if (switched.kind === 'failed') {
     await releaseOwnGuard(env, snapshot);
     return switched;
@@ -414,9 +425,11 @@ async function syncGuard(env: Env, snapshot: DrbdSnapshot): Promise<Attempt> {
 async function releaseOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Attempt> {
   if (!records.guards.has(me)) return DONE;
 
-  const released = await releaseGuards(env, me);
-  const recordsAfter = await queryRecords(env);
-  if (recordsAfter !== undefined) updateLocalDrbdState(env, { duty: findGuardScope(recordsAfter, me) });
+  const released = await releaseWriteGuards(env, me);
+  const recordsAfter = await queryAheadRecords(env);
+  if (recordsAfter !== undefined) {
+    updateLocalDrbdState(env, { duty: findWriteGuardedVolumes(recordsAfter, me) });
+  }
 
   return released;
 }
@@ -440,7 +453,7 @@ async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Att
   const saved = updateLocalDrbdState(env, { duty: { kind: 'all', except: records.exempt } });
   if (saved.kind === 'failed') return saved;
 
-  const committed = await commitProperties(env, [[toGuardPropertyName(me), 'guarded']]);
+  const committed = await commitCibProperties(env, [[toWriteGuardPropertyName(me), 'guarded']]);
   return committed.kind === 'failed' ? committed : DONE;
 }
 
@@ -457,12 +470,12 @@ function canReleaseLater(writeQuorum: WriteQuorum): boolean {
  * while Pacemaker is stopped. `gnt-ha setup` requests this once the nodes no longer rely on each other to
  * record the loss of a DRBD peer.
  */
-export async function switchHandlerOff(env: Env): Promise<Attempt> {
+export async function switchFencePeerHandlerOff(env: Env): Promise<Attempt> {
   const attempt = await withLock(env, DRBD_LOCK_FILE, LOCK_WAIT_MS, async () => {
     updateLocalDrbdState(env, { duty: { kind: 'none' } });
 
     const queried = await queryDevices(env);
-    return queried.kind === 'failed' ? queried : await disableHandler(env, queried.value);
+    return queried.kind === 'failed' ? queried : await disableFencePeerHandler(env, queried.value);
   });
   return attempt ?? failure('another process still works on the DRBD devices');
 }

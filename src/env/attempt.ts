@@ -11,7 +11,7 @@ export interface Failure {
 }
 
 /** The result of a query that got no usable answer. */
-export interface Unknown {
+export interface UnknownResult {
   readonly kind: 'unknown';
   readonly message: string;
 }

@@ -3,7 +3,7 @@
 /**
  * Calls `work` for each item, at most `limit` at a time, and returns the results in the order of the items.
  */
-export async function mapLimited<Item, Result>(
+export async function mapWithConcurrencyLimit<Item, Result>(
   items: readonly Item[],
   limit: number,
   work: (item: Item) => Promise<Result>,

@@ -163,15 +163,15 @@ export interface Net {
   /** Sends an HTTP or HTTPS GET request. The server's certificate is not verified. */
   httpGet(url: string, timeoutMs: number): Promise<NetResult<HttpResponse>>;
   /** Sends an HTTPS POST request with a client certificate. */
-  httpsPost(post: HttpsPost): Promise<NetResult<HttpResponse>>;
+  httpsPost(post: HttpsPostRequest): Promise<NetResult<HttpResponse>>;
   /**
    * Sends a datagram to each address. Waits for answers until `onDatagram` returns true or the time is over.
    */
-  askUdp(question: UdpQuestion): Promise<void>;
+  askUdp(question: UdpExchange): Promise<void>;
 }
 
 /** An HTTPS POST request in which both sides present a certificate. */
-export interface HttpsPost {
+export interface HttpsPostRequest {
   readonly host: string;
   readonly port: number;
   /** The path of the URL, including the leading slash. */
@@ -201,7 +201,7 @@ export interface SocketStream {
 }
 
 /** The datagrams that `askUdp` sends, and how it handles the replies. */
-export interface UdpQuestion {
+export interface UdpExchange {
   readonly to: readonly { readonly address: string; readonly port: number; readonly payload: string }[];
   readonly timeoutMs: number;
   /**

@@ -21,7 +21,7 @@ export function formatIsoSeconds(ms: number): string {
 }
 
 /** Formats a time as `2026-11-21 18:00 UTC`. Throws if the number is not a valid time. */
-export function formatMinute(ms: number): string {
+export function formatTimeToMinute(ms: number): string {
   return `${formatIsoTime(ms).slice(0, 16).replace('T', ' ')} UTC`;
 }
 

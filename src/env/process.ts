@@ -3,7 +3,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
 import { type Attempt, DONE, failure, tryOrUndefined } from './attempt.ts';
-import type { Command, CommandOutcome, Env, UdpQuestion } from './env.ts';
+import type { Command, CommandOutcome, Env, UdpExchange } from './env.ts';
 
 /**
  * Returns the PID and the start time of a process, by default this one, as a line of text. Stored in a file,
@@ -23,7 +23,7 @@ export function isSameProcessRunning({ host }: Env, line: string): boolean {
 }
 
 /** Returns the text of a file, or an empty text if it is missing or cannot be read. */
-export function readText({ files }: Pick<Env, 'files'>, path: string): string {
+export function readFileOrEmpty({ files }: Pick<Env, 'files'>, path: string): string {
   return files.read(path).value ?? '';
 }
 
@@ -35,7 +35,7 @@ export function readProcessStat(
   env: Pick<Env, 'files'>,
   pid: number,
 ): { readonly state: string; readonly start: string | undefined } | undefined {
-  const stat = readText(env, `/proc/${pid}/stat`);
+  const stat = readFileOrEmpty(env, `/proc/${pid}/stat`);
 
   // Field 2 is the program name, which is in parentheses and may contain spaces.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
@@ -48,7 +48,7 @@ export function readProcessStat(
  * share it.
  */
 export function readUptimeMs(env: Pick<Env, 'files'>): number | undefined {
-  const seconds = Number.parseFloat(readText(env, '/proc/uptime'));
+  const seconds = Number.parseFloat(readFileOrEmpty(env, '/proc/uptime'));
   return Number.isFinite(seconds) ? 1000 * seconds : undefined;
 }
 
@@ -58,7 +58,7 @@ export function readUptimeMs(env: Pick<Env, 'files'>): number | undefined {
  * The check fails if anybody but root can change the path or a directory that leads to it. noded makes no
  * such check for a hook. Any owning group is accepted, since group write permission is always rejected.
  */
-export function checkSafeToRun(env: Env, path: string, kind: 'file' | 'directory'): Attempt {
+export function checkSafeToRunAsRoot(env: Env, path: string, kind: 'file' | 'directory'): Attempt {
   const found = env.files.stat(path);
   if (found.kind === 'missing') return failure(`${path} does not exist, or is a link to a missing file.`);
   if (found.kind === 'unreadable') return failure(`${found.message}.`);
@@ -125,10 +125,10 @@ const FENCED_HOST_TIMEOUT_MS = 200;
  * A fenced host is still asked, and a reply that comes in time is used. Waiting for the full timeout would
  * only delay marking the dead node offline.
  */
-export function withShortUdpTimeoutFor(env: Env, addresses: readonly string[]): Env {
+export function shortenUdpTimeoutForFenced(env: Env, addresses: readonly string[]): Env {
   if (addresses.length === 0) return env;
 
-  const askUdp = async (question: UdpQuestion): Promise<void> => {
+  const askUdp = async (question: UdpExchange): Promise<void> => {
     const { to, again, timeoutMs, onDatagram } = question;
     const isAwaited = to.map(({ address }) => !addresses.includes(address));
     const isEnough = (): boolean =>

@@ -17,11 +17,11 @@ export async function runTool(
 ): Promise<Result<string>> {
   const outcome = await env.run({ program, args, timeoutMs, ...options });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'ok', value: outcome.stdout };
-  if (outcome.kind === 'not-found') return failure(describeOutcome(outcome));
+  if (outcome.kind === 'not-found') return failure(describeCommandFailure(outcome));
 
   const hasSubcommand = /^[a-z][a-z-]*$/.test(args[0] ?? '');
   const name = hasSubcommand ? `${program} ${args[0]}` : program;
-  return failure(`${name}: ${describeOutcome(outcome)}`);
+  return failure(`${name}: ${describeCommandFailure(outcome)}`);
 }
 
 /** The Debian packages of the tools that a node may lack. */
@@ -32,7 +32,7 @@ const PACKAGES = [
 ] as const;
 
 /** Returns the reason why a command has failed, for messages. */
-export function describeOutcome(outcome: CommandOutcome): string {
+export function describeCommandFailure(outcome: CommandOutcome): string {
   switch (outcome.kind) {
     case 'exited': {
       // With --output-as=xml Pacemaker's tools print their error messages as XML on standard output.

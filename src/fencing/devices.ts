@@ -43,13 +43,13 @@ const DEFAULT_TIMEOUT_SECONDS = 60;
  * The name of our fence agent that runs before the real device of a level, and can delay the fencing. It
  * never switches power.
  */
-export const FENCE_WAIT_AGENT = 'fence_ganeti_wait';
+export const FENCE_DELAY_AGENT_NAME = 'fence_ganeti_wait';
 
 /**
  * Returns the resource ID of the fencing-delay device (the pseudo device `fence_ganeti_wait`) for a fencing
  * level. Each level needs its own, because a member runs a device only once in each fencing operation.
  */
-export function formatWaitDeviceId(index: number): string {
+export function formatFenceDelayDeviceId(index: number): string {
   return `ganeti-wait-${index}`;
 }
 
@@ -57,14 +57,14 @@ export function formatWaitDeviceId(index: number): string {
  * Whether a resource ID is that of a fencing-delay device, a pseudo fence device that only postpones a
  * fencing.
  */
-export function isWaitDevice(id: string): boolean {
+export function isFenceDelayDevice(id: string): boolean {
   return /^ganeti-wait-\d+$/.test(id);
 }
 
 /** Returns the configured fence devices, except the pseudo devices that only delay a fencing. */
 export function listFenceResources(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
   return listConfiguredResources(configuration).filter(
-    ({ type, settings }) => settings.attributes.class === 'stonith' && type !== FENCE_WAIT_AGENT,
+    ({ type, settings }) => settings.attributes.class === 'stonith' && type !== FENCE_DELAY_AGENT_NAME,
   );
 }
 
@@ -121,9 +121,9 @@ function splitList(text = ''): readonly string[] {
  *
  * @param node The node's name in Pacemaker.
  */
-export function canHoldFencing({ levels, hasWatchdog }: FencingSetup, node: string): boolean {
+export function canDelayFencing({ levels, hasWatchdog }: FencingSetup, node: string): boolean {
   const nodeLevels = levels.filter(({ target }) => target.target === node);
   if (hasWatchdog || nodeLevels.length === 0) return false;
 
-  return nodeLevels.every(({ devices }) => isWaitDevice(devices[0] ?? ''));
+  return nodeLevels.every(({ devices }) => isFenceDelayDevice(devices[0] ?? ''));
 }

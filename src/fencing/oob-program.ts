@@ -12,7 +12,7 @@ import { parseJson } from '../ganeti/json.ts';
 const GROUP = 181_100;
 
 /** Whether fence_ganeti has started this process, directly or through a script. */
-export function isCalledForFencing({ files }: Pick<Env, 'files'>): boolean {
+export function isCalledByFenceAgent({ files }: Pick<Env, 'files'>): boolean {
   const status = files.read('/proc/self/status');
   return status.kind === 'ok' && new RegExp(`^Gid:\\s+${GROUP}\\s`, 'm').test(status.value);
 }
@@ -21,7 +21,7 @@ export function isCalledForFencing({ files }: Pick<Env, 'files'>): boolean {
  * The error message for an attempt to fence with `ganeti-shun`, which only cuts a node off the network and
  * leaves it running. The caller puts the program's name in front.
  */
-export const SHUNNING_IS_NOT_FENCING_TEXT =
+export const SHUN_PROGRAM_CANNOT_FENCE_TEXT =
   'is no fencing: a shunned node runs on, and its instances can still write to shared storage.';
 
 /**
@@ -125,7 +125,7 @@ export async function queryOobPowerStatus(env: Env, call: OobCall): Promise<Powe
 
   const read = v.safeParse(POWER_STATUS, parseJson(answer.value));
   if (read.success && read.output.shunning === true) {
-    return { power: 'unknown', message: `${call.program} ${SHUNNING_IS_NOT_FENCING_TEXT}` };
+    return { power: 'unknown', message: `${call.program} ${SHUN_PROGRAM_CANNOT_FENCE_TEXT}` };
   }
   if (read.success) return { power: read.output.powered ? 'on' : 'off' };
 

@@ -1,12 +1,16 @@
 // Makes Pacemaker restart a stopped fence device once its BMC answers again.
 
 import type { Env } from '../env/env.ts';
-import { type ResourcePlacement, readStoredConfiguration } from '../pacemaker/cib.ts';
+import { type ResourcePlacement, readCibConfigurationFromDisk } from '../pacemaker/cib.ts';
 import { childOf, childrenOf } from '../pacemaker/xml.ts';
-import { clearFailedStarts, enableWaitDevice, unbanWaitDevice } from '../permissions/pacemaker.ts';
-import { type ConfiguredDevice, isWaitDevice } from './devices.ts';
+import {
+  clearFailedStarts,
+  enableFenceDelayDevice,
+  unbanFenceDelayDevice,
+} from '../permissions/pacemaker.ts';
+import { type ConfiguredDevice, isFenceDelayDevice } from './devices.ts';
+import { canReportPowerStatus, queryConfiguredDeviceStatus, readLocalFencingSetup } from './power-status.ts';
 import { listDeviceHosts } from './rules.ts';
-import { canReportPowerStatus, readLocalFencingSetup, tryConfiguredDevice } from './trial.ts';
 
 /** The timeout for a status query. A working BMC answers within seconds. */
 const TIMEOUT_MS = 10_000;
@@ -21,18 +25,20 @@ const TIMEOUT_MS = 10_000;
  *
  * @returns The IDs of the devices that Pacemaker may start again.
  */
-export async function restartAnsweringDevices(
+export async function restartRecoveredFenceDevices(
   env: Env,
   { brokenDevices, bans }: ResourcePlacement,
 ): Promise<readonly string[]> {
-  const isWaitDeviceBanned = bans.some(({ kind, resource }) => kind === 'banned' && isWaitDevice(resource));
+  const isWaitDeviceBanned = bans.some(
+    ({ kind, resource }) => kind === 'banned' && isFenceDelayDevice(resource),
+  );
   if (isWaitDeviceBanned) await freeWaitDevices(env);
   if (brokenDevices.length === 0) return [];
 
   // Re-enable the pseudo devices that delay fencing. Each fencing level begins with one, and Pacemaker skips
   // a level that has a disabled device, so leaving them disabled would prevent all fencing.
-  for (const id of brokenDevices.filter(isWaitDevice)) {
-    const isEnabled = await enableWaitDevice(env, id);
+  for (const id of brokenDevices.filter(isFenceDelayDevice)) {
+    const isEnabled = await enableFenceDelayDevice(env, id);
     if (isEnabled) env.log('info', `${id} was enabled, because each fencing needs it`);
   }
 
@@ -54,7 +60,7 @@ async function restartIfAnswering(
   const target = listDeviceHosts(device)[0] ?? failedNodes[0];
   if (target === undefined || failedNodes.length === 0 || !canReportPowerStatus(device)) return false;
 
-  const trial = await tryConfiguredDevice(env, device, target, TIMEOUT_MS);
+  const trial = await queryConfiguredDeviceStatus(env, device, target, TIMEOUT_MS);
   if (trial.kind === 'no-answer') return false;
 
   return await clearFailedStarts(env, device.id, failedNodes);
@@ -66,13 +72,13 @@ async function restartIfAnswering(
  * resources is left alone.
  */
 async function freeWaitDevices(env: Env): Promise<void> {
-  const configuration = await readStoredConfiguration(env);
+  const configuration = await readCibConfigurationFromDisk(env);
 
   for (const constraint of childrenOf(childOf(configuration, 'constraints'), 'rsc_location')) {
     const { id = '', rsc = '' } = constraint.attributes;
-    if (!isWaitDevice(rsc)) continue;
+    if (!isFenceDelayDevice(rsc)) continue;
 
-    const deleted = await unbanWaitDevice(env, id);
+    const deleted = await unbanFenceDelayDevice(env, id);
     if (deleted.kind === 'done') {
       env.log('info', `the rule ${id} was deleted, because each fencing needs ${rsc}`);
     }

@@ -27,7 +27,7 @@ export interface FenceDevice {
  * A fence device with the resolved IP addresses of its BMC. The addresses reveal when two devices reach the
  * same BMC under different host names.
  */
-export interface ResolvedDevice extends FenceDevice {
+export interface FenceDeviceWithAddresses extends FenceDevice {
   readonly addresses?: readonly string[];
 }
 
@@ -78,7 +78,7 @@ export function cutsPower({ agent, options }: Pick<FenceDevice, 'agent' | 'optio
   return (
     !WITHOUT_POWER_CUT.test(agent) &&
     maySwitch(options) &&
-    !isShunProgram(options.oob_program) &&
+    !isGanetiShunProgramPath(options.oob_program) &&
     actions.every((action = 'off') => SWITCHES_OFF.test(action))
   );
 }
@@ -87,7 +87,7 @@ export function cutsPower({ agent, options }: Pick<FenceDevice, 'agent' | 'optio
  * Whether a path names `ganeti-shun`, our out-of-band program that isolates a node without cutting its power.
  * This test misses a renamed or wrapped copy, so `ganeti-shun` itself also refuses calls from fence_ganeti.
  */
-export function isShunProgram(path = ''): boolean {
+export function isGanetiShunProgramPath(path = ''): boolean {
   return path.endsWith('/ganeti-shun');
 }
 
@@ -145,7 +145,7 @@ const MAY_HAVE_BLANKS = /^(?:password|passwd|username|login|pcmk_\w+)$/;
 /**
  * Returns why one of these devices is unsafe even to query, if any is. The text contains no option values.
  */
-export function findUnsafeDevice(devices: readonly ResolvedDevice[]): string | undefined {
+export function findUnsafeDevice(devices: readonly FenceDeviceWithAddresses[]): string | undefined {
   for (const device of devices) {
     const fault = findFault(device);
     if (fault !== undefined) return fault;
@@ -157,7 +157,7 @@ export function findUnsafeDevice(devices: readonly ResolvedDevice[]): string | u
     if (fault !== undefined) return fault;
   }
 
-  return findSharedTarget(devices);
+  return findNodesSharingFencePlug(devices);
 }
 
 /**
@@ -180,14 +180,14 @@ function findSharedMap(devices: readonly FenceDevice[]): string | undefined {
 const OLD_NAMES = { ip: 'ipaddr', plug: 'port' } as const;
 
 /** Returns an error if a device's old and new option names select different machines. */
-export function findAmbiguousTarget({ options }: Pick<FenceDevice, 'options'>): string | undefined {
+export function findConflictingTargetOptions({ options }: Pick<FenceDevice, 'options'>): string | undefined {
   const names = Object.entries(OLD_NAMES).find(
     ([name, old]) => name in options && old in options && options[name] !== options[old],
   );
   return names && `The options ${names.join(' and ')} differ, so a healthy node could be switched off`;
 }
 
-function withAddress(device: ResolvedDevice): FenceDevice {
+function withAddress(device: FenceDeviceWithAddresses): FenceDevice {
   const [ip] = device.addresses?.toSorted() ?? [];
   return ip === undefined ? device : { ...device, options: { ...device.options, ip } };
 }
@@ -196,7 +196,7 @@ function withAddress(device: ResolvedDevice): FenceDevice {
  * Returns an error if different nodes share a device and plug, by name or by address. One node may have
  * several devices.
  */
-export function findSharedTarget(devices: readonly ResolvedDevice[]): string | undefined {
+export function findNodesSharingFencePlug(devices: readonly FenceDeviceWithAddresses[]): string | undefined {
   const byName = Map.groupBy(devices, describeTarget);
   const byAddress = Map.groupBy(devices.map(withAddress), describeTarget);
 
@@ -214,14 +214,14 @@ function findFault(device: FenceDevice): string | undefined {
   if (WITHOUT_POWER_CUT.test(agent)) {
     return `${agent} does not cut the power, so the instances of a fenced node could run twice`;
   }
-  if (isShunProgram(options.oob_program)) {
+  if (isGanetiShunProgramPath(options.oob_program)) {
     return 'Shunning does not cut the power, so the instances of a fenced node could run twice';
   }
   if (!maySwitch(options)) {
     return 'With this privlvl the BMC refuses to cut the power. Use operator or administrator';
   }
 
-  const ambiguous = findAmbiguousTarget(device);
+  const ambiguous = findConflictingTargetOptions(device);
   if (ambiguous !== undefined) return `${ambiguous}. Give only the first`;
 
   for (const [name, value] of Object.entries(options)) {
@@ -229,7 +229,7 @@ function findFault(device: FenceDevice): string | undefined {
     if (fault !== undefined) return fault;
   }
 
-  const exposed = findExposedSecret(device);
+  const exposed = findSecretInProcessArguments(device);
   return (
     exposed &&
     `${agent} passes ${exposed} to a program as an argument, which each user can read. Leave it out`
@@ -272,7 +272,7 @@ function isPasswordProgram(name: string, value: string): boolean {
 /**
  * Returns the options that make an agent take its password from a file on the node instead of from Pacemaker.
  */
-export function listPasswordOptions(
+export function buildPasswordFileOptions(
   agent: string,
   script = BMC_PASSWORD_SCRIPT_PATH,
 ): FenceDevice['options'] {
@@ -295,7 +295,7 @@ const SECRET = /^(?:passw(?:or)?d(?:_script)?|hexadecimal_kg|community|snmp_priv
  * Returns the name of an option whose secret would be in the arguments of a process (fence-agents 4.12 and
  * 4.16).
  */
-export function findExposedSecret({
+export function findSecretInProcessArguments({
   agent,
   options,
 }: Pick<FenceDevice, 'agent' | 'options'>): string | undefined {
@@ -313,7 +313,7 @@ const NAMES_SECRET = /(?:passw(?:or)?d|token|secret(?:_key)?|api_?key|community)
  * Returns the name of a device option that stores a secret in the CIB as plain text. Such a secret ends up in
  * the logs, because Pacemaker logs each change of the CIB.
  */
-export function findLoggedSecret({ options }: Pick<FenceDevice, 'options'>): string | undefined {
+export function findSecretStoredInCib({ options }: Pick<FenceDevice, 'options'>): string | undefined {
   return Object.keys(options).find(
     (name) => NAMES_SECRET.test(name) && options[name] !== CIBSECRET_PLACEHOLDER,
   );
@@ -358,7 +358,7 @@ const IPMI_PORT = '623';
  * Returns a fence agent's standard input for a status query. The action comes last, so that no option
  * overrides it.
  */
-export function formatStatusRequest(device: FenceDevice): string {
+export function formatFenceAgentStatusInput(device: FenceDevice): string {
   const { node, options } = resolvePlugForNode(device, device.node);
   const { plug = node } = options;
   const given = Object.entries({ nodename: node, ...options, plug }).filter(

@@ -10,7 +10,7 @@ export const WATCHDOG_DEVICE_ID = 'watchdog';
 export const SBD_SETTINGS_FILE = '/etc/default/sbd';
 
 /** The schema of a node's report about sbd and its watchdog. */
-export const SBD_REPORT = v.object({
+export const SBD_REPORT_SCHEMA = v.object({
   isInstalled: v.boolean(),
   /** Whether sbd is running, if that is known. */
   isRunning: v.optional(v.boolean()),
@@ -28,7 +28,7 @@ export const SBD_REPORT = v.object({
   device: v.optional(v.object({ identity: v.string(), isActive: v.boolean() })),
 });
 
-export type SbdReport = v.InferOutput<typeof SBD_REPORT>;
+export type SbdReport = v.InferOutput<typeof SBD_REPORT_SCHEMA>;
 
 /** The defaults of sbd(8). */
 const DEFAULTS = { device: '/dev/watchdog', timeoutSeconds: 5 };
@@ -39,7 +39,7 @@ const TIMEOUT_MS = 8_000;
  * Reports the state of sbd and its watchdog on this node, without changing anything. The watchdog is read
  * from sysfs (Linux, ABI/testing/sysfs-class-watchdog).
  */
-export async function reportSbd(env: Env): Promise<SbdReport> {
+export async function collectSbdReport(env: Env): Promise<SbdReport> {
   const { files } = env;
   const textOf = (path: string): string => files.read(path).value?.trim() ?? '';
   const settings = textOf(SBD_SETTINGS_FILE);

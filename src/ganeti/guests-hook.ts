@@ -3,9 +3,9 @@
 
 import * as v from 'valibot';
 import type { Result } from '../env/attempt.ts';
-import { askHook } from './hooks.ts';
-import { type Noded, SLOW_CALL_TIMEOUT_MS } from './noded.ts';
-import { QEMU_STATE } from './qmp.ts';
+import { sendHookRequest } from './hooks.ts';
+import { type NodedEndpoint, SLOW_CALL_TIMEOUT_MS } from './noded.ts';
+import { QEMU_STATE_SCHEMA } from './qmp.ts';
 
 /**
  * The schema of the DRBD copies in a request. A copy whose `metaVolume` is not of the form `GROUP/NAME` is
@@ -20,10 +20,10 @@ export const DRBD_COPIES_SCHEMA = v.pipe(
  * The name of the hook below `/etc/ganeti/hooks` through which the master inspects and controls a node's
  * guests.
  */
-export const GUESTS_HOOK = 'maintd-guests';
+export const GUESTS_HOOK_NAME = 'maintd-guests';
 
 /** The schema of the requests that the guests hook accepts. */
-export const GUESTS_REQUEST = v.variant('kind', [
+export const GUESTS_HOOK_REQUEST_SCHEMA = v.variant('kind', [
   // Asks each QEMU on the node for its run state, which noded cannot report: noded only sees that a process
   // exists.
   v.object({ kind: v.literal('report-guests') }),
@@ -50,24 +50,24 @@ export const GUESTS_REQUEST = v.variant('kind', [
   v.object({ kind: v.literal('report-master') }),
 ]);
 
-export type GuestsRequest = v.InferOutput<typeof GUESTS_REQUEST>;
+export type GuestsHookRequest = v.InferOutput<typeof GUESTS_HOOK_REQUEST_SCHEMA>;
 
 type GuestsQuestion = Extract<
-  GuestsRequest,
+  GuestsHookRequest,
   { kind: 'report-guests' | 'probe-node' | 'inspect-copies' | 'report-master' }
 >;
 
 /**
- * The requests that change something on the node. Send them with `sendGuestsHookOrder`, which first checks
+ * The requests that change something on the node. Send them with `sendGuestsHookChangeRequest`, which first checks
  * that ganeti-ha is allowed to make the change.
  */
-export type GuestsChangeRequest = Exclude<GuestsRequest, GuestsQuestion>;
+export type MutatingGuestsHookRequest = Exclude<GuestsHookRequest, GuestsQuestion>;
 
 /**
  * The requests that the hook's shell script answers by itself, as lines of text. The master sends them each
  * time that it polls the nodes, so they avoid the cost of starting Node.js.
  */
-export type HookScriptRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
+export type ShellAnsweredHookRequest = { readonly kind: 'take-fingerprint' | 'report-mirrors' };
 
 /** The DRBD minors of the copies that DRBD would not promote. */
 const COPY_STATES = v.object({ incomplete: v.array(v.number()), outdated: v.array(v.number()) });
@@ -76,7 +76,7 @@ const COPY_STATES = v.object({ incomplete: v.array(v.number()), outdated: v.arra
 const GUESTS_ANSWERS = {
   'report-guests': v.object({
     /** The state of each QEMU that answers within `QMP_TIMEOUT_MS`. */
-    guests: v.array(QEMU_STATE),
+    guests: v.array(QEMU_STATE_SCHEMA),
     /** Instances that their users have shut down, as ganeti-kvmd noted it. */
     userDown: v.array(v.string()),
     /** Instances that have switched themselves off, for whatever reason. */
@@ -99,23 +99,23 @@ const GUESTS_ANSWERS = {
   'wake-guest': v.object({ isRunning: v.boolean() }),
   'end-backup': v.object({}),
   'report-master': v.object({ isMasterStopped: v.boolean(), hasMasterIp: v.optional(v.boolean()) }),
-} satisfies Record<GuestsRequest['kind'], v.GenericSchema>;
+} satisfies Record<GuestsHookRequest['kind'], v.GenericSchema>;
 
-export type GuestsAnswer<K extends GuestsRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;
+export type GuestsHookAnswer<K extends GuestsHookRequest['kind']> = v.InferOutput<(typeof GUESTS_ANSWERS)[K]>;
 
-export type GuestsHookResult<K extends GuestsRequest['kind']> = Result<GuestsAnswer<K>>;
+export type GuestsHookResult<K extends GuestsHookRequest['kind']> = Result<GuestsHookAnswer<K>>;
 
 /**
  * Sends a request to the `maintd-guests` hook of a node, and returns the answer, validated against the schema
  * for the request's kind.
  */
-export function runGuestsHook<R extends GuestsRequest>(
-  noded: Noded,
+export function runGuestsHook<R extends GuestsHookRequest>(
+  noded: NodedEndpoint,
   request: R,
 ): Promise<GuestsHookResult<R['kind']>> {
-  return askHook(
+  return sendHookRequest(
     { timeoutMs: SLOW_CALL_TIMEOUT_MS, ...noded },
-    GUESTS_HOOK,
+    GUESTS_HOOK_NAME,
     request,
     GUESTS_ANSWERS[request.kind],
   );
@@ -123,7 +123,7 @@ export function runGuestsHook<R extends GuestsRequest>(
 
 /** Sends a read-only request to the `maintd-guests` hook of a node. */
 export function askGuestsHook<Question extends GuestsQuestion>(
-  noded: Noded,
+  noded: NodedEndpoint,
   question: Question,
 ): Promise<GuestsHookResult<Question['kind']>> {
   return runGuestsHook(noded, question);

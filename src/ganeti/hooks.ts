@@ -4,9 +4,9 @@ import * as v from 'valibot';
 import { failure, type Result } from '../env/attempt.ts';
 import type { Env, Files } from '../env/env.ts';
 import { HOOKS_DIR, SHIPPED_HOOKS_DIR } from '../env/paths.ts';
-import { advise, formatRemedy, THE_MASTER } from '../problems/remedy.ts';
+import { advise, formatRemedy, RUN_ON_MASTER } from '../problems/remedy.ts';
 import { parseAs, parseJson, toAsciiJson } from './json.ts';
-import { callNodedFunction, type Noded, type RpcFailure } from './noded.ts';
+import { callNodedFunction, type NodedEndpoint, type RpcFailure } from './noded.ts';
 
 /**
  * The advice for a hook that is missing or does not answer. `gnt-ha setup` restores the hooks, and also
@@ -15,7 +15,7 @@ import { callNodedFunction, type Noded, type RpcFailure } from './noded.ts';
 export const RESTORE_HOOKS_REMEDY = advise(
   `A configuration tool may have purged ${HOOKS_DIR}. To restore the hooks, run`,
   'gnt-ha setup',
-  THE_MASTER,
+  RUN_ON_MASTER,
 );
 
 /**
@@ -54,7 +54,7 @@ const HOOK_RESULTS = v.array(v.tuple([v.string(), v.number(), v.string()]));
  * @returns What ganeti-ha's own hook printed, or undefined if the node does not have that hook.
  */
 export async function runHookOn(
-  noded: Noded,
+  noded: NodedEndpoint,
   name: string,
   vars: Env['vars'] = {},
 ): Promise<Result<string | undefined, RpcFailure>> {
@@ -70,13 +70,13 @@ export async function runHookOn(
  * Sends a request to one of our hooks, and validates its JSON answer. A failure has `isHookBroken` if noded
  * answered, but the hook is missing or its answer is invalid.
  */
-export async function askHook<S extends v.GenericSchema>(
-  noded: Noded,
+export async function sendHookRequest<S extends v.GenericSchema>(
+  noded: NodedEndpoint,
   name: string,
   request: object,
   schema: S,
 ): Promise<Result<v.InferOutput<S>, RpcFailure & { readonly isHookBroken?: true }>> {
-  const ran = await runHookOn(noded, name, toHookVars(request));
+  const ran = await runHookOn(noded, name, encodeHookRequestAsEnv(request));
   if (ran.kind === 'failed') return ran;
 
   const value = parseAs(schema, parseJson(ran.value));
@@ -88,12 +88,12 @@ export async function askHook<S extends v.GenericSchema>(
 }
 
 /** Returns the environment variables that carry a request to one of our hooks. */
-export function toHookVars(request: object): Readonly<Record<string, string>> {
+export function encodeHookRequestAsEnv(request: object): Readonly<Record<string, string>> {
   return { GANETI_MAINTD_REQUEST: toAsciiJson(request) };
 }
 
 /**
- * Parses the request that `toHookVars` has encoded. Returns undefined if it does not match the schema, as may
+ * Parses the request that `encodeHookRequestAsEnv` has encoded. Returns undefined if it does not match the schema, as may
  * happen if the master runs a newer version of ganeti-ha.
  */
 export function readHookRequest<T>(vars: Env['vars'], schema: v.GenericSchema<unknown, T>): T | undefined {

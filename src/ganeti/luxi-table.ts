@@ -5,7 +5,7 @@ import { asList, asRecord } from './json.ts';
 import { createProtocolError, type LuxiCall, parseAnswer } from './luxi.ts';
 
 /** The status of one cell in a query result, by its number (Constants.hs:3836). `ok` is RS_NORMAL. */
-export const CELL_STATUSES = ['ok', 'unknown-field', 'no-data', 'unavailable', 'offline'] as const;
+export const QUERY_FIELD_STATUSES = ['ok', 'unknown-field', 'no-data', 'unavailable', 'offline'] as const;
 
 export const NAME_SCHEMA = v.pipe(v.string(), v.nonEmpty());
 
@@ -38,7 +38,7 @@ export async function queryTable(
       const [status, value] = asList(cells[index]);
       if (status === 0) {
         row[field] = value;
-      } else if (!(Number(status) in CELL_STATUSES)) {
+      } else if (!(Number(status) in QUERY_FIELD_STATUSES)) {
         throw createProtocolError('Query', `${field} has no status`, cells);
       }
     }

@@ -1,6 +1,6 @@
 // Compares node names, and maps the names in Ganeti to those in Pacemaker.
 
-import { advise, type Remedy, THE_MASTER } from '../problems/remedy.ts';
+import { advise, type Remedy, RUN_ON_MASTER } from '../problems/remedy.ts';
 
 /**
  * Whether two names mean the same node, ignoring case. Use it to compare names from different sources: Ganeti
@@ -15,7 +15,7 @@ export function isSameNode(name: string, otherName: string): boolean {
  * Returns the name as the list spells it, so that it can be compared with `===`. Returns it unchanged if it
  * is not in the list.
  */
-export function toListedSpelling(listed: readonly string[], name: string): string {
+export function normalizeNodeNameCase(listed: readonly string[], name: string): string {
   return listed.find((listedName) => isSameNode(listedName, name)) ?? name;
 }
 
@@ -36,7 +36,7 @@ export function resolveName(typed: string, names: readonly string[]): string | u
 export const GANETI_NAME_ATTRIBUTE = 'ganeti-name';
 
 /** The fields of a Pacemaker node that are needed to match it to a Ganeti node. */
-export interface NamedNode {
+export interface PacemakerNodeIdentity {
   readonly name: string;
   /** The node ID, which distinguishes two entries with the same name. */
   readonly id?: string;
@@ -47,13 +47,13 @@ export interface NamedNode {
  * The Pacemaker node that corresponds to a Ganeti node. If there is `none`, or the match is `ambiguous`,
  * nothing may be done to the node.
  */
-export type NameMatch =
+export type PacemakerNameMatch =
   | { readonly kind: 'mapped'; readonly pacemaker: string; readonly how: 'exact' | 'short' | 'attribute' }
   | { readonly kind: 'none' | 'ambiguous'; readonly text: string; readonly remedy: Remedy };
 
 /** The correspondence between the nodes of Ganeti and those of Pacemaker. */
 export interface NodeNameMap {
-  readonly byGaneti: ReadonlyMap<string, NameMatch>;
+  readonly byGaneti: ReadonlyMap<string, PacemakerNameMatch>;
   /**
    * Pacemaker nodes that are not in Ganeti. This is allowed, for example for a host that only adds a vote to
    * the quorum.
@@ -69,14 +69,15 @@ export interface NodeNameMap {
  * down.
  */
 export function mapGanetiToPacemakerNames(
-  nodes: readonly NamedNode[],
+  nodes: readonly PacemakerNodeIdentity[],
   ganetiNames: readonly string[],
 ): NodeNameMap {
   const wanted = [...new Set(ganetiNames)].filter((name) => name !== '');
   const usable = nodes.filter(({ name }) => name !== '');
 
   const candidates = new Map(wanted.map((name) => [name, findExactName(usable, name)]));
-  const listMatched = (): NamedNode[] => [...candidates.values()].flatMap((candidate) => candidate.nodes);
+  const listMatched = (): PacemakerNodeIdentity[] =>
+    [...candidates.values()].flatMap((candidate) => candidate.nodes);
 
   // Match by short name or attribute only those Ganeti and Pacemaker nodes that have no exact match.
   const exactNames = new Set(listMatched().map(({ name }) => name));
@@ -98,10 +99,10 @@ export function mapGanetiToPacemakerNames(
 
 interface NameCandidates {
   readonly how: 'exact' | 'short' | 'attribute';
-  readonly nodes: readonly NamedNode[];
+  readonly nodes: readonly PacemakerNodeIdentity[];
 }
 
-function findExactName(nodes: readonly NamedNode[], name: string): NameCandidates {
+function findExactName(nodes: readonly PacemakerNodeIdentity[], name: string): NameCandidates {
   return { how: 'exact', nodes: nodes.filter((node) => isSameNode(node.name, name)) };
 }
 
@@ -110,7 +111,10 @@ function findExactName(nodes: readonly NamedNode[], name: string): NameCandidate
  * If h3.example.com was renamed to h3, its old entry stays in Pacemaker, offline forever. Trusting the exact
  * match with that entry would make a live node look dead.
  */
-function findOldEntries(unmatched: readonly NamedNode[], name: string): readonly NamedNode[] {
+function findOldEntries(
+  unmatched: readonly PacemakerNodeIdentity[],
+  name: string,
+): readonly PacemakerNodeIdentity[] {
   return unmatched.filter((node) => ganetiNameAttributeOf(node) === '' && isShortNameOf(node.name, name));
 }
 
@@ -119,7 +123,7 @@ function findOldEntries(unmatched: readonly NamedNode[], name: string): readonly
  * `ganeti-name` attribute. If a short name fits several Ganeti nodes, the attribute selects among them.
  */
 function findShortName(
-  free: readonly NamedNode[],
+  free: readonly PacemakerNodeIdentity[],
   name: string,
   unresolved: readonly string[],
 ): NameCandidates {
@@ -133,16 +137,16 @@ function findShortName(
   if (rivals.length === 0) return { how: 'short', nodes: short };
   if (byAttribute.length > 0) return { how: 'attribute', nodes: byAttribute };
 
-  const meansRival = (node: NamedNode): boolean =>
+  const meansRival = (node: PacemakerNodeIdentity): boolean =>
     rivals.some((rivalName) => isSameNode(ganetiNameAttributeOf(node), rivalName));
   return { how: 'short', nodes: short.filter((node) => !meansRival(node)) };
 }
 
-function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): NameMatch {
+function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): PacemakerNameMatch {
   const found = all.get(name)?.nodes ?? [];
   const how = all.get(name)?.how ?? 'exact';
   const [node, ...others] = found;
-  const remedy = advise('Run', 'gnt-ha setup', THE_MASTER);
+  const remedy = advise('Run', 'gnt-ha setup', RUN_ON_MASTER);
 
   if (node === undefined) {
     const text = `${name} is a Ganeti node, but Pacemaker has no node of that name`;
@@ -186,7 +190,7 @@ function toNameMatch(name: string, all: ReadonlyMap<string, NameCandidates>): Na
  */
 const REMOVE_OLD_ENTRY = advise('Remove the old entry', 'gnt-ha resume');
 
-function ganetiNameAttributeOf(node: NamedNode): string {
+function ganetiNameAttributeOf(node: PacemakerNodeIdentity): string {
   return node.attributes[GANETI_NAME_ATTRIBUTE]?.trim() ?? '';
 }
 

@@ -33,7 +33,7 @@ export interface Opcode {
 type OpcodeParameters = Readonly<Record<string, unknown>>;
 
 /** Thrown if an opcode would contain an invalid name. Nothing has been sent to Ganeti. */
-export class OpcodeRefusedError extends Error {
+export class InvalidNameInOpcodeError extends Error {
   constructor(opId: string, given: string) {
     super(`${opId} needs one full name, but got ${JSON.stringify(given)}. Nothing was sent to Ganeti.`);
     this.name = 'OpcodeRefusedError';
@@ -94,7 +94,7 @@ function checkNames(opId: string, parameters: OpcodeParameters): void {
     .flatMap(([, value]) => value);
 
   for (const name of names.map(String)) {
-    if (!/^\w[\w.-]*$/.test(name)) throw new OpcodeRefusedError(opId, name);
+    if (!/^\w[\w.-]*$/.test(name)) throw new InvalidNameInOpcodeError(opId, name);
   }
 }
 
@@ -198,7 +198,7 @@ export function withoutDependencies(ops: readonly Opcode[]): readonly Opcode[] {
 }
 
 /** Adds an element to the reason of each opcode, for example the ID of the incident that caused the job. */
-export function withReasonElement(ops: readonly Opcode[], text: string): readonly Opcode[] {
+export function withReasonTrailEntry(ops: readonly Opcode[], text: string): readonly Opcode[] {
   return ops.map((op) => {
     const trail = asList(op.reason);
     const [source, , nanoseconds] = asList(trail[0]);

@@ -2,14 +2,14 @@
 
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
-import { readText } from '../env/process.ts';
+import { readFileOrEmpty } from '../env/process.ts';
 import { parseAs, parseJson } from './json.ts';
 
 /** The runtime directory of Ganeti's KVM hypervisor (lib/hypervisor/hv_kvm, _ROOT_DIR). */
 export const KVM_DIR = '/var/run/ganeti/kvm-hypervisor';
 
 /** The schema of the state of one QEMU process. */
-export const QEMU_STATE = v.object({
+export const QEMU_STATE_SCHEMA = v.object({
   name: v.string(),
   /** The run state from QMP's `query-status`, such as `running`, `inmigrate` or `postmigrate`. */
   status: v.string(),
@@ -23,7 +23,7 @@ export const QEMU_STATE = v.object({
   pid: v.optional(v.number()),
 });
 
-export type QemuState = v.InferOutput<typeof QEMU_STATE>;
+export type QemuState = v.InferOutput<typeof QEMU_STATE_SCHEMA>;
 
 /**
  * The timeout for a QMP session. It can be short although QEMU serves one client at a time, because Ganeti's
@@ -48,7 +48,7 @@ const RETURNS = v.tuple([
  * Returns the PID in an instance's pid file, or undefined without a valid one. The process may have ended.
  */
 export function readQemuPid(env: Env, name: string): number | undefined {
-  const pid = Number(readText(env, `${KVM_DIR}/pid/${name}`));
+  const pid = Number(readFileOrEmpty(env, `${KVM_DIR}/pid/${name}`));
   return Number.isSafeInteger(pid) && pid > 0 ? pid : undefined;
 }
 
@@ -60,7 +60,7 @@ export async function queryQemuState(env: Env, name: string): Promise<QemuState 
   const pid = readQemuPid(env, name);
   // Do not query a QEMU that is suspended by a signal. It cannot answer, and waiting for the timeout would
   // delay every poll of the guests, and with it the recovery of guests on any node.
-  const isSuspended = /\) [Tt] [^)]*$/.test(readText(env, `/proc/${pid ?? 0}/stat`));
+  const isSuspended = /\) [Tt] [^)]*$/.test(readFileOrEmpty(env, `/proc/${pid ?? 0}/stat`));
   if (isSuspended) return undefined;
 
   const returns = await runQmpCommands(env, name, ['query-migrate', 'query-status']);

@@ -1,11 +1,11 @@
 // Queries to luxid about the cluster: nodes, settings, locks and job filters.
 
 import * as v from 'valibot';
-import type { Hypervisors } from './guest-config.ts';
+import type { HypervisorSettings } from './guest-config.ts';
 import { asList } from './json.ts';
 import { type LuxiCall, parseAnswer } from './luxi.ts';
 import { NAME_SCHEMA, queryRows, STRING_LIST_SCHEMA } from './luxi-table.ts';
-import { type CandidatePoolNode, type OwnershipTags, readOwnershipTags } from './node-roles.ts';
+import { type CandidatePoolNode, type OfflineHistoryTags, readOfflineHistoryTags } from './node-roles.ts';
 import type { MasterNetwork } from './noded.ts';
 
 const CLUSTER_INFO = v.object({
@@ -30,7 +30,7 @@ export interface ClusterInfo {
   /** The default allocator, if the cluster has one. */
   readonly iallocator: string | undefined;
   /** The enabled hypervisors, of which the first is the default, and their parameters. */
-  readonly hypervisors: Hypervisors;
+  readonly hypervisors: HypervisorSettings;
   /**
    * The maximum number of jobs that Ganeti runs at once. Jobs that wait for a lock also use a slot, and even
    * a high-priority job must wait for a free one.
@@ -180,7 +180,7 @@ function combineOperands(
 }
 
 /** luxid's answer to `QueryConfigValues`. */
-export interface ConfigValues {
+export interface MasterNameAndDrainFlag {
   readonly masterNode: string;
   /** Whether the job queue is drained. Ganeti then refuses new jobs with GenericError "Queue drained". */
   readonly queueDrained: boolean;
@@ -222,7 +222,7 @@ export interface GanetiNode extends CandidatePoolNode {
    * master at that time.
    */
   readonly changedMs: number | undefined;
-  readonly ownershipTags: OwnershipTags;
+  readonly ownershipTags: OfflineHistoryTags;
   readonly tags: readonly string[];
 }
 
@@ -241,7 +241,7 @@ export async function queryNodes(call: LuxiCall): Promise<GanetiNode[]> {
     powered: node.powered,
     serial: node.serial_no,
     changedMs: typeof mtime === 'number' ? Math.round(mtime * 1000) : undefined,
-    ownershipTags: readOwnershipTags(node.tags),
+    ownershipTags: readOfflineHistoryTags(node.tags),
     tags: node.tags,
   }));
 }
@@ -252,7 +252,7 @@ const CONFIG_VALUES = v.tuple([NAME_SCHEMA, v.boolean()]);
  * Returns the master's name and the drain flag. It is the cheapest query that proves that luxid works.
  * Throws LuxiError.
  */
-export async function queryConfigValues(call: LuxiCall): Promise<ConfigValues> {
+export async function queryConfigValues(call: LuxiCall): Promise<MasterNameAndDrainFlag> {
   const answer = await call('QueryConfigValues', [['master_node', 'drain_flag']]);
   const [masterNode, queueDrained] = parseAnswer('QueryConfigValues', CONFIG_VALUES, answer);
   return { masterNode, queueDrained };

@@ -2,7 +2,7 @@
 
 import type { Env } from '../env/env.ts';
 import { HOOKS_DIR } from '../env/paths.ts';
-import { readText } from '../env/process.ts';
+import { readFileOrEmpty } from '../env/process.ts';
 import { readDaemonState, readProcessAgeMs } from './daemons.ts';
 import type { Opcode } from './opcodes.ts';
 
@@ -42,11 +42,11 @@ export function listRunningHooks(env: Env): readonly RunningHook[] {
 }
 
 function listChildren(env: Env, pid: number): readonly number[] {
-  return (readText(env, `/proc/${pid}/task/${pid}/children`).match(/\d+/g) ?? []).map(Number);
+  return (readFileOrEmpty(env, `/proc/${pid}/task/${pid}/children`).match(/\d+/g) ?? []).map(Number);
 }
 
 function readHook(env: Env, pid: number, ageMs: number): RunningHook | undefined {
-  const variables = readText(env, `/proc/${pid}/environ`).split('\0');
+  const variables = readFileOrEmpty(env, `/proc/${pid}/environ`).split('\0');
   const readVariable = (key: string): string | undefined =>
     variables.find((line) => line.startsWith(`GANETI_${key}=`))?.split('=')[1];
 
@@ -56,7 +56,7 @@ function readHook(env: Env, pid: number, ageMs: number): RunningHook | undefined
 
   const phase = readVariable('HOOKS_PHASE');
   const folder = `${HOOKS_DIR}/${readVariable('HOOKS_PATH')}-${phase}.d`;
-  const words = readText(env, `/proc/${pid}/cmdline`).split('\0');
+  const words = readFileOrEmpty(env, `/proc/${pid}/cmdline`).split('\0');
   const path = words.find((word) => word.startsWith(`${folder}/`)) ?? folder;
   return { path, isPost: phase === 'post', opId, target, ageMs };
 }

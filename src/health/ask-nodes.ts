@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import * as v from 'valibot';
-import { mapLimited } from '../env/concurrency.ts';
+import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { parenthesize } from '../env/format.ts';
 import { RESTORE_HOOKS_REMEDY, runHookOn } from '../ganeti/hooks.ts';
@@ -14,11 +14,11 @@ import type { Problem } from '../problems/problem.ts';
 import { isReasonCode } from '../problems/reasons.ts';
 import { advise, formatRemedy } from '../problems/remedy.ts';
 import { NODE_MONITOR_SOURCE, publishProblems, withdrawProblems } from '../state/problems.ts';
-import type { LastRun, Task } from '../state/task.ts';
-import { addReportingNode } from './rules/published.ts';
+import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
+import { labelProblemWithReportingNode } from './rules/published-problems.ts';
 
 /** The name of the Ganeti hook, below `/etc/ganeti/hooks`, that returns a node's published problems. */
-export const PROBLEMS_HOOK = 'maintd-problems';
+export const NODE_PROBLEMS_HOOK_NAME = 'maintd-problems';
 
 /**
  * The interval between polls of the nodes. The normal interval matches that of the resource agents' monitors.
@@ -102,7 +102,7 @@ const ANSWER = v.tupleWithRest(
 );
 
 /** The daemon's task that polls every online node for its problems, and publishes them on the master. */
-export class NodeProblemsTask implements Task {
+export class PollNodeProblemsTask implements PeriodicTask {
   readonly name = 'node-problems';
   readonly #env: Env;
   /** When the next poll is due, on the monotonic clock. */
@@ -121,7 +121,7 @@ export class NodeProblemsTask implements Task {
     this.#env = env;
   }
 
-  isDue({ isRunning }: LastRun): boolean {
+  isDue({ isRunning }: LastRunTiming): boolean {
     const { clock, files } = this.#env;
     const isUnstable = this.#watchRing();
     if (isRunning || clock.monotonic() < this.#nextCheckMs) return false;
@@ -172,7 +172,7 @@ export class NodeProblemsTask implements Task {
     if (ssconf === undefined) return false;
 
     const online = [...ssconf.primaryIps].filter(([node]) => !ssconf.offlineNodes.includes(node));
-    await mapLimited(online, MAX_PARALLEL_REQUESTS, async ([node, address]) => {
+    await mapWithConcurrencyLimit(online, MAX_PARALLEL_REQUESTS, async ([node, address]) => {
       const answer = await askNode(env, node, address);
       // The master reads the problems of its own agents directly from their files.
       this.#publish(node, node === ssconf.masterNode ? { ...answer, found: [] } : answer);
@@ -214,7 +214,7 @@ interface NodeProblems {
 }
 
 async function askNode(env: Env, node: string, address: string): Promise<NodeProblems> {
-  const output = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, PROBLEMS_HOOK);
+  const output = await runHookOn({ env, address, timeoutMs: TIMEOUT_MS }, NODE_PROBLEMS_HOOK_NAME);
   if (output.kind !== 'failed') return parseNodeProblems(node, output.value);
 
   const text = `ganeti-noded on ${node} does not answer the master ${parenthesize(output.message)}, so that node cannot take instances.`;
@@ -234,7 +234,7 @@ export function parseNodeProblems(node: string, output: string | undefined): Nod
 
   const parsed = v.safeParse(ANSWER, parseJson(output));
   if (!parsed.success) {
-    const text = `The hook ${PROBLEMS_HOOK} gives no answer on ${node}, so the problems of that node are not known.`;
+    const text = `The hook ${NODE_PROBLEMS_HOOK_NAME} gives no answer on ${node}, so the problems of that node are not known.`;
     return { found: [], silence: { ...silence, text, remedy: RESTORE_HOOKS_REMEDY, cause: 'hook' } };
   }
 
@@ -243,7 +243,9 @@ export function parseNodeProblems(node: string, output: string | undefined): Nod
   const found: Problem[] = [];
   for (const problem of valid.flatMap(({ problems }) => problems)) {
     // A node with a newer version may report codes that this version does not know.
-    if (isReasonCode(problem.code)) found.push(addReportingNode({ ...problem, code: problem.code }, node));
+    if (isReasonCode(problem.code)) {
+      found.push(labelProblemWithReportingNode({ ...problem, code: problem.code }, node));
+    }
     if (found.length === MAX.problems) break;
   }
 

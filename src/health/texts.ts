@@ -4,15 +4,15 @@ import { formatTruncatedList } from '../env/format.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem, getRemedy, type Problem } from '../problems/problem.ts';
-import { matchReason, REASONS } from '../problems/reasons.ts';
+import { createReasonCodeFilter, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { advise, formatRemedyLines, toSentence } from '../problems/remedy.ts';
 import type { ClusterHealth } from './rules/health.ts';
 import {
-  ALL_RISKS,
+  ALL_FAILOVER_RISK_TEXTS,
+  type FailoverProtectionStatus,
+  hasUnacceptedFailoverRisk,
   type InstanceHealth,
-  isAtRisk,
   isInstanceDown,
-  type Protection,
 } from './rules/instances.ts';
 
 /** Formats a problem for the terminal: its code and description, with the remedy indented below. */
@@ -31,7 +31,7 @@ export function listShownProblems(health: ClusterHealth): readonly Problem[] {
   const explained = new Set(problems.flatMap((problem) => problem.instances ?? []));
   const down = (health.instances ?? []).filter(isInstanceDown).map(({ instance }) => instance);
   const instances = down.filter((instance) => !explained.has(instance));
-  if (instances.length === 0 || problems.some(matchReason('critical'))) return problems;
+  if (instances.length === 0 || problems.some(createReasonCodeFilter('critical'))) return problems;
 
   const text = `${formatTruncatedList(instances)} ${instances.length === 1 ? 'is' : 'are'} not running again yet.`;
   const remedy = problems.some(({ code }) => code === Reason.repairsOff)
@@ -48,7 +48,7 @@ function toCauseKey(problem: Problem): string {
 }
 
 /** Merges the problems that differ only in their node. The remedy of a merged problem names the first node. */
-export function mergeNodeProblems(problems: readonly Problem[]): readonly Problem[] {
+export function mergeSameProblemAcrossNodes(problems: readonly Problem[]): readonly Problem[] {
   const merged: Problem[] = [];
 
   for (const [first, ...others] of Map.groupBy(problems, toCauseKey).values()) {
@@ -66,8 +66,10 @@ export function mergeNodeProblems(problems: readonly Problem[]): readonly Proble
  * Returns a short title for a problem: its node and the fixed title of its reason code. Unlike the problem's
  * full text, the title never contains user-supplied text.
  */
-export function outlineProblem({ code, node }: Problem): string {
-  return node === undefined ? REASONS[code].title : `${node}: ${REASONS[code].title}`;
+export function formatProblemTitle({ code, node }: Problem): string {
+  return node === undefined
+    ? REASON_CODE_DEFINITIONS[code].title
+    : `${node}: ${REASON_CODE_DEFINITIONS[code].title}`;
 }
 
 const OTHER_PROTECTIONS = {
@@ -79,8 +81,10 @@ const OTHER_PROTECTIONS = {
 } as const;
 
 /** Returns a phrase on whether an instance would survive the failure of its node. A stopped one gets none. */
-export function describeProtection(protection: Protection): string {
-  return isAtRisk(protection) ? `not protected: ${ALL_RISKS[protection]}` : OTHER_PROTECTIONS[protection];
+export function describeFailoverProtection(protection: FailoverProtectionStatus): string {
+  return hasUnacceptedFailoverRisk(protection)
+    ? `not protected: ${ALL_FAILOVER_RISK_TEXTS[protection]}`
+    : OTHER_PROTECTIONS[protection];
 }
 
 type StateAndProtection = Pick<InstanceHealth, 'state' | 'protection'>;
@@ -96,7 +100,7 @@ export function summarizeInstances(instances: readonly StateAndProtection[] | nu
     (state) => [state, count((instance) => instance.state === state)] as const,
   );
   const protections = [
-    ['not protected', count(({ protection }) => isAtRisk(protection))],
+    ['not protected', count(({ protection }) => hasUnacceptedFailoverRisk(protection))],
     ['unprotected by choice', count(({ protection }) => protection === 'accepted')],
     ['not checked', count(({ protection }) => protection === 'not-checked')],
     ['ready for gnt-ha recover', count(({ protection }) => protection === 'after-recover')],
@@ -117,12 +121,14 @@ function formatCounts(counts: readonly (readonly [label: string, count: number])
 }
 
 /** Sorts instances with the worst state first, followed by the unprotected ones. Ties keep their order. */
-export function sortByUrgency<Line extends StateAndProtection>(instances: readonly Line[]): readonly Line[] {
+export function sortInstancesByUrgency<Line extends StateAndProtection>(
+  instances: readonly Line[],
+): readonly Line[] {
   const rank = ({ state, protection }: StateAndProtection): number => {
     const isWell = state === 'running' || state === 'stopped' || state === 'user-down';
     if (!isWell) return INSTANCE_STATES.indexOf(state);
 
-    return INSTANCE_STATES.length + (isAtRisk(protection) ? 0 : 1);
+    return INSTANCE_STATES.length + (hasUnacceptedFailoverRisk(protection) ? 0 : 1);
   };
 
   return instances.toSorted((left, right) => rank(left) - rank(right));

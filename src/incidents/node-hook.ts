@@ -9,8 +9,8 @@ import {
   NODE_REPAIRS_DIR,
   UNKILLABLE_SCRIPTS_DIR,
 } from '../env/paths.ts';
-import { checkSafeToRun, formatProcessIdentity, isSameProcessRunning } from '../env/process.ts';
-import { describeOutcome } from '../env/tools.ts';
+import { checkSafeToRunAsRoot, formatProcessIdentity, isSameProcessRunning } from '../env/process.ts';
+import { describeCommandFailure } from '../env/tools.ts';
 import { readHookRequest } from '../ganeti/hooks.ts';
 import { parseJson, toAsciiJson } from '../ganeti/json.ts';
 import { FAULT_STATUSES } from '../state/incident-tags.ts';
@@ -104,7 +104,7 @@ export async function diagnoseNode(env: Env): Promise<ScriptReports> {
 async function runScripts(env: Env): Promise<ScriptReports> {
   if (env.files.stat(DIAGNOSE_COMMANDS_DIR).kind === 'missing') return { reports: [], problems: [] };
 
-  const checked = checkSafeToRun(env, DIAGNOSE_COMMANDS_DIR, 'directory');
+  const checked = checkSafeToRunAsRoot(env, DIAGNOSE_COMMANDS_DIR, 'directory');
   if (checked.kind === 'failed') return { reports: [], problems: [`No script was run: ${checked.message}`] };
 
   const scripts = env.files.list(DIAGNOSE_COMMANDS_DIR).filter((name) => COMMAND_NAME.test(name));
@@ -135,7 +135,7 @@ type ScriptResult =
 
 async function runScript(env: Env, script: string): Promise<ScriptResult> {
   const path = `${DIAGNOSE_COMMANDS_DIR}/${script}`;
-  const checked = checkSafeToRun(env, path, 'file');
+  const checked = checkSafeToRunAsRoot(env, path, 'file');
   if (checked.kind === 'failed') return failure(`${script} was not run: ${checked.message}`);
 
   const unkillable = `${UNKILLABLE_SCRIPTS_DIR}/${script}`;
@@ -161,8 +161,9 @@ async function runScript(env: Env, script: string): Promise<ScriptResult> {
  */
 function recordSurvivors(env: Env, file: string, killed: readonly number[]): void {
   const running = killed.filter((pid) => env.host.processStart(pid) !== undefined);
-  if (running.length > 0)
+  if (running.length > 0) {
     env.files.write(file, running.map((pid) => formatProcessIdentity(env, pid)).join(''));
+  }
 }
 
 function isAnyRunning(env: Env, file: string): boolean {
@@ -175,7 +176,7 @@ function isAnyRunning(env: Env, file: string): boolean {
  * causes an evacuation.
  */
 function readReport(outcome: CommandOutcome): ScriptResult {
-  if (outcome.kind !== 'exited') return failure(`failed: ${describeOutcome(outcome)}`);
+  if (outcome.kind !== 'exited') return failure(`failed: ${describeCommandFailure(outcome)}`);
   if (outcome.code !== 0) return failure(`ended with code ${outcome.code}`);
 
   const report = parseJson(outcome.stdout);
@@ -194,7 +195,7 @@ function readReport(outcome: CommandOutcome): ScriptResult {
 }
 
 /** The schema of a node's answer about the repair command of one incident. */
-export const REPAIR_ANSWER_SCHEMA = v.variant('state', [
+export const REPAIR_COMMAND_REPLY_SCHEMA = v.variant('state', [
   // The command has ended. Without a `code` it was killed or could not be started, and `problem` says why.
   v.object({ state: v.literal('ended'), code: v.optional(v.number()), problem: v.optional(v.string()) }),
   // A repair command is running on the node. If it belongs to another incident, the requested command has not
@@ -208,20 +209,20 @@ export const REPAIR_ANSWER_SCHEMA = v.variant('state', [
   v.object({ state: v.literal('unknown') }),
 ]);
 
-type SentAnswer = v.InferOutput<typeof REPAIR_ANSWER_SCHEMA>;
+type SentAnswer = v.InferOutput<typeof REPAIR_COMMAND_REPLY_SCHEMA>;
 
 /** The result of a repair command, with the tail of its `output`, which the master does not read. */
 type EndedCommand = Extract<SentAnswer, { state: 'ended' }> & { readonly output: string };
 
 /** The state of a repair command, as the node reports it to the master. */
-export type RepairAnswer = EndedCommand | Exclude<SentAnswer, { state: 'ended' }>;
+export type RepairCommandReply = EndedCommand | Exclude<SentAnswer, { state: 'ended' }>;
 
 /**
  * Runs the repair command of an incident, or returns the state of its earlier run. A command runs only once
  * per incident, even if another master calls or the node was rebooted. Only one command runs at a time,
  * because each occupies one of noded's 20 slots for up to 10 minutes.
  */
-export async function repairNode(env: Env): Promise<RepairAnswer> {
+export async function repairNode(env: Env): Promise<RepairCommandReply> {
   const request = readHookRequest(env.vars, COMMAND_REQUEST);
   if (request === undefined) return { state: 'refused', problem: 'Nothing was run: the request is unknown.' };
 
@@ -230,7 +231,7 @@ export async function repairNode(env: Env): Promise<RepairAnswer> {
   if (recorded?.state === 'ended') return recorded;
   if (recorded === undefined && request.kind === 'query-command') return { state: 'unknown' };
 
-  const answer = await withLock(env, NODE_REPAIR_LOCK_FILE, 0, async (): Promise<RepairAnswer> => {
+  const answer = await withLock(env, NODE_REPAIR_LOCK_FILE, 0, async (): Promise<RepairCommandReply> => {
     // Read the command's state file again under the lock, because the command may have ended in the meantime.
     const current = readRepair(env, file);
     if (current !== undefined) return current;
@@ -244,7 +245,7 @@ export async function repairNode(env: Env): Promise<RepairAnswer> {
  * Reads the state file of a repair command. Returns undefined only if the command was certainly never
  * started.
  */
-function readRepair(env: Env, file: string): RepairAnswer | undefined {
+function readRepair(env: Env, file: string): RepairCommandReply | undefined {
   if (env.files.lstat(file).kind === 'missing') return undefined;
 
   const ended = readStateFile<EndedCommand>(env, file, {
@@ -260,8 +261,8 @@ async function startRepair(
   env: Env,
   file: string,
   { command, report }: Extract<RepairCommandRequest, { kind: 'run-command' }>,
-): Promise<RepairAnswer> {
-  const refuse = (problem: string): RepairAnswer => ({
+): Promise<RepairCommandReply> {
+  const refuse = (problem: string): RepairCommandReply => ({
     state: 'refused',
     problem: `${command.slice(0, 80)} was not run: ${problem}`,
   });
@@ -269,7 +270,7 @@ async function startRepair(
   if (!COMMAND_NAME.test(command)) {
     return refuse(`this cannot be the name of a file in ${REPAIR_COMMANDS_DIR}.`);
   }
-  const checked = checkSafeToRun(env, `${REPAIR_COMMANDS_DIR}/${command}`, 'file');
+  const checked = checkSafeToRunAsRoot(env, `${REPAIR_COMMANDS_DIR}/${command}`, 'file');
   if (checked.kind === 'failed') return refuse(checked.message);
 
   removeOldRepairs(env);
@@ -298,7 +299,7 @@ function describeEnd(command: string, outcome: CommandOutcome): EndedCommand {
   const output = 'stdout' in outcome ? (outcome.stdout + outcome.stderr).slice(-MAX_OUTPUT_LENGTH) : '';
   if (outcome.kind === 'exited') return { state: 'ended', code: outcome.code, output };
 
-  const problem = `${command} failed: ${describeOutcome(outcome)}. It does not run again for this incident. Check that node.`;
+  const problem = `${command} failed: ${describeCommandFailure(outcome)}. It does not run again for this incident. Check that node.`;
   return { state: 'ended', output, problem };
 }
 

@@ -10,7 +10,7 @@ import { INCIDENT_ACTIONS } from '../state/incident-tags.ts';
 import { type PersistentFile, replacePersistentFile } from '../state/state-file.ts';
 
 /** The name of the node hook through which the reports are exchanged. */
-export const REPORTS_HOOK = 'maintd-reports';
+export const FAULT_REPORTS_HOOK_NAME = 'maintd-reports';
 
 const KEPT_REPORT = v.object({
   uuid: v.string(),
@@ -67,7 +67,7 @@ function store(
 }
 
 /** Implements the hook on a master candidate: stores the master's reports, and returns all stored reports. */
-export function answerWithReports(env: Pick<Env, 'files' | 'vars'>): readonly StoredFaultReport[] {
+export function answerFaultReportExchange(env: Pick<Env, 'files' | 'vars'>): readonly StoredFaultReport[] {
   return store(env, listReports(parseJson(env.vars.GANETI_MAINTD_REPORTS)));
 }
 
@@ -111,7 +111,11 @@ export class FaultReportStore {
     if (this.#sent.get(address) === text) return true;
 
     const vars = { GANETI_MAINTD_REPORTS: text };
-    const answer = await runHookOn({ env: this.#env, address, timeoutMs: TIMEOUT_MS }, REPORTS_HOOK, vars);
+    const answer = await runHookOn(
+      { env: this.#env, address, timeoutMs: TIMEOUT_MS },
+      FAULT_REPORTS_HOOK_NAME,
+      vars,
+    );
     if (answer.kind === 'failed') return false;
 
     this.#sent.set(address, text);

@@ -40,7 +40,7 @@ export interface Guest {
 }
 
 /** What one node reports about its side of a DRBD disk. */
-export interface DrbdEnd {
+export interface DrbdDiskStateOnNode {
   /** The DRBD device, or undefined if it does not exist on the node, as after a reboot. */
   readonly device: Device | undefined;
   readonly history: ConnectionHistory | undefined;
@@ -50,13 +50,13 @@ export interface DrbdEnd {
   readonly unrecordedSinceMs?: number | undefined;
   /**
    * The disk state in DRBD's metadata, if no device is active and that state forbids a promotion. See
-   * `inspectIdleCopies`.
+   * `inspectInactiveDrbdCopies`.
    */
   readonly storedDisk?: 'Inconsistent' | 'Outdated' | undefined;
 }
 
 /** What one node has reported about its guests and mirrors, or why it has reported nothing. */
-export type NodeAnswer =
+export type NodeGuestsReport =
   | {
       readonly kind: 'answered';
       /** The node's guests, by instance name. */
@@ -70,7 +70,7 @@ export type NodeAnswer =
       /**
        * The state of each DRBD disk on the node, by data volume. The map is empty if that query has failed.
        */
-      readonly drbd: ReadonlyMap<string, DrbdEnd>;
+      readonly drbd: ReadonlyMap<string, DrbdDiskStateOnNode>;
     }
   /** The node does not answer and is considered dead (see `isDead`), so no guest runs there. */
   | { readonly kind: 'dead' }
@@ -84,12 +84,12 @@ export type NodeAnswer =
       readonly isOff?: true;
       /** Whether noded runs on the node, but rejects this master. */
       readonly isRefused?: true;
-      /** Whether the node may be running any guest for another master. See `mayServeOtherMaster`. */
+      /** Whether the node may be running any guest for another master. See `mayRunGuestsOfOtherMaster`. */
       readonly servesOtherMaster?: true;
     };
 
 /** The steps that clean up after an interrupted migration or start, in the order of the fields. */
-export interface CleanupPlan {
+export interface MigrationCleanupPlan {
   /** The node that runs the guest and must become its primary node. */
   readonly adopt: string | undefined;
   /** The nodes on which a leftover QEMU process must be killed. None of these processes runs the guest. */
@@ -125,7 +125,7 @@ export type InstanceState =
       readonly kind: 'interrupted';
       readonly because: string;
       /** The cleanup to perform, or undefined while it has to wait for QEMU or for a node. */
-      readonly remedy: CleanupPlan | undefined;
+      readonly remedy: MigrationCleanupPlan | undefined;
     }
   /** The guest runs on several nodes at the same time. */
   | { readonly kind: 'twice'; readonly because: string; readonly nodes: readonly string[] }
@@ -146,8 +146,8 @@ export type InstanceState =
  */
 export type MirrorState = 'none' | 'in-sync' | 'syncing' | 'behind' | 'unknown';
 
-/** A DRBD copy on which the guest cannot run alone without losing data. See `judgeCopy`. */
-export interface BadCopy {
+/** A DRBD copy on which the guest cannot run alone without losing data. See `assessDrbdCopy`. */
+export interface UnusableDrbdCopy {
   readonly node: string;
   /**
    * What is wrong with the copy. An administrator can accept the first two kinds.
@@ -168,7 +168,7 @@ export interface BadCopy {
 export interface ObservedMirror {
   readonly mirror: MirrorState;
   /** The DRBD copies that are outdated or damaged, or may be. The field is absent if there are none. */
-  readonly badCopies?: readonly BadCopy[] | undefined;
+  readonly badCopies?: readonly UnusableDrbdCopy[] | undefined;
   /** The DRBD copy that has writes whose loss was accepted, by an administrator or by a policy tag. */
   readonly givenUp?: { readonly node: string; readonly sinceMs: number };
   /** Why DRBD will not reconnect although both nodes answer: a device is missing, or has stopped trying. */

@@ -4,22 +4,22 @@
 
 import type { Env, Files } from '../env/env.ts';
 import {
-  GATE_FILE,
-  GOING_DOWN_FILE,
+  HOST_SHUTTING_DOWN_FILE,
+  INSTANCE_START_GATE_FILE,
+  LAST_MIGRATION_TIMES_DIR,
   MAINTD_PID_FILE,
   MASTER_STARTED_FILE,
   MASTER_STARTING_FILE,
-  MIGRATIONS_DIR,
 } from '../env/paths.ts';
-import { readText, readUptimeMs } from '../env/process.ts';
-import type { LockedInstance } from '../ganeti/conditions.ts';
-import { findHookOpcode, type JobProcessEnv } from '../ganeti/jobs.ts';
+import { readFileOrEmpty, readUptimeMs } from '../env/process.ts';
+import type { InstanceStateInHook } from '../ganeti/job-preconditions.ts';
+import { findOpcodeOfCurrentHook, type JobProcessEnv } from '../ganeti/jobs.ts';
 import { listSsconfLines } from '../ganeti/ssconf.ts';
 import { CIB_FILE } from '../pacemaker/cib.ts';
-import type { DaemonAssessment, InstanceHookFacts } from './rules/instance-hook.ts';
+import type { CachedInstanceAssessment, InstanceHookFacts } from './rules/instance-hook.ts';
 
 /**
- * Reads the facts for `decideHook` from the hook's variables and this node's files.
+ * Reads the facts for `decideIfOpcodeNeedsCheck` from the hook's variables and this node's files.
  *
  * @param name The full name of the instance.
  */
@@ -27,17 +27,17 @@ export function readInstanceHookFacts(
   env: JobProcessEnv & Pick<Env, 'vars'>,
   name: string,
 ): InstanceHookFacts {
-  const instance = readLockedInstance(env);
-  const migrated = env.files.read(`${MIGRATIONS_DIR}/${name}`).value;
+  const instance = readInstanceFromHookVars(env);
+  const migrated = env.files.read(`${LAST_MIGRATION_TIMES_DIR}/${name}`).value;
 
   // If the uptime is unknown, use infinity, so that the daemon's stored assessment of the instance is treated
   // as expired.
   const nowMs = readUptimeMs(env) ?? Number.POSITIVE_INFINITY;
 
   return {
-    op: findHookOpcode(env, 'instance_name', name),
+    op: findOpcodeOfCurrentHook(env, 'instance_name', name),
     instance,
-    isTargetGoingDown: findTargetGoingDown(env) !== undefined,
+    isTargetGoingDown: findShuttingDownTargetNode(env) !== undefined,
     masterRole: readMasterRole(env.files),
     assessment: readAssessment(env.files, name, instance.primary),
     migratedSeconds: migrated === undefined ? undefined : Number(migrated),
@@ -46,7 +46,7 @@ export function readInstanceHookFacts(
 }
 
 /** Reads the instance from the hook's variables (BuildInstanceHookEnv in lib/cmdlib/instance_utils.py). */
-export function readLockedInstance({ vars, files }: Pick<Env, 'files' | 'vars'>): LockedInstance {
+export function readInstanceFromHookVars({ vars, files }: Pick<Env, 'files' | 'vars'>): InstanceStateInHook {
   const primary = vars.GANETI_INSTANCE_PRIMARY ?? '';
   return {
     isUp: vars.GANETI_INSTANCE_STATUS === 'up',
@@ -59,11 +59,11 @@ export function readLockedInstance({ vars, files }: Pick<Env, 'files' | 'vars'>)
 /**
  * Returns this node's name if the hook's opcode would put the guest on this node while it is shutting down.
  */
-export function findTargetGoingDown({ vars, files }: Pick<Env, 'files' | 'vars'>): string | undefined {
+export function findShuttingDownTargetNode({ vars, files }: Pick<Env, 'files' | 'vars'>): string | undefined {
   const target = vars.GANETI_NEW_PRIMARY ?? vars.GANETI_TARGET_NODE ?? vars.GANETI_INSTANCE_PRIMARY;
   if (!target) return undefined;
 
-  return readText({ files }, GOING_DOWN_FILE).trim() === target ? target : undefined;
+  return readFileOrEmpty({ files }, HOST_SHUTTING_DOWN_FILE).trim() === target ? target : undefined;
 }
 
 function readMasterRole(files: Files): InstanceHookFacts['masterRole'] {
@@ -72,18 +72,18 @@ function readMasterRole(files: Files): InstanceHookFacts['masterRole'] {
   );
   if (isHeld) return 'held';
 
-  return readText({ files }, CIB_FILE).includes('type="ganeti-master') ? 'not-held' : 'unmanaged';
+  return readFileOrEmpty({ files }, CIB_FILE).includes('type="ganeti-master') ? 'not-held' : 'unmanaged';
 }
 
 /**
- * Reads the maintenance daemon's assessment of an instance from the file that `writeGateFile` writes. Returns
+ * Reads the maintenance daemon's assessment of an instance from the file that `writeInDoubtInstancesFile` writes. Returns
  * undefined unless the current daemon process has written that file.
  */
-function readAssessment(files: Files, name: string, primary: string): DaemonAssessment | undefined {
-  const [header = '', ...lines] = readText({ files }, GATE_FILE).split('\n');
+function readAssessment(files: Files, name: string, primary: string): CachedInstanceAssessment | undefined {
+  const [header = '', ...lines] = readFileOrEmpty({ files }, INSTANCE_START_GATE_FILE).split('\n');
   const [pid, processStart, beganSeconds] = header.split(' ');
 
-  const [currentDaemon] = readText({ files }, MAINTD_PID_FILE).split('\n');
+  const [currentDaemon] = readFileOrEmpty({ files }, MAINTD_PID_FILE).split('\n');
   if (currentDaemon !== `${pid} ${processStart}`) return undefined;
 
   return {

@@ -6,14 +6,14 @@ import { GUESTS_LAST_SEEN_FILE } from '../env/paths.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
 import type { InstanceQueryResults } from './ask-nodes.ts';
 import type { Guest } from './facts.ts';
-import { isRunningOnlyOnPrimary, type LastSeen } from './rules/jobs.ts';
+import { type GuestLastSeenRunning, isRunningOnlyOnPrimary } from './rules/jobs.ts';
 
 /**
  * Reads when each guest was last seen running, by instance name. On a new master the map is empty until the
  * first repair pass, so any job in the queue is assumed to have possibly moved or stopped a guest.
  */
-function readLastSeen(env: Env): ReadonlyMap<string, LastSeen> {
-  const stored = readStateFile<{ guests: Record<string, LastSeen> }>(env, GUESTS_LAST_SEEN_FILE, {
+function readLastSeen(env: Env): ReadonlyMap<string, GuestLastSeenRunning> {
+  const stored = readStateFile<{ guests: Record<string, GuestLastSeenRunning> }>(env, GUESTS_LAST_SEEN_FILE, {
     guests: isObject,
   });
   return new Map(Object.entries(stored?.guests ?? {}));
@@ -30,12 +30,12 @@ export function updateLastSeen(
   { cluster, answers, askedMs }: InstanceQueryResults,
   guestsOf: ReadonlyMap<string, readonly Guest[]>,
   lastJob: number | undefined,
-): ReadonlyMap<string, LastSeen> {
+): ReadonlyMap<string, GuestLastSeenRunning> {
   const before = readLastSeen(env);
   const now = lastJob === undefined ? undefined : { job: lastJob, atMs: askedMs };
   const haveAllAnswered = [...answers.values()].every(({ kind }) => kind !== 'no-reply');
 
-  const updated = new Map<string, LastSeen>();
+  const updated = new Map<string, GuestLastSeenRunning>();
   for (const { name, primary } of cluster.instances) {
     const guests = guestsOf.get(name) ?? [];
     const lastSeen = isRunningOnlyOnPrimary(guests, primary, haveAllAnswered) ? now : before.get(name);
@@ -52,6 +52,6 @@ export function updateLastSeen(
  * Stores when each guest was last seen running. A failed write is safe: with older times, more jobs are
  * suspected of having moved or stopped a guest.
  */
-export function writeLastSeen({ files }: Env, lastSeen: ReadonlyMap<string, LastSeen>): void {
+export function writeLastSeen({ files }: Env, lastSeen: ReadonlyMap<string, GuestLastSeenRunning>): void {
   files.write(GUESTS_LAST_SEEN_FILE, JSON.stringify({ guests: Object.fromEntries(lastSeen) }));
 }

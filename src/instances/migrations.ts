@@ -2,11 +2,11 @@
 // processes, and resumes guests that were left paused.
 
 import { type Attempt, failure } from '../env/attempt.ts';
-import { completeMigration, endGuest, sendGuestsHookOrder } from '../permissions/nodes.ts';
-import { isAllowed, type Situation } from '../permissions/rules/table.ts';
+import { completeMigration, killGuestProcess, sendGuestsHookChangeRequest } from '../permissions/nodes.ts';
+import { isAllowed, type PermissionContext } from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
-import { type NodeAccess, toNodedEndpoint } from './ask-nodes.ts';
-import type { CleanupPlan, Guest } from './facts.ts';
+import { type NodeQueryContext, toNodedEndpoint } from './ask-nodes.ts';
+import type { Guest, MigrationCleanupPlan } from './facts.ts';
 import type { InstancesSnapshot } from './observe.ts';
 import { describeState } from './rules/health.ts';
 
@@ -16,10 +16,10 @@ import { describeState } from './rules/health.ts';
  * lock.
  * Scenario: `a-migration-to-a-dead-node-is-ended-and-its-instances-fail-over`.
  */
-export async function endTransfersToDeadNodes(
+export async function abortMigrationsToDeadNodes(
   { instances, answers, access }: InstancesSnapshot,
   selected: readonly { readonly name: string }[],
-  situation: Situation,
+  situation: PermissionContext,
 ): Promise<readonly InstanceEvent[]> {
   if (access === undefined) return [];
 
@@ -40,7 +40,7 @@ export async function endTransfersToDeadNodes(
     if (node === undefined || port === undefined) return undefined;
 
     const request = { kind: 'close-transfers', addresses, port } as const;
-    const result = await sendGuestsHookOrder(toNodedEndpoint(access, node), situation, request);
+    const result = await sendGuestsHookChangeRequest(toNodedEndpoint(access, node), situation, request);
     const closed = result.kind === 'ok' ? result.value : result;
     if (closed.kind === 'failed') {
       const text = `its transfer from ${node.name} was not ended: ${closed.message}`;
@@ -61,9 +61,9 @@ export async function endTransfersToDeadNodes(
  * Resumes the guests that a migration by ganeti-ha has left paused. A failure is logged, and the next repair
  * pass tries again.
  */
-export async function wakeFrozenGuests(
+export async function resumeGuestsPausedByMigration(
   { instances, access }: InstancesSnapshot,
-  situation: Situation,
+  situation: PermissionContext,
 ): Promise<readonly InstanceEvent[]> {
   if (access === undefined || !isAllowed(situation, 'wake-guest')) return [];
 
@@ -71,7 +71,7 @@ export async function wakeFrozenGuests(
     const node = state.kind === 'paused' ? access.config.nodes.get(state.frozenOn ?? '') : undefined;
     if (node === undefined || node.offline) return undefined;
 
-    const result = await sendGuestsHookOrder(toNodedEndpoint(access, node), situation, {
+    const result = await sendGuestsHookChangeRequest(toNodedEndpoint(access, node), situation, {
       kind: 'wake-guest',
       instance,
     });
@@ -96,11 +96,11 @@ export async function wakeFrozenGuests(
  * Scenario: `a-migration-that-loses-its-master-is-adopted-on-its-target`.
  */
 export async function killLeftoverProcesses(
-  access: NodeAccess,
-  situation: Situation,
+  access: NodeQueryContext,
+  situation: PermissionContext,
   instance: string,
   guests: readonly Guest[],
-  { adopt, kill }: CleanupPlan,
+  { adopt, kill }: MigrationCleanupPlan,
 ): Promise<{ readonly events: readonly InstanceEvent[]; readonly isDone: boolean }> {
   const events: InstanceEvent[] = [];
   const warn = (text: string): void => access.env.log('warning', `GNH431 ${instance}: ${text}`);
@@ -131,8 +131,8 @@ export async function killLeftoverProcesses(
 const NOT_CONFIGURED = failure('config.data does not have the instance or the node');
 
 async function copyRuntime(
-  access: NodeAccess,
-  situation: Situation,
+  access: NodeQueryContext,
+  situation: PermissionContext,
   name: string,
   from: string,
   to: string,
@@ -153,8 +153,8 @@ async function copyRuntime(
 
 /** Kills the process of an instance on one node, even if that node is offline. */
 export async function killGuest(
-  access: NodeAccess,
-  situation: Situation,
+  access: NodeQueryContext,
+  situation: PermissionContext,
   action: 'end-guest' | 'end-second-copy',
   name: string,
   nodeName: string,
@@ -163,5 +163,5 @@ export async function killGuest(
   const node = access.config.nodes.get(nodeName);
   if (instance === undefined || node === undefined) return NOT_CONFIGURED;
 
-  return await endGuest(toNodedEndpoint(access, node), situation, action, instance);
+  return await killGuestProcess(toNodedEndpoint(access, node), situation, action, instance);
 }

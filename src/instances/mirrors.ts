@@ -2,7 +2,7 @@
 
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { hasMajority } from '../drbd/rules/write-quorum.ts';
-import type { GuestConfig } from '../ganeti/guest-config.ts';
+import type { InstancePlacementConfig } from '../ganeti/guest-config.ts';
 import type { ConfiguredInstance } from '../ganeti/instances.ts';
 import { type InstanceQueryResults, listDrbdDisks } from './ask-nodes.ts';
 import type { Guest, ObservedMirror } from './facts.ts';
@@ -31,7 +31,7 @@ export function determineMirrorState(
 
 /** Returns the DRBD volumes of an instance, and whether Ganeti's configuration marks them as active. */
 export function readMirrorConfig(
-  config: GuestConfig | undefined,
+  config: InstancePlacementConfig | undefined,
   name: string,
   primary: string,
 ): Pick<MirrorFacts, 'primary' | 'volumes' | 'isActive'> {

@@ -1,21 +1,25 @@
 // The hook that runs on each node to answer the master's requests about guests and DRBD copies, for which
 // noded has no RPC of its own.
 
-import { acceptOutdatedCopies, inspectCopies, markCopiesOutdated } from '../drbd/metadata.ts';
+import { clearOutdatedFlags, findUnpromotableCopies, markCopiesOutdated } from '../drbd/metadata.ts';
 import type { Env } from '../env/env.ts';
-import { readText } from '../env/process.ts';
+import { readFileOrEmpty } from '../env/process.ts';
 import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
-import { GUESTS_REQUEST, type GuestsAnswer, type GuestsRequest } from '../ganeti/guests-hook.ts';
+import {
+  GUESTS_HOOK_REQUEST_SCHEMA,
+  type GuestsHookAnswer,
+  type GuestsHookRequest,
+} from '../ganeti/guests-hook.ts';
 import { readHookRequest } from '../ganeti/hooks.ts';
 import { KVM_DIR, queryQemuState } from '../ganeti/qmp.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { orderedByMaster } from '../permissions/orders.ts';
+import { actionsOrderedByMaster } from '../permissions/orders.ts';
 
 /** Carries out the request in the hook's environment. An unknown request is ignored and returns undefined. */
 export async function answerGuestsRequest(
   env: Env,
-): Promise<GuestsAnswer<GuestsRequest['kind']> | undefined> {
-  const request = readHookRequest(env.vars, GUESTS_REQUEST);
+): Promise<GuestsHookAnswer<GuestsHookRequest['kind']> | undefined> {
+  const request = readHookRequest(env.vars, GUESTS_HOOK_REQUEST_SCHEMA);
 
   switch (request?.kind) {
     case undefined:
@@ -25,19 +29,19 @@ export async function answerGuestsRequest(
     case 'probe-node':
       return { signOfLife: await probeNode(env, request.node) };
     case 'inspect-copies':
-      return await inspectCopies(env, request.copies);
+      return await findUnpromotableCopies(env, request.copies);
     case 'accept-outdated':
-      await acceptOutdatedCopies(env, request.copies);
-      return await inspectCopies(env, request.copies);
+      await clearOutdatedFlags(env, request.copies);
+      return await findUnpromotableCopies(env, request.copies);
     case 'mark-outdated':
       await markCopiesOutdated(env, request.copies);
-      return await inspectCopies(env, request.copies);
+      return await findUnpromotableCopies(env, request.copies);
     case 'close-transfers':
-      return await orderedByMaster.closeConnections(env, request.addresses, request.port);
+      return await actionsOrderedByMaster.closeConnections(env, request.addresses, request.port);
     case 'wake-guest':
-      return { isRunning: await orderedByMaster.continueQemu(env, request.instance) };
+      return { isRunning: await actionsOrderedByMaster.continueQemu(env, request.instance) };
     case 'end-backup':
-      orderedByMaster.endBackup(env, request.instance);
+      actionsOrderedByMaster.endBackup(env, request.instance);
       return {};
     case 'report-master':
       return {
@@ -48,7 +52,7 @@ export async function answerGuestsRequest(
 }
 
 /** Returns the state of each QEMU on this node, and the guests that have shut themselves down. */
-export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guests'>> {
+export async function reportGuests(env: Env): Promise<GuestsHookAnswer<'report-guests'>> {
   const files = env.files.list(`${KVM_DIR}/ctrl`);
   const namesWith = (ending: string): string[] =>
     files.filter((file) => file.endsWith(ending)).map((file) => file.slice(0, -ending.length));
@@ -63,7 +67,7 @@ export async function reportGuests(env: Env): Promise<GuestsAnswer<'report-guest
     // Use QEMU's command line in the runtime file, because `reboot_behavior` may have changed since the
     // start.
     exitsAtReboot: poweredOff.filter((name) =>
-      readText(env, `${KVM_DIR}/conf/${name}.runtime`).includes('"-no-reboot"'),
+      readFileOrEmpty(env, `${KVM_DIR}/conf/${name}.runtime`).includes('"-no-reboot"'),
     ),
   };
 }

@@ -1,6 +1,6 @@
 // Acts on a snapshot of the instances: cleans up migrations, reconnects mirrors, records shutdowns by users.
 
-import { hasReason } from '../cluster/rules/node-state.ts';
+import { hasNodeStateReason } from '../cluster/rules/node-state.ts';
 import {
   type ConfiguredInstance,
   type InstanceJob,
@@ -17,25 +17,34 @@ import {
 } from '../ganeti/opcodes.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
 import { submitJobs } from '../permissions/jobs.ts';
-import { isAllowed, type Situation, withAnyFencedNode, withFailedNodes } from '../permissions/rules/table.ts';
+import {
+  isAllowed,
+  type PermissionContext,
+  withFailedNodesAsCause,
+  withFencedNodesAsCause,
+} from '../permissions/rules/table.ts';
 import type { InstanceEvent } from '../state/event-log.ts';
 import { failDeadJobs } from './dead-jobs.ts';
-import type { CleanupPlan } from './facts.ts';
-import { endTransfersToDeadNodes, killLeftoverProcesses, wakeFrozenGuests } from './migrations.ts';
+import type { MigrationCleanupPlan } from './facts.ts';
+import {
+  abortMigrationsToDeadNodes,
+  killLeftoverProcesses,
+  resumeGuestsPausedByMigration,
+} from './migrations.ts';
 import { type InstancesSnapshot, type ObserveRequest, observeInstances } from './observe.ts';
 import { findFailedMigration, groupByInstance } from './rules/jobs.ts';
 import {
   decideMirrorJob,
   findRetryDelayMs,
-  formatReconcileSource,
-  type ReconcileKind,
+  formatReconcileReasonSource,
+  type ReconcileJobKind,
 } from './rules/reconnect.ts';
 
 /** The parameters of `reconcileInstances`. */
 export interface ReconcileRequest extends Omit<ObserveRequest, 'reachability'> {
   /** The instances to reconcile. */
   readonly instances: readonly ConfiguredInstance[];
-  readonly situation: Situation;
+  readonly situation: PermissionContext;
   /** The names of the instances that may be repaired, because no tag suspends their repairs. */
   readonly repairable: ReadonlySet<string>;
   /** Receives each event immediately, so that none is lost if luxid fails later. */
@@ -43,7 +52,7 @@ export interface ReconcileRequest extends Omit<ObserveRequest, 'reachability'> {
 }
 
 interface ReconcileJob {
-  readonly kind: ReconcileKind;
+  readonly kind: ReconcileJobKind;
   readonly instance: ConfiguredInstance;
   /** The node that a `cleanup` job makes the primary node, because the guest already runs there. */
   readonly adopt?: string | undefined;
@@ -70,13 +79,17 @@ export async function reconcileInstances(
 ): Promise<boolean> {
   const { env, situation } = request;
 
-  const woken = await wakeFrozenGuests(snapshot, situation);
+  const woken = await resumeGuestsPausedByMigration(snapshot, situation);
   request.log(woken);
-  const hasDoubtfulJobs = await failDeadJobs(call, snapshot.jobs, env, withAnyFencedNode(situation));
+  const hasDoubtfulJobs = await failDeadJobs(call, snapshot.jobs, env, withFencedNodesAsCause(situation));
   const needsFollowUp = hasDoubtfulJobs || woken.length > 0;
 
   const repairable = request.instances.filter(({ name }) => request.repairable.has(name));
-  const endedTransfers = await endTransfersToDeadNodes(snapshot, repairable, withAnyFencedNode(situation));
+  const endedTransfers = await abortMigrationsToDeadNodes(
+    snapshot,
+    repairable,
+    withFencedNodesAsCause(situation),
+  );
   request.log(endedTransfers);
 
   const mirrorJobs = await planMirrorJobs(call, snapshot, request);
@@ -104,8 +117,8 @@ export async function reconcileInstances(
 function situationFor(
   { primary, secondaries }: ConfiguredInstance,
   { situation }: ReconcileRequest,
-): Situation {
-  return withFailedNodes(situation, primary, ...secondaries);
+): PermissionContext {
+  return withFailedNodesAsCause(situation, primary, ...secondaries);
 }
 
 /**
@@ -122,11 +135,11 @@ const QUICK_FENCING_MS = 10_000;
  */
 async function isFencingAboutToEnd({ env, membership }: ReconcileRequest): Promise<boolean> {
   const { states } = await membership;
-  const isFencing = [...states.values()].some((state) => hasReason(state, 'fencing-under-way'));
+  const isFencing = [...states.values()].some((state) => hasNodeStateReason(state, 'fencing-under-way'));
   return isFencing && hasRingChangedWithin(env, QUICK_FENCING_MS);
 }
 
-function findCleanupPlan({ instances }: InstancesSnapshot, name: string): CleanupPlan | undefined {
+function findCleanupPlan({ instances }: InstancesSnapshot, name: string): MigrationCleanupPlan | undefined {
   const state = instances.get(name)?.state;
   return state?.kind === 'interrupted' ? state.remedy : undefined;
 }
@@ -208,7 +221,7 @@ async function loadRetryDelays(
   snapshot: InstancesSnapshot,
   jobs: readonly ReconcileJob[],
   nowMs: number,
-): Promise<(kind: ReconcileKind, instance: ConfiguredInstance) => number> {
+): Promise<(kind: ReconcileJobKind, instance: ConfiguredInstance) => number> {
   const toReconnect = jobs.filter(({ kind }) => kind === 'reconnect').map(({ instance }) => instance.name);
   const [failed, activations] = await Promise.all([
     queryFailedInstanceJobs(call),
@@ -217,7 +230,7 @@ async function loadRetryDelays(
 
   return (kind, { name }) => {
     const isEarlierAttempt = ({ source, instances }: InstanceJob): boolean =>
-      source === formatReconcileSource(kind) && instances.includes(name);
+      source === formatReconcileReasonSource(kind) && instances.includes(name);
     if (kind !== 'reconnect') return findRetryDelayMs(failed.filter(isEarlierAttempt), nowMs);
 
     // Even a reconnect job that succeeded increases the retry delay if the DRBD copy has been outdated ever
@@ -317,7 +330,7 @@ function describeJob({ kind, instance, adopt }: ReconcileJob): string {
 
 function buildOpcode(job: ReconcileJob, nowMs: number): Opcode {
   const { kind, instance, adopt } = job;
-  const why = { source: formatReconcileSource(kind), text: describeJob(job), nowMs };
+  const why = { source: formatReconcileReasonSource(kind), text: describeJob(job), nowMs };
   if (kind === 'reconnect') return activateDisks(instance.name, why);
   if (kind === 'user-down') return recordUserShutdown(instance.name, why);
 

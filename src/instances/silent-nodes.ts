@@ -3,7 +3,7 @@
 
 import { listGuestsOn } from '../ganeti/noded.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import type { InstanceQueryResults, NodeAccess } from './ask-nodes.ts';
+import type { InstanceQueryResults, NodeQueryContext } from './ask-nodes.ts';
 import type { Guest } from './facts.ts';
 
 /**
@@ -39,7 +39,7 @@ export async function listSilentNodes(
   return online.filter((_, index) => results[index]);
 }
 
-async function canListGuests({ env, config }: NodeAccess, node: string): Promise<boolean> {
+async function canListGuests({ env, config }: NodeQueryContext, node: string): Promise<boolean> {
   const ssconf = readSsconf(env.files).value;
   const address = ssconf?.primaryIps.get(node);
   if (address === undefined) return false;

@@ -1,18 +1,18 @@
 // The maintenance daemon's task that polls all nodes for changes in their guests and mirrors.
 
 import type { Env } from '../env/env.ts';
-import type { GuestNode } from '../ganeti/guest-config.ts';
+import type { NodeWithInstances } from '../ganeti/guest-config.ts';
 import { listRunningOpcodes } from '../ganeti/jobs.ts';
 import { readRingFingerprint } from '../pacemaker/membership.ts';
-import type { PassOutcome, Task } from '../state/task.ts';
+import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import {
-  askFingerprint,
   askNode,
+  canPollByStateFingerprint,
   type InstanceQueryResults,
-  isFingerprintCheaper,
-  type NodeAccess,
+  type NodeQueryContext,
+  queryGuestStateFingerprint,
 } from './ask-nodes.ts';
-import type { NodeAnswer } from './facts.ts';
+import type { NodeGuestsReport } from './facts.ts';
 
 /** The interval between polling rounds. With the daemon's one-second tick, each node is asked within 10 s. */
 const ROUND_MS = 8_000;
@@ -21,9 +21,9 @@ const ROUND_MS = 8_000;
  * Which nodes answered the daemon's last poll. A repair pass uses this to avoid waiting for nodes that are
  * down.
  */
-export interface Reachability {
+export interface NodeReachability {
   /** The nodes that did not answer the last poll, with the reason. */
-  readonly noReply: ReadonlyMap<string, NodeAnswer>;
+  readonly noReply: ReadonlyMap<string, NodeGuestsReport>;
   /** Nodes that answered although they were offline in Ganeti. */
   readonly returned: ReadonlySet<string>;
 }
@@ -44,17 +44,19 @@ type PassAnswers = Pick<InstanceQueryResults, 'access' | 'answers'>;
  * Polls the nodes for changes in their guests and DRBD devices. The task takes no action itself: a change
  * makes the daemon start a repair pass, which queries the nodes again.
  */
-export class InstancePollTask implements Task<{ readonly instancesSnapshot: PassAnswers }>, Reachability {
+export class InstancePollTask
+  implements PeriodicTask<{ readonly instancesSnapshot: PassAnswers }>, NodeReachability
+{
   readonly name = 'instances';
   /** A counter that increases after each polling round in which the answer of any node has changed. */
   changes = 0;
-  readonly noReply = new Map<string, NodeAnswer>();
+  readonly noReply = new Map<string, NodeGuestsReport>();
   readonly returned = new Set<string>();
   readonly #env: Env;
   readonly #lastAnswers = new Map<string, string>();
   readonly #fingerprints = new Map<string, Fingerprint>();
   readonly #beingAsked = new Set<string>();
-  #access: NodeAccess | undefined;
+  #access: NodeQueryContext | undefined;
   #dueMs = 0;
   #isNewRing = false;
   #hasUncountedChange = false;
@@ -71,7 +73,7 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
    * Stores the Ganeti configuration and the nodes' answers from a repair pass, as the baseline with which
    * later polls are compared.
    */
-  follow(pass: PassOutcome<{ readonly instancesSnapshot: PassAnswers }>): void {
+  follow(pass: RepairPassOutcomeForTask<{ readonly instancesSnapshot: PassAnswers }>): void {
     if (pass.kind !== 'ok') return;
 
     const { access, answers } = pass.value.instancesSnapshot;
@@ -131,11 +133,11 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
    * Polls one node. To save TLS connections, the full queries are skipped if the fingerprint of the node's
    * guests and DRBD devices is unchanged.
    */
-  async #poll(access: NodeAccess, node: GuestNode): Promise<void> {
+  async #poll(access: NodeQueryContext, node: NodeWithInstances): Promise<void> {
     const { name } = node;
     const mayBeUnchanged = !this.#isNewRing && !node.offline && !this.noReply.has(name);
-    const usesFingerprint = mayBeUnchanged && isFingerprintCheaper(access, node);
-    const fingerprint = usesFingerprint ? await askFingerprint(access, node) : undefined;
+    const usesFingerprint = mayBeUnchanged && canPollByStateFingerprint(access, node);
+    const fingerprint = usesFingerprint ? await queryGuestStateFingerprint(access, node) : undefined;
 
     // Skip the full query if the node did not answer the fingerprint query. A second timeout would prolong
     // the polling round, and so delay the reaction to changes on other nodes.
@@ -174,7 +176,7 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
     this.changes += 1;
   }
 
-  #recordAnswer({ name, offline }: GuestNode, answer: NodeAnswer): void {
+  #recordAnswer({ name, offline }: NodeWithInstances, answer: NodeGuestsReport): void {
     if (answer.kind === 'no-reply') {
       this.noReply.set(name, answer);
     } else {
@@ -192,7 +194,7 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
   }
 
   /** Stores a node's answer, and returns whether it has changed. A change discards the node's fingerprint. */
-  #remember(node: string, answer: NodeAnswer): boolean {
+  #remember(node: string, answer: NodeGuestsReport): boolean {
     const summary = summarize(answer);
     if (this.#lastAnswers.get(node) === summary) return false;
 
@@ -202,7 +204,7 @@ export class InstancePollTask implements Task<{ readonly instancesSnapshot: Pass
   }
 }
 
-function summarize(answer: NodeAnswer): string {
+function summarize(answer: NodeGuestsReport): string {
   if (answer.kind !== 'answered') return '';
 
   const devices = [...answer.drbd.values()].map(({ device }) => device && { ...device, percent: undefined });

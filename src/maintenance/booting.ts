@@ -1,7 +1,7 @@
 // Waits for a node that is still booting.
 
-import { observeForCommand } from '../cluster/observe.ts';
-import { isFullMember } from '../cluster/rules/members.ts';
+import { observeClusterForCli } from '../cluster/observe.ts';
+import { isFullyJoinedMember } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { pingConfd } from '../ganeti/confd.ts';
@@ -30,14 +30,14 @@ async function observeBootState(env: Env, ssconf: Ssconf, node: string): Promise
   if (address === undefined) return 'not-ready';
 
   const [cluster, clock, confd] = await Promise.all([
-    observeForCommand(env, ssconf.nodeList),
+    observeClusterForCli(env, ssconf.nodeList),
     askClockOffset({ env, address }),
     pingConfd(env, address),
   ]);
 
   const state = findNode(cluster, node);
   if (state.state !== 'member') return 'not-ready';
-  if (!isFullMember(state)) return 'joining';
+  if (!isFullyJoinedMember(state)) return 'joining';
   return clock.kind !== 'failed' && confd.kind === 'answered' ? 'ready' : 'not-ready';
 }
 

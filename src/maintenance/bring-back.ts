@@ -1,7 +1,7 @@
 // The loop of `gnt-ha readmit --bring-back` and `--remove-old-volumes`: observes, takes the next step, and
 // prints it.
 
-import { observeForCommand } from '../cluster/observe.ts';
+import { observeClusterForCli } from '../cluster/observe.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { formatTruncatedList } from '../env/format.ts';
@@ -9,30 +9,35 @@ import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { InstancesSnapshot } from '../instances/observe.ts';
 import { removeVolume } from '../permissions/nodes.ts';
-import { findRefusal } from '../permissions/rules/table.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import type { PlacementFacts } from '../placement/facts.ts';
 import { loadJobs } from '../repair/load-jobs.ts';
 import { logEvents } from '../repair/log.ts';
-import { findDeparturesSince } from '../state/departure-tags.ts';
+import { listTagsSinceLeavingNode } from '../state/former-node-tags.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { moveInstances } from './moves.ts';
 import {
-  describeReturnStep,
-  planReturns,
-  type ReturningInstance,
-  type ReturnPlan,
-  type ReturnStep,
-} from './rules/return.ts';
+  describeFailbackStep,
+  type FailbackInstance,
+  type InstanceFailbackPlan,
+  type InstanceFailbackStep,
+  planInstanceFailbacks,
+} from './rules/failback.ts';
 import {
-  CONTINUE_IMMEDIATELY,
+  buildWaitAndRetryResult,
   type MaintenanceProgress,
-  type NodeSession,
-  observeMaintenanceSituation,
+  type NodeMaintenanceSession,
+  observeMaintenancePermissions,
+  RUN_NEXT_STEP_NOW,
   repeatUntilDone,
   runStepOnMaster,
-  waitingFor,
 } from './session.ts';
-import { findNodeProblem, observeGuests, observeMigrationTargets, toMaintainedInstance } from './steps.ts';
+import {
+  findWhyNodeIsUnavailable,
+  observeGuests,
+  observeMigrationTargets,
+  toInstanceMaintenanceFacts,
+} from './steps.ts';
 
 /**
  * The operations that this run of `gnt-ha readmit` has tried on each instance. The history keeps the command
@@ -48,7 +53,7 @@ interface StepHistory {
 /** The state of a readmitted node, and of the instances that may return to it. */
 interface ReturnSnapshot {
   readonly node: string;
-  readonly instances: readonly ReturningInstance[];
+  readonly instances: readonly FailbackInstance[];
   readonly places: PlacementFacts;
   readonly isOffline: boolean;
   /** Why no instance may be moved now, if anything forbids that. */
@@ -58,7 +63,7 @@ interface ReturnSnapshot {
 /** One operation, such as a migration, that helps to move this instance back to its former node. */
 interface InstanceStep {
   readonly instance: string;
-  readonly step: ReturnStep;
+  readonly step: InstanceFailbackStep;
 }
 
 /**
@@ -71,7 +76,7 @@ const CONNECT_MS = 120_000;
  * Moves instances back to a readmitted node, or removes their old volumes there, as the options say. All
  * persistent state is in Ganeti, so the same command continues after an interruption.
  */
-export function bringBack(session: NodeSession): Promise<Attempt> {
+export function bringInstancesBack(session: NodeMaintenanceSession): Promise<Attempt> {
   const history: StepHistory = { taken: new Map(), failures: new Map() };
   return repeatUntilDone(session, () =>
     runStepOnMaster(session, (call, ssconf) => takeNextStep(call, { ...session, ssconf }, history)),
@@ -80,7 +85,7 @@ export function bringBack(session: NodeSession): Promise<Attempt> {
 
 async function takeNextStep(
   call: LuxiCall,
-  session: NodeSession,
+  session: NodeMaintenanceSession,
   history: StepHistory,
 ): Promise<MaintenanceProgress> {
   const { io, node, options } = session;
@@ -88,7 +93,7 @@ async function takeNextStep(
   if (snapshot.refusal !== undefined) return failure(`No further instance was moved: ${snapshot.refusal}`);
 
   const instances = snapshot.instances.filter(({ name }) => !history.failures.has(name));
-  const plans = planReturns({
+  const plans = planInstanceFailbacks({
     ...snapshot,
     instances,
     bringsBack: options.bringBack === true,
@@ -97,7 +102,7 @@ async function takeNextStep(
   if (options.dryRun) return showSteps(session, plans);
 
   // Wait instead of failing: the node was just set online, and luxid may not show that yet.
-  if (snapshot.isOffline) return waitingFor(`${node} is offline in Ganeti`);
+  if (snapshot.isOffline) return buildWaitAndRetryResult(`${node} is offline in Ganeti`);
 
   for (const { instance, steps } of plans) {
     const [step] = steps;
@@ -105,7 +110,7 @@ async function takeNextStep(
   }
 
   const waiting = plans.find(({ wait }) => wait !== undefined);
-  if (waiting) return waitingFor(`${waiting.instance}: ${waiting.wait}`);
+  if (waiting) return buildWaitAndRetryResult(`${waiting.instance}: ${waiting.wait}`);
 
   const running = instances
     .filter(({ primary, state }) => primary === node && state.kind === 'running')
@@ -120,7 +125,7 @@ async function takeNextStep(
  */
 async function takeStepOnce(
   call: LuxiCall,
-  session: NodeSession,
+  session: NodeMaintenanceSession,
   snapshot: ReturnSnapshot,
   { instance, step }: InstanceStep,
   { taken, failures }: StepHistory,
@@ -131,26 +136,26 @@ async function takeStepOnce(
   const takenMs = taken.get(key);
   if (takenMs !== undefined) {
     const isConnecting = step.kind === 'connect' && env.clock.monotonic() - takenMs < CONNECT_MS;
-    if (isConnecting) return waitingFor(`${instance}: its mirror is connecting`);
+    if (isConnecting) return buildWaitAndRetryResult(`${instance}: its mirror is connecting`);
 
     failures.set(instance, `the step "${step.kind}" has had no effect`);
-    return CONTINUE_IMMEDIATELY;
+    return RUN_NEXT_STEP_NOW;
   }
 
-  if (step.kind === 'remove-volumes') io.print(`${instance} ${describeReturnStep(step, node)}\n`);
+  if (step.kind === 'remove-volumes') io.print(`${instance} ${describeFailbackStep(step, node)}\n`);
   taken.set(key, env.clock.monotonic());
   const attempt = await takeReturnStep(call, session, snapshot, instance, step);
   if (attempt.kind === 'failed') failures.set(instance, attempt.message);
-  return CONTINUE_IMMEDIATELY;
+  return RUN_NEXT_STEP_NOW;
 }
 
-function describeUndone(plans: readonly ReturnPlan[]): readonly string[] {
+function describeUndone(plans: readonly InstanceFailbackPlan[]): readonly string[] {
   return plans.flatMap(({ instance, left }) => left.map((text) => `${instance} ${text}`));
 }
 
 function reportEnd(
-  { io, node, options }: NodeSession,
-  plans: readonly ReturnPlan[],
+  { io, node, options }: NodeMaintenanceSession,
+  plans: readonly InstanceFailbackPlan[],
   failures: StepHistory['failures'],
 ): Attempt {
   const errors = [...failures].map(([instance, message]) => `${instance}: ${message}`);
@@ -165,12 +170,12 @@ function reportEnd(
 }
 
 /** Prints the steps of a dry run. Fails if anything would be left undone. */
-function showSteps({ io, node }: NodeSession, plans: readonly ReturnPlan[]): Attempt {
+function showSteps({ io, node }: NodeMaintenanceSession, plans: readonly InstanceFailbackPlan[]): Attempt {
   const lines: string[] = [];
   for (const { instance, steps, wait } of plans) {
     if (wait !== undefined) lines.push(`${instance} waits: ${wait}`);
     for (const step of steps) {
-      const text = describeReturnStep(step, node);
+      const text = describeFailbackStep(step, node);
       if (text !== '') lines.push(`${instance} ${text}`);
     }
   }
@@ -186,9 +191,9 @@ function showSteps({ io, node }: NodeSession, plans: readonly ReturnPlan[]): Att
 }
 
 /** Observes the node, and the instances that have left it because of a failure. Throws LuxiError. */
-async function observeReturn(call: LuxiCall, session: NodeSession): Promise<ReturnSnapshot> {
+async function observeReturn(call: LuxiCall, session: NodeMaintenanceSession): Promise<ReturnSnapshot> {
   const { env, ssconf, node } = session;
-  const cluster = await observeForCommand(env, ssconf.nodeList);
+  const cluster = await observeClusterForCli(env, ssconf.nodeList);
   const snapshot = await observeGuests(call, env, ssconf, cluster);
   const entry = snapshot.cluster.nodes.find(({ name }) => name === node);
   const group = entry?.group ?? '';
@@ -196,12 +201,12 @@ async function observeReturn(call: LuxiCall, session: NodeSession): Promise<Retu
 
   const { dueTags } = await loadJobs(call, env, snapshot);
   const hasUnrecordedFailovers = [...dueTags.values()].some(
-    (tags) => findDeparturesSince(tags, node).length > 0,
+    (tags) => listTagsSinceLeavingNode(tags, node).length > 0,
   );
   const isKeptEmpty = entry?.drained === true || isInMaintenance(entry?.tags);
 
   const departed = snapshot.cluster.instances
-    .filter(({ tags }) => findDeparturesSince(tags, node).length > 0)
+    .filter(({ tags }) => listTagsSinceLeavingNode(tags, node).length > 0)
     .map(({ name }) => name);
   const places = await observeMigrationTargets(
     call,
@@ -217,10 +222,10 @@ async function observeReturn(call: LuxiCall, session: NodeSession): Promise<Retu
 
 /** Returns all instances, each with the state of its mirror and its leftover volumes on the node. */
 async function observeReturningInstances(
-  { env, ssconf, node }: NodeSession,
+  { env, ssconf, node }: NodeMaintenanceSession,
   snapshot: InstancesSnapshot,
   group: string,
-): Promise<readonly ReturningInstance[]> {
+): Promise<readonly FailbackInstance[]> {
   const search = await findLeftoverVolumes(env, node, ssconf.primaryIps.get(node) ?? '');
   const leftovers = search.kind === 'ok' ? search.value : [];
   const volumesByInstance = new Map(leftovers.map(({ instance, volumes }) => [instance, volumes]));
@@ -229,7 +234,7 @@ async function observeReturningInstances(
   const groupMembers = new Set(nodes.filter((other) => other.group === group).map(({ name }) => name));
 
   return instances.map((entry) => {
-    const instance = toMaintainedInstance(entry, snapshot);
+    const instance = toInstanceMaintenanceFacts(entry, snapshot);
     const observed = snapshot.instances.get(entry.name);
     const areVolumesKnown = search.kind === 'ok' || instance.storage === 'shared';
     return {
@@ -244,12 +249,12 @@ async function observeReturningInstances(
 
 /** Returns why no instance may move to the node now, or undefined if nothing forbids that. */
 async function findReturnRefusal(
-  session: NodeSession,
+  session: NodeMaintenanceSession,
   cluster: ClusterSnapshot,
   state: { readonly hasUnrecordedFailovers: boolean; readonly isKeptEmpty: boolean },
 ): Promise<string | undefined> {
   const { node } = session;
-  const refusal = findRefusal(await observeMaintenanceSituation(session), 'move-instance');
+  const refusal = findPermissionRefusal(await observeMaintenancePermissions(session), 'move-instance');
   if (refusal !== undefined) return refusal.text;
 
   if (state.hasUnrecordedFailovers) {
@@ -257,7 +262,7 @@ async function findReturnRefusal(
   }
   if (state.isKeptEmpty) return `${node} is drained, or in maintenance`;
 
-  return await findNodeProblem(session, cluster);
+  return await findWhyNodeIsUnavailable(session, cluster);
 }
 
 /**
@@ -266,16 +271,16 @@ async function findReturnRefusal(
  */
 async function takeReturnStep(
   call: LuxiCall,
-  session: NodeSession,
+  session: NodeMaintenanceSession,
   { instances, places }: ReturnSnapshot,
   instance: string,
-  step: ReturnStep,
+  step: InstanceFailbackStep,
 ): Promise<Attempt> {
   const { env, operator, ssconf, node } = session;
   if (step.kind === 'remove-volumes') {
     const noded = { env, address: ssconf.primaryIps.get(node) ?? '' };
     for (const volume of step.volumes) {
-      const removed = await removeVolume(noded, await observeMaintenanceSituation(session), volume);
+      const removed = await removeVolume(noded, await observeMaintenancePermissions(session), volume);
       if (removed.kind === 'failed') return removed;
 
       const text = `${operator} has removed its old volume ${volume} on ${node}`;
@@ -288,7 +293,7 @@ async function takeReturnStep(
   const move = {
     instance,
     kind: step.kind === 'untag' ? 'forget' : step.kind,
-    text: describeReturnStep(step, node),
+    text: describeFailbackStep(step, node),
     target: isShared || step.kind === 'mirror' ? node : undefined,
     ignoresPolicy: places.layout?.instances.get(instance)?.policyViolation !== undefined,
     connects: step.kind === 'connect',

@@ -1,35 +1,35 @@
 // The Pacemaker part of `gnt-ha resume`: removes manual settings that block ganeti-ha, and clears failures.
 
-import { observeForCommand } from '../cluster/observe.ts';
+import { observeClusterForCli } from '../cluster/observe.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { readNodeOccupancy } from '../ganeti/guest-config.ts';
 import { describeSsconfFailure, readSsconf } from '../ganeti/ssconf.ts';
-import { queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
+import { queryResourcePlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { readCorosyncNodes } from '../pacemaker/corosync-conf.ts';
 import { queryClusterState } from '../pacemaker/crm-mon.ts';
 import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
-import { assessSituationFromTags } from '../permissions/guard.ts';
-import { clearFailCounts, clearResources, configurePacemaker } from '../permissions/pacemaker.ts';
+import { readPermissionContextFromTags } from '../permissions/guard.ts';
+import { clearFailCounts, clearFailedResources, configurePacemaker } from '../permissions/pacemaker.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { queryCibConfiguration } from '../setup/observe.ts';
 import { isInMaintenance } from '../state/maintenance-tags.ts';
-import { type BlockingSetting, listBlockingSettings } from './rules/cleanup.ts';
+import { type CibSettingBlockingHa, listCibSettingsBlockingHa } from './rules/cleanup.ts';
 
 const TIMEOUT_MS = 10_000;
 
-type Search = Result<readonly BlockingSetting[]>;
+type Search = Result<readonly CibSettingBlockingHa[]>;
 
 /**
  * Lists the Pacemaker settings that keep ganeti-ha from working. Needs no master. Fails if this host is in
  * no cluster, or if Pacemaker does not answer.
  */
-export async function queryBlockingSettings(env: Env): Promise<Search> {
+export async function queryCibSettingsBlockingHa(env: Env): Promise<Search> {
   const read = readSsconf(env.files);
   if (read.kind !== 'ok') return failure(describeSsconfFailure(read));
 
   const ssconf = read.value;
-  const cluster = await observeForCommand(env, ssconf.nodeList);
+  const cluster = await observeClusterForCli(env, ssconf.nodeList);
   const configuration = await queryCibConfiguration(env);
   if (cluster.answer.kind !== 'ok' || configuration === undefined) {
     return failure(
@@ -41,7 +41,7 @@ export async function queryBlockingSettings(env: Env): Promise<Search> {
     .filter(([, { tags }]) => !isInMaintenance(tags))
     .map(([node]) => node);
   const ids = readCorosyncNodes(env).map(({ id }) => id);
-  const found = listBlockingSettings({
+  const found = listCibSettingsBlockingHa({
     configuration,
     cluster,
     master: ssconf.masterNode,
@@ -55,8 +55,11 @@ export async function queryBlockingSettings(env: Env): Promise<Search> {
  * Removes a Pacemaker setting that keeps ganeti-ha from working. First checks that the setting still exists
  * and is safe to remove, because the administrator may have taken minutes to answer the prompt.
  */
-export async function removeBlockingSetting(env: Env, { change }: BlockingSetting): Promise<Attempt> {
-  const search = await queryBlockingSettings(env);
+export async function removeCibSettingBlockingHa(
+  env: Env,
+  { change }: CibSettingBlockingHa,
+): Promise<Attempt> {
+  const search = await queryCibSettingsBlockingHa(env);
   if (search.kind === 'failed') return search;
 
   const current = search.value.find((hindrance) => hindrance.change.join() === change.join());
@@ -65,7 +68,7 @@ export async function removeBlockingSetting(env: Env, { change }: BlockingSettin
   }
   if (current.obstacle !== undefined) return failure(current.obstacle);
 
-  return await configurePacemaker(env, assessSituationFromTags(env, 'person'), change);
+  return await configurePacemaker(env, readPermissionContextFromTags(env, 'person'), change);
 }
 
 /**
@@ -76,7 +79,7 @@ export async function clearPacemakerFailures(env: Env, io: CommandIo): Promise<A
   const fail = (why: string): Failure =>
     failure(formatWithRemedy(`No failure was cleared: Pacemaker ${why}`, advise('See', 'gnt-ha status')));
 
-  const placement = await queryPlacement(env, TIMEOUT_MS);
+  const placement = await queryResourcePlacement(env, TIMEOUT_MS);
   const answer = await queryClusterState(env, TIMEOUT_MS);
   if (placement === undefined || answer.kind !== 'ok') return fail('does not answer');
 
@@ -92,7 +95,7 @@ export async function clearPacemakerFailures(env: Env, io: CommandIo): Promise<A
   const isIdle = await awaitIdle(env, io);
   if (!isIdle) return fail(`is still busy after ${IDLE_TIMEOUT_MS / 60_000} minutes`);
 
-  const isCleared = await clearResources(env, ids);
+  const isCleared = await clearFailedResources(env, ids);
   if (!isCleared) return fail('refused, or is busy again');
 
   const remedy = advise('See', 'gnt-ha status');

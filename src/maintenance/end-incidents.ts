@@ -3,19 +3,19 @@
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { type Opcode, removeTags } from '../ganeti/opcodes.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
-import { askFaults } from '../incidents/ask-nodes.ts';
+import { queryNodeFaults } from '../incidents/ask-nodes.ts';
 import { planIncidentClosure, planIncidentRetry } from '../incidents/rules/ending.ts';
 import { buildUndrainOpcodes } from '../nodes/members.ts';
 import { advise, formatAdvice } from '../problems/remedy.ts';
 import { logEvents } from '../repair/log.ts';
 import { checkNodeCanBeReadmitted } from './online.ts';
-import { type NodeSession, runJobOnMaster } from './session.ts';
+import { type NodeMaintenanceSession, runJobOnMaster } from './session.ts';
 
 /**
  * Closes the node's incidents: removes their tags, and undrains the node after an evacuation. Changes nothing
  * if the node is offline and fails the checks for setting it online.
  */
-export async function endIncidents(session: NodeSession, entry: GanetiNode): Promise<Attempt> {
+export async function endIncidents(session: NodeMaintenanceSession, entry: GanetiNode): Promise<Attempt> {
   const { env, io, node, operator, options } = session;
   const ending = options.retry
     ? planIncidentRetry(entry)
@@ -63,11 +63,15 @@ const DIAGNOSIS_MS = 20_000;
  * Asks the node for its faults, and asks once more if the diagnosis had errors. The error may only mean that
  * the maintenance daemon was polling the node, which refuses a second diagnosis at the same time.
  */
-async function askFaultsWithRetry({ env, ssconf, node }: NodeSession): ReturnType<typeof askFaults> {
+async function askFaultsWithRetry({
+  env,
+  ssconf,
+  node,
+}: NodeMaintenanceSession): ReturnType<typeof queryNodeFaults> {
   const address = ssconf.primaryIps.get(node) ?? '';
-  const first = await askFaults(env, node, address);
+  const first = await queryNodeFaults(env, node, address);
   if (first.kind === 'failed' || first.problems.length === 0) return first;
 
   await env.clock.sleep(DIAGNOSIS_MS);
-  return await askFaults(env, node, address);
+  return await queryNodeFaults(env, node, address);
 }

@@ -1,16 +1,16 @@
 // The part of `gnt-ha readmit` for a node whose Ganeti configuration has diverged from the master's. It runs
 // on that node itself, because its noded rejects all calls from the master.
 
-import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
+import { isMasterMissingFromCandidates } from '../cluster/rules/config-forks.ts';
 import { readOwnNodeInfo } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import { askCandidateCertificates } from '../ganeti/confd.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
 import { followWorkingMaster } from '../master/follow.ts';
-import { assessSituationFromTags } from '../permissions/guard.ts';
-import { giveUpConfiguration } from '../permissions/master.ts';
+import { readPermissionContextFromTags } from '../permissions/guard.ts';
+import { setOwnGanetiConfigAside } from '../permissions/master.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
-import type { NodeSession } from './session.ts';
+import type { NodeMaintenanceSession } from './session.ts';
 
 /**
  * Sets this node's configuration aside, and makes noded here accept the master.
@@ -22,7 +22,7 @@ export async function discardForkedConfiguration({
   io,
   node,
   options,
-}: NodeSession): Promise<Attempt | undefined> {
+}: NodeMaintenanceSession): Promise<Attempt | undefined> {
   const self = await readOwnNodeInfo({ env, call: { onNode: undefined } });
   if (self?.me !== node) {
     return undefined;
@@ -35,7 +35,7 @@ export async function discardForkedConfiguration({
   }
 
   const ssconf = readSsconf(env.files).value;
-  if (ssconf === undefined || !rejectsOwnMaster(ssconf)) {
+  if (ssconf === undefined || !isMasterMissingFromCandidates(ssconf)) {
     return undefined;
   }
 
@@ -54,8 +54,8 @@ export async function discardForkedConfiguration({
     return DONE;
   }
 
-  const situation = assessSituationFromTags(env, 'person');
-  const givenUp = await giveUpConfiguration(env, situation, { master, certificates: certificates.value });
+  const situation = readPermissionContextFromTags(env, 'person');
+  const givenUp = await setOwnGanetiConfigAside(env, situation, { master, certificates: certificates.value });
   if (givenUp.kind === 'failed') {
     return failure(
       `${node} still rejects the master: ${givenUp.message}. Fix that, and run this command again.`,

@@ -10,18 +10,18 @@ import { isInMaintenance } from '../state/maintenance-tags.ts';
 import { isUnsyncedMirrorFailure, moveInstances } from './moves.ts';
 import type { InstanceMove, MaintenanceFacts } from './rules/facts.ts';
 import { listMigrationRequests } from './rules/moves.ts';
-import { predictEmptying, predictSteps } from './rules/predict.ts';
+import { predictMaintenanceSteps, predictNodeEvacuation } from './rules/predict.ts';
 import { decideEnterMaintenance, decideLeaveMaintenance, type MaintenanceStep } from './rules/steps.ts';
 import {
-  CONTINUE_IMMEDIATELY,
+  buildWaitAndRetryResult,
   type MaintenanceProgress,
-  type NodeSession,
+  type NodeMaintenanceSession,
+  RUN_NEXT_STEP_NOW,
   repeatUntilDone,
   runStepOnMaster,
-  waitingFor,
   withLocalLuxid,
 } from './session.ts';
-import { applyNodeStep, collectMaintenanceFacts } from './steps.ts';
+import { applyNodeMaintenanceStep, collectMaintenanceFacts } from './steps.ts';
 
 /** Whether the maintenance begins or ends. */
 type Direction = 'on' | 'off';
@@ -32,13 +32,13 @@ const DECIDE = { on: decideEnterMaintenance, off: decideLeaveMaintenance };
  * Empties the node (`on`), or returns it to service (`off`). All persistent state is in Ganeti and Pacemaker,
  * so the same command continues after an interruption.
  */
-export function runMaintenance(session: NodeSession, wanted: Direction): Promise<Attempt> {
+export function runMaintenance(session: NodeMaintenanceSession, wanted: Direction): Promise<Attempt> {
   const settled = new Map<string, Attempt>();
   return repeatUntilDone(session, () => runMaintenanceStep({ ...session, wanted, settled }));
 }
 
 /** A session that begins or ends the maintenance of its node. */
-interface MaintenanceRequest extends NodeSession {
+interface MaintenanceRequest extends NodeMaintenanceSession {
   readonly wanted: Direction;
   /**
    * The result of each instance's move so far, by instance name. Instances in this map are not moved again.
@@ -62,7 +62,7 @@ export function runMaintenanceStep(
     // A maintenance begins only if it can empty the node. A node that shuts down anyway is emptied as far as
     // possible.
     if (isFirstStep(step, facts) && !isShutdown) {
-      const predicted = predictEmptying(facts);
+      const predicted = predictNodeEvacuation(facts);
       if (predicted.kind === 'failed') return failure(`Nothing was done. ${predicted.message}`);
     }
 
@@ -92,10 +92,10 @@ function isFirstStep({ kind }: MaintenanceStep, { node }: MaintenanceFacts): boo
  * Checks whether the node could be emptied, without changing anything. Also fails if luxid does not answer.
  */
 export async function checkNodeCanBeEmptied(
-  session: NodeSession,
-): Promise<ReturnType<typeof predictEmptying>> {
+  session: NodeMaintenanceSession,
+): Promise<ReturnType<typeof predictNodeEvacuation>> {
   const observed = await withLocalLuxid(session, (call) => collectMaintenanceFacts(call, session));
-  return observed.kind === 'failed' ? observed : predictEmptying(observed.value);
+  return observed.kind === 'failed' ? observed : predictNodeEvacuation(observed.value);
 }
 
 /** The delay before a migration is retried that failed because the mirror was not in sync. */
@@ -111,7 +111,7 @@ async function takeStep(
 
   switch (step.kind) {
     case 'wait':
-      return waitingFor(step.text);
+      return buildWaitAndRetryResult(step.text);
     case 'refuse':
       return failure(`Not done: ${step.text}`);
     case 'done':
@@ -122,14 +122,14 @@ async function takeStep(
       return await runMoves(call, request, step.moves);
     default: {
       io.print(`${node}: ${step.text}\n`);
-      const changed = await applyNodeStep(call, request, step);
+      const changed = await applyNodeMaintenanceStep(call, request, step);
       if (changed.kind === 'failed') {
         return failure(`${node}: ${changed.message}. To try again, run the same command.`);
       }
 
       if (isFirstStep(step, facts)) logRequest(request, request.isRehearsal ? 'rehearse' : 'maintenance');
       if (step.kind === 'unmark') logRequest(request, 'readmit');
-      return CONTINUE_IMMEDIATELY;
+      return RUN_NEXT_STEP_NOW;
     }
   }
 }
@@ -152,10 +152,10 @@ async function runMoves(
       request.settled.set(instance, attempt);
     }
   }
-  if (unsynced.length === 0) return CONTINUE_IMMEDIATELY;
+  if (unsynced.length === 0) return RUN_NEXT_STEP_NOW;
 
   await request.env.clock.sleep(SYNC_MS);
-  return waitingFor(`the mirrors of ${unsynced.join(', ')} are updated first`);
+  return buildWaitAndRetryResult(`the mirrors of ${unsynced.join(', ')} are updated first`);
 }
 
 /** Records in the event log who began or ended the maintenance. */
@@ -206,7 +206,7 @@ function describeSuccess(
 
 /** Prints all steps, as if each of them succeeded. */
 function showSteps({ io, wanted }: MaintenanceRequest, facts: MaintenanceFacts): Attempt {
-  const { lines, last } = predictSteps(facts, DECIDE[wanted]);
+  const { lines, last } = predictMaintenanceSteps(facts, DECIDE[wanted]);
   const output = ['Dry run: nothing was changed. The steps would be:', ...lines];
   if (last.kind === 'wait') output.push(`waiting: ${last.text}`);
   io.print(`${output.join('\n')}\n`);

@@ -13,15 +13,24 @@ import { queryUnfinishedJobs } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { readMasterNode } from '../ganeti/ssconf.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
-import { observeSwitchover, requestSwitchover, withdrawOverduePreference } from '../incidents/pacemaker.ts';
-import { findPacemakerMasters, queryPlacement } from '../pacemaker/cib.ts';
+import {
+  cancelOverdueSwitchover,
+  observeSwitchoverTargets,
+  requestSwitchover,
+} from '../incidents/pacemaker.ts';
+import { findPacemakerMasters, queryResourcePlacement } from '../pacemaker/cib.ts';
 import { isPacemakerIdle } from '../pacemaker/scheduler.ts';
-import { MASTER_MOVE_REFUSAL } from '../permissions/rules/observe-only.ts';
-import { adviseOnRefusal } from '../permissions/rules/situation.ts';
-import { findRefusal } from '../permissions/rules/table.ts';
+import { adviseOnRefusal } from '../permissions/rules/context.ts';
+import { MASTER_MOVE_REFUSED_MESSAGE } from '../permissions/rules/observe-only.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { decidePlannedSwitchover, type PlannedSwitchoverFacts } from './rules/switchover-obstacles.ts';
-import { type MaintenanceProgress, type MaintenanceSession, repeatUntilDone, waitingFor } from './session.ts';
+import {
+  buildWaitAndRetryResult,
+  type MaintenanceProgress,
+  type MaintenanceSession,
+  repeatUntilDone,
+} from './session.ts';
 
 const TIMEOUT_MS = 10_000;
 
@@ -51,13 +60,13 @@ async function tryMove(
   if (status === undefined || !status.snapshot.onMaster) return refuse('This node is no longer the master');
 
   const situation = { ...status.plan.situation, purpose: 'person' } as const;
-  const refusal = findRefusal(situation, 'move-master-role');
-  if (refusal?.kind === 'observe-only') return refuse(MASTER_MOVE_REFUSAL);
+  const refusal = findPermissionRefusal(situation, 'move-master-role');
+  if (refusal?.kind === 'observe-only') return refuse(MASTER_MOVE_REFUSED_MESSAGE);
   if (refusal !== undefined) {
     return refuse(formatWithRemedy(`It is not allowed now: ${refusal.text}`, adviseOnRefusal(refusal)));
   }
 
-  const switchover = await observeSwitchover(env, status.snapshot.ssconf);
+  const switchover = await observeSwitchoverTargets(env, status.snapshot.ssconf);
   const { successors } = status;
   if (switchover === undefined || successors === null) {
     return refuse(
@@ -72,7 +81,7 @@ async function tryMove(
   const decision = decidePlannedSwitchover({ ...facts, wanted, preferable: switchover.able });
   if (decision.kind !== 'move') {
     const isWaiting = decision.kind === 'wait' && options.dryRun !== true;
-    return isWaiting ? waitingFor(decision.text) : refuse(decision.text);
+    return isWaiting ? buildWaitAndRetryResult(decision.text) : refuse(decision.text);
   }
 
   const { to } = decision;
@@ -122,7 +131,7 @@ export async function collectPlannedSwitchoverFacts(
 }
 
 /**
- * How long the role may take to leave this node. After that, `withdrawOverduePreference` cancels the request.
+ * How long the role may take to leave this node. After that, `cancelOverdueSwitchover` cancels the request.
  */
 const LEAVE_TIMEOUT_MS = 125_000;
 
@@ -145,7 +154,7 @@ async function awaitMove(
 
   for (;;) {
     await env.clock.sleep(POLL_MS);
-    const placement = await queryPlacement(env, TIMEOUT_MS);
+    const placement = await queryResourcePlacement(env, TIMEOUT_MS);
     const holders = placement === undefined ? '' : findPacemakerMasters(placement).join();
 
     const hasMoved = holders === target && readMasterNode(env.files).value === to;
@@ -165,7 +174,7 @@ async function awaitMove(
 
     const timeoutMs = holders === source ? LEAVE_TIMEOUT_MS : SWITCHOVER_TIMEOUT_MS;
     if (env.clock.monotonic() - beganMs >= timeoutMs) {
-      await withdrawOverduePreference(env);
+      await cancelOverdueSwitchover(env);
       return failure(
         formatWithRemedy(
           `The role has not moved to ${to} in time. A constraint may tie it to its node`,

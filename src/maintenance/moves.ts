@@ -1,7 +1,7 @@
 // Runs the jobs that move, stop or start instances when a node leaves or re-enters service, and checks that
 // the instances run afterwards.
 
-import { observeForCommand } from '../cluster/observe.ts';
+import { observeClusterForCli } from '../cluster/observe.ts';
 import { type Attempt, failure } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import {
@@ -19,18 +19,18 @@ import {
 } from '../ganeti/opcodes.ts';
 import type { InstanceState } from '../instances/facts.ts';
 import { writeLastSeen } from '../instances/last-seen.ts';
-import { wakeFrozenGuests } from '../instances/migrations.ts';
+import { resumeGuestsPausedByMigration } from '../instances/migrations.ts';
 import type { InstancesSnapshot } from '../instances/observe.ts';
 import { describeState } from '../instances/rules/health.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import { logEvents } from '../repair/log.ts';
 import type { InstanceMove } from './rules/facts.ts';
-import { formatMovedTag, formatStoppedTag } from './rules/tags.ts';
+import { formatInstanceMovedTag, formatInstanceStoppedTag } from './rules/tags.ts';
 import {
-  awaitEndedJobs,
   buildMaintenanceJobReason,
-  type NodeSession,
-  observeMaintenanceSituation,
+  type NodeMaintenanceSession,
+  observeMaintenancePermissions,
+  waitForAnyJobToEnd,
 } from './session.ts';
 import { findInstanceState, observeGuests } from './steps.ts';
 
@@ -40,12 +40,12 @@ import { findInstanceState, observeGuests } from './steps.ts';
  */
 export async function moveInstances(
   call: LuxiCall,
-  session: NodeSession,
+  session: NodeMaintenanceSession,
   moves: readonly InstanceMove[],
 ): Promise<ReadonlyMap<string, Attempt>> {
   const { env, io, node } = session;
   const why = buildMaintenanceJobReason(session, node);
-  const situation = await observeMaintenanceSituation(session);
+  const situation = await observeMaintenancePermissions(session);
   const running = new Map<number, InstanceMove>();
   const attempts = new Map<string, Attempt>();
 
@@ -61,7 +61,7 @@ export async function moveInstances(
   }
 
   while (running.size > 0) {
-    const ended = await awaitEndedJobs(call, env, [...running.keys()]);
+    const ended = await waitForAnyJobToEnd(call, env, [...running.keys()]);
     const snapshot = await observeAfterMove(call, session);
 
     for (const [job, move] of running) {
@@ -77,7 +77,7 @@ export async function moveInstances(
   return attempts;
 }
 
-function printResult({ io }: NodeSession, move: InstanceMove, attempt: Attempt): void {
+function printResult({ io }: NodeMaintenanceSession, move: InstanceMove, attempt: Attempt): void {
   if (attempt.kind === 'failed') {
     const message = isUnsyncedMirrorFailure(attempt) ? 'its mirror is not in sync yet' : attempt.message;
     io.print(`${move.instance}: ${message}\n`);
@@ -90,14 +90,14 @@ function printResult({ io }: NodeSession, move: InstanceMove, attempt: Attempt):
  * Observes the guests after a job that may have migrated one, and resumes a guest that the job has left
  * paused. The daemon would do that only some seconds later. Throws LuxiError.
  */
-async function observeAfterMove(call: LuxiCall, session: NodeSession): Promise<InstancesSnapshot> {
+async function observeAfterMove(call: LuxiCall, session: NodeMaintenanceSession): Promise<InstancesSnapshot> {
   const { env, ssconf } = session;
-  const cluster = await observeForCommand(env, ssconf.nodeList);
+  const cluster = await observeClusterForCli(env, ssconf.nodeList);
   let snapshot = await observeGuests(call, env, ssconf, cluster);
 
   const hasPausedGuest = [...snapshot.instances.values()].some(({ state }) => state.kind === 'paused');
   if (hasPausedGuest) {
-    const woken = await wakeFrozenGuests(snapshot, await observeMaintenanceSituation(session));
+    const woken = await resumeGuestsPausedByMigration(snapshot, await observeMaintenancePermissions(session));
     logEvents(env, 'maintenance', woken);
     snapshot = await observeGuests(call, env, ssconf, cluster);
   }
@@ -132,7 +132,11 @@ export function isUnsyncedMirrorFailure(attempt: Attempt): boolean {
 }
 
 /** Returns all opcodes of one move, including the changes of tags on the instance and the node. */
-function buildJob(move: InstanceMove, { node, options }: NodeSession, why: JobReason): readonly Opcode[] {
+function buildJob(
+  move: InstanceMove,
+  { node, options }: NodeMaintenanceSession,
+  why: JobReason,
+): readonly Opcode[] {
   const { instance, kind, set, remove } = move;
   const subject = { kind: 'instance', name: instance } as const;
   const untag = remove.length === 0 ? [] : [removeTags(subject, remove, why)];
@@ -142,8 +146,8 @@ function buildJob(move: InstanceMove, { node, options }: NodeSession, why: JobRe
   // moving it back. If a job fails halfway, the tags thus still say where the instance belongs.
   const isDeparture = set.length > 0;
   if (isDeparture) {
-    const nodeTags = [formatMovedTag(instance)];
-    if (kind === 'stop') nodeTags.push(formatStoppedTag(instance));
+    const nodeTags = [formatInstanceMovedTag(instance)];
+    if (kind === 'stop') nodeTags.push(formatInstanceStoppedTag(instance));
     ops.push(setTags({ kind: 'node', name: node }, nodeTags, why), setTags(subject, set, why), ...untag);
   }
 

@@ -1,23 +1,28 @@
 // Checks a node that has rejoined, and sets it online in Ganeti.
 
-import { requireFullPass } from '../cluster/changes.ts';
 import { checkRejoinedNode } from '../cluster/luxid.ts';
+import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
 import { askNodeWhoIsMaster } from '../cluster/peers.ts';
+import { observePermissionContext } from '../cluster/permission-context.ts';
 import type { RejoinedNodeCheck } from '../cluster/rules/snapshot.ts';
-import { observeSituation } from '../cluster/situation.ts';
 import { type Attempt, DONE, type Failure, failure, type Result } from '../env/attempt.ts';
 import { formatTruncatedList } from '../env/format.ts';
 import { findLeftoverVolumes } from '../ganeti/leftover-volumes.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import type { GanetiNode } from '../ganeti/queries.ts';
 import { inspectCluster } from '../health/inspect.ts';
-import { submitReadmit } from '../nodes/members.ts';
+import { submitSetOnlineJob } from '../nodes/members.ts';
 import { findReadmitObjections } from '../nodes/rules/readmit.ts';
 import { isObserveOnly } from '../permissions/rules/observe-only.ts';
 import { advise, formatAdvice, formatWithRemedy } from '../problems/remedy.ts';
 import { openEventLog } from '../state/event-log.ts';
-import { withPassLock } from '../state/lock.ts';
-import { attemptWithLuxid, awaitEndedJobs, type NodeSession, withLocalLuxid } from './session.ts';
+import { withNodePassLock } from '../state/lock.ts';
+import {
+  applyChangeThroughLuxid,
+  type NodeMaintenanceSession,
+  waitForAnyJobToEnd,
+  withLocalLuxid,
+} from './session.ts';
 
 /**
  * Node fields to assume instead of the current ones, when checking in advance whether the node could be set
@@ -36,7 +41,7 @@ interface CheckedNode {
  * objections, each with its remedy.
  */
 export async function checkNodeCanBeReadmitted(
-  session: NodeSession,
+  session: NodeMaintenanceSession,
   change: EarlierChange = {},
 ): Promise<Result<CheckedNode>> {
   const { env, node } = session;
@@ -68,7 +73,7 @@ export async function checkNodeCanBeReadmitted(
 }
 
 /** Sets the node online if it passes the readmission checks, and waits for the job. */
-export async function setOnline(session: NodeSession): Promise<Attempt> {
+export async function setOnline(session: NodeMaintenanceSession): Promise<Attempt> {
   const { io, node, options } = session;
 
   // In a dry run, ignore the node's tags, because a real run would have removed its incident tags by now.
@@ -89,11 +94,14 @@ export async function setOnline(session: NodeSession): Promise<Attempt> {
     io.print('It would be set online, and the configuration would be sent to all nodes. Nothing was done.\n');
     return DONE;
   }
-  return await attemptWithLuxid(session, (call) => submitAndWait(call, session, checked.entry));
+  return await applyChangeThroughLuxid(session, (call) => submitAndWait(call, session, checked.entry));
 }
 
 /** Lists the instances whose primary node is still this node, and says how they start. */
-function reportStayedInstances({ io, ssconf, node }: NodeSession, { primaries }: RejoinedNodeCheck): void {
+function reportStayedInstances(
+  { io, ssconf, node }: NodeMaintenanceSession,
+  { primaries }: RejoinedNodeCheck,
+): void {
   const stayed = [...primaries.keys()].filter((instance) => primaries.get(instance) === node);
   if (stayed.length === 0) return;
 
@@ -107,7 +115,7 @@ function reportStayedInstances({ io, ssconf, node }: NodeSession, { primaries }:
  * Warns about old volumes on the node. They do not block the readmission, and only an administrator deletes
  * them.
  */
-async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeSession): Promise<void> {
+async function reportLeftoverVolumes({ env, io, ssconf, node }: NodeMaintenanceSession): Promise<void> {
   const search = await findLeftoverVolumes(env, node, ssconf.primaryIps.get(node) ?? '');
   if (search.kind === 'failed') {
     io.warn(`Whether instances left volumes on ${node} is not known: ${search.message}\n`);
@@ -133,14 +141,18 @@ const LOCK_WAIT_MS = 15_000;
 /** How long to wait for the readmission job. It takes some seconds, or longer if it waits for a lock. */
 const JOB_TIMEOUT_MS = 180_000;
 
-async function submitAndWait(call: LuxiCall, session: NodeSession, entry: GanetiNode): Promise<Attempt> {
+async function submitAndWait(
+  call: LuxiCall,
+  session: NodeMaintenanceSession,
+  entry: GanetiNode,
+): Promise<Attempt> {
   const { env, io, operator, ssconf, node } = session;
   const eventLog = openEventLog(env, 'readmit');
 
-  const answer = await withPassLock(env, LOCK_WAIT_MS, async () => {
-    const situation = await observeSituation(env, 'person');
+  const answer = await withNodePassLock(env, LOCK_WAIT_MS, async () => {
+    const situation = await observePermissionContext(env, 'person');
     const submitter = { env, ssconf, call, situation, eventLog, source: 'gnt-ha', nowMs: env.clock.now() };
-    return await submitReadmit(submitter, entry, `requested by ${operator}`);
+    return await submitSetOnlineJob(submitter, entry, `requested by ${operator}`);
   });
   if (answer?.kind !== 'submitted') {
     return failure(`${node} was not set online: ${answer?.text ?? 'the agents are busy'}. Try again.`);
@@ -148,8 +160,8 @@ async function submitAndWait(call: LuxiCall, session: NodeSession, entry: Ganeti
 
   const { job } = answer;
   io.print(`Job ${job} sets it online...\n`);
-  const results = await awaitEndedJobs(call, env, [job], JOB_TIMEOUT_MS);
-  requireFullPass(env);
+  const results = await waitForAnyJobToEnd(call, env, [job], JOB_TIMEOUT_MS);
+  invalidateNodePassCache(env);
 
   const ended = results.get(job);
   const see = advise('See', `gnt-job info ${job}`);

@@ -7,18 +7,23 @@ import { advise, formatWithRemedy } from '../problems/remedy.ts';
 import { readIncidentTags } from '../state/incident-tags.ts';
 import { isInMaintenance, REHEARSAL_TAG } from '../state/maintenance-tags.ts';
 import { waitForBootingNode } from './booting.ts';
-import { bringBack } from './bring-back.ts';
+import { bringInstancesBack } from './bring-back.ts';
 import { endIncidents } from './end-incidents.ts';
 import { runMaintenance } from './maintain.ts';
 import { setOnline } from './online.ts';
 import { decideLeaveMaintenance } from './rules/steps.ts';
-import { attemptWithLuxid, type NodeSession, queryNode, withMaintenanceLock } from './session.ts';
-import { applyNodeStep, collectMaintenanceFacts } from './steps.ts';
+import {
+  applyChangeThroughLuxid,
+  type NodeMaintenanceSession,
+  queryNode,
+  withMaintenanceLock,
+} from './session.ts';
+import { applyNodeMaintenanceStep, collectMaintenanceFacts } from './steps.ts';
 
 type ReadmitStep = () => Promise<Attempt>;
 
 /** Returns the node to service. Stops at the first step that fails; the same command continues from there. */
-export async function readmit(session: NodeSession): Promise<Attempt> {
+export async function readmit(session: NodeMaintenanceSession): Promise<Attempt> {
   const { options } = session;
   const initial = await queryNode(session);
   if (initial.kind === 'failed') return failure(`Nothing was done. ${initial.message}`);
@@ -28,7 +33,9 @@ export async function readmit(session: NodeSession): Promise<Attempt> {
   if (current.kind === 'failed') return current;
 
   const steps = listSteps(session, current.value);
-  if (steps.length === 0) return await attemptWithLuxid(session, (call) => confirmInService(call, session));
+  if (steps.length === 0) {
+    return await applyChangeThroughLuxid(session, (call) => confirmInService(call, session));
+  }
 
   for (const step of steps) {
     const attempt = await step();
@@ -38,13 +45,13 @@ export async function readmit(session: NodeSession): Promise<Attempt> {
 }
 
 /** Gives a booting node time to rejoin the cluster, and returns its Ganeti entry after that wait. */
-async function awaitRejoin(session: NodeSession, entry: GanetiNode): Promise<Result<GanetiNode>> {
+async function awaitRejoin(session: NodeMaintenanceSession, entry: GanetiNode): Promise<Result<GanetiNode>> {
   if (isInMaintenance(entry.tags)) {
     // Do not wait here for a node that is online in Ganeti: `runMaintenance` waits for its boot when it ends
     // the maintenance.
     if (!entry.offline) return { kind: 'ok', value: entry };
 
-    const connected = await attemptWithLuxid(session, (call) => connectRemoteNode(call, session));
+    const connected = await applyChangeThroughLuxid(session, (call) => connectRemoteNode(call, session));
     if (connected.kind === 'failed') return connected;
   }
 
@@ -52,7 +59,7 @@ async function awaitRejoin(session: NodeSession, entry: GanetiNode): Promise<Res
   return hasWaited ? await queryNode(session) : { kind: 'ok', value: entry };
 }
 
-function listSteps(session: NodeSession, entry: GanetiNode): readonly ReadmitStep[] {
+function listSteps(session: NodeMaintenanceSession, entry: GanetiNode): readonly ReadmitStep[] {
   const { offline, drained, tags = [] } = entry;
   const { options } = session;
   const hasIncidents = readIncidentTags(tags).length > 0;
@@ -71,7 +78,7 @@ function listSteps(session: NodeSession, entry: GanetiNode): readonly ReadmitSte
     steps.push(() => withMaintenanceLock(session, () => runMaintenance(session, 'off')));
   }
   if (wantsInstanceChanges && !staysEmpty) {
-    steps.push(() => withMaintenanceLock(session, () => bringBack(session)));
+    steps.push(() => withMaintenanceLock(session, () => bringInstancesBack(session)));
   }
   return steps;
 }
@@ -82,11 +89,11 @@ const CONNECT_MS = 10_000;
  * Reconnects a remote node that its maintenance has disconnected from Pacemaker, so that it can be set
  * online.
  */
-async function connectRemoteNode(call: LuxiCall, session: NodeSession): Promise<Attempt> {
+async function connectRemoteNode(call: LuxiCall, session: NodeMaintenanceSession): Promise<Attempt> {
   const step = decideLeaveMaintenance(await collectMaintenanceFacts(call, session));
   if (step.kind !== 'connect') return DONE;
 
-  const connected = await applyNodeStep(call, session, step);
+  const connected = await applyNodeMaintenanceStep(call, session, step);
   await session.env.clock.sleep(CONNECT_MS);
   return connected;
 }
@@ -95,7 +102,7 @@ async function connectRemoteNode(call: LuxiCall, session: NodeSession): Promise<
  * Checks that a node for which `gnt-ha readmit` has nothing to do is really in service. A manual drain or
  * standby is only reported, because the administrator who set it may still need it.
  */
-async function confirmInService(call: LuxiCall, session: NodeSession): Promise<Attempt> {
+async function confirmInService(call: LuxiCall, session: NodeMaintenanceSession): Promise<Attempt> {
   const { name, problem, drained, standby } = (await collectMaintenanceFacts(call, session)).node;
   const refuse = (why: string): Attempt => failure(`Nothing was done: ${why}`);
 

@@ -1,7 +1,7 @@
 // The first half of `gnt-ha recover`: checks that a node is silent, and tells Pacemaker that it is off. The
 // agents do the rest.
 
-import { observeForCommand } from '../cluster/observe.ts';
+import { observeClusterForCli } from '../cluster/observe.ts';
 import { isPoweredOffByFencing } from '../cluster/rules/dead.ts';
 import { isStayingInCluster } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
@@ -10,48 +10,48 @@ import {
   findNodeState,
   findNodesWithState,
   hasQuorum,
-  situationFromSnapshot,
+  permissionContextFromSnapshot,
 } from '../cluster/rules/snapshot.ts';
 import { excludeNodes } from '../cluster/rules/votes.ts';
 import { hasMajority } from '../drbd/rules/write-quorum.ts';
-import { queryRecords } from '../drbd/store.ts';
+import { queryAheadRecords } from '../drbd/store.ts';
 import { type Attempt, DONE, failure, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { DOCS_DIR } from '../env/paths.ts';
 import { formatOperatorName } from '../env/process.ts';
-import { readGuestConfig } from '../ganeti/guest-config.ts';
+import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { DRAIN_FLAG_FILE } from '../ganeti/jobs.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
-import { askNode, inspectIdleCopies } from '../instances/ask-nodes.ts';
-import type { BadCopy } from '../instances/facts.ts';
+import { askNode, inspectInactiveDrbdCopies } from '../instances/ask-nodes.ts';
+import type { UnusableDrbdCopy } from '../instances/facts.ts';
 import { readMirrorConfig } from '../instances/mirrors.ts';
 import {
-  describeBadCopy,
-  findBadCopy,
-  isUsableWithConsent,
+  describeUnusableDrbdCopy,
+  findUnusableDrbdCopy,
+  isUsableIfDataLossAccepted,
   summarizeMirror,
 } from '../instances/rules/mirror.ts';
 import type { ResourcePlacement } from '../pacemaker/cib.ts';
 import { hasTwoNode } from '../pacemaker/corosync-conf.ts';
-import { formatHold, formatHoldPropertyName } from '../pacemaker/holds.ts';
-import { assessSituationFromTags } from '../permissions/guard.ts';
+import { formatFencingDelayPropertyName, formatFencingDelayRecord } from '../pacemaker/fencing-delays.ts';
+import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { clearFailedStarts } from '../permissions/pacemaker.ts';
-import { confirmOff, continueAlone } from '../permissions/power.ts';
+import { confirmNodeIsOff, grantQuorumToLoneNode } from '../permissions/power.ts';
 import { setProperty } from '../permissions/records.ts';
-import { LIFTED_LIMIT_MS } from '../permissions/rules/overrides.ts';
-import { WRITE_TIMEOUT_MS, writeLiftedLimit } from '../permissions/stored-overrides.ts';
-import { advise, formatAdvice, formatWithRemedy, THE_MASTER } from '../problems/remedy.ts';
+import { OFFLINE_LIMIT_LIFT_DURATION_MS } from '../permissions/rules/overrides.ts';
+import { WRITE_TIMEOUT_MS, writeLiftedOfflineLimit } from '../permissions/stored-overrides.ts';
+import { advise, formatAdvice, formatWithRemedy, RUN_ON_MASTER } from '../problems/remedy.ts';
 import {
   areAgentsWaitingForFencing,
-  countRunningAgents,
-  listPauseObstacles,
+  explainRecoveryBlockedByPause,
   listRecoveryObstacles,
+  summarizeRunningNodeAgents,
 } from './rules/recover.ts';
 import { listMirrorPeers, listSignsOfLife, type SignOfLife } from './signs-of-life.ts';
 
 /** One invocation of `gnt-ha recover`. */
-export interface RecoverContext {
+export interface RecoverCommandContext {
   readonly env: Env;
   readonly io: CommandIo;
   /** Ganeti's names of the nodes that the administrator declares to be off. */
@@ -72,7 +72,10 @@ export function listNodesNotConfirmedOff(
 }
 
 /** Checks whether the nodes may be confirmed as off, and prints each objection. Changes nothing. */
-export async function checkRecovery(recovery: RecoverContext, status: ClusterStatus): Promise<boolean> {
+export async function mayConfirmNodesOff(
+  recovery: RecoverCommandContext,
+  status: ClusterStatus,
+): Promise<boolean> {
   const { env, io, nodes } = recovery;
   const isQueueDrained = env.files.stat(DRAIN_FLAG_FILE).kind === 'file';
   const isTwoNode = hasTwoNode(env);
@@ -104,9 +107,13 @@ export async function checkRecovery(recovery: RecoverContext, status: ClusterSta
  * so that it is not started without an administrator's decision. The maintenance daemon applies the same test
  * before a failover.
  */
-export async function describeBadCopies(env: Env, node: string, status: ClusterStatus): Promise<string[]> {
+export async function describeUnusableDrbdCopies(
+  env: Env,
+  node: string,
+  status: ClusterStatus,
+): Promise<string[]> {
   const { cluster } = status.snapshot;
-  const read = readGuestConfig(env);
+  const read = readInstancePlacementConfig(env);
   if (read.kind !== 'ok' || cluster.answer.kind !== 'ok') return [];
   const config = read.value;
 
@@ -116,8 +123,8 @@ export async function describeBadCopies(env: Env, node: string, status: ClusterS
     peers.map(async (peer) => [peer.name, await askNode(access, peer, 'list')] as const),
   );
   const [answers, records] = await Promise.all([
-    inspectIdleCopies(access, new Map(asked)),
-    queryRecords(env),
+    inspectInactiveDrbdCopies(access, new Map(asked)),
+    queryAheadRecords(env),
   ]);
 
   const known = { answers, records, hasMajority: hasMajority(cluster.answer.value) };
@@ -132,17 +139,17 @@ export async function describeBadCopies(env: Env, node: string, status: ClusterS
     const secondary = isPrimaryDead ? survivor : node;
     const facts = { ...known, ...readMirrorConfig(config, instance, primary), secondary };
 
-    const badCopy = findBadCopy(summarizeMirror(facts, false), survivor);
+    const badCopy = findUnusableDrbdCopy(summarizeMirror(facts, false), survivor);
     if (badCopy !== undefined) {
       const advice = adviseOnBadCopy(badCopy, instance, node);
-      lines.push(`${instance} needs your decision: ${describeBadCopy(badCopy)}. ${advice}\n`);
+      lines.push(`${instance} needs your decision: ${describeUnusableDrbdCopy(badCopy)}. ${advice}\n`);
     }
   }
   return lines;
 }
 
-function adviseOnBadCopy(badCopy: BadCopy, instance: string, deadNode: string): string {
-  if (!isUsableWithConsent(badCopy)) return `It needs ${deadNode}.`;
+function adviseOnBadCopy(badCopy: UnusableDrbdCopy, instance: string, deadNode: string): string {
+  if (!isUsableIfDataLossAccepted(badCopy)) return `It needs ${deadNode}.`;
 
   // Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
   const mayHaveWrittenAlone = badCopy.sinceMs === undefined || badCopy.kind === 'outdated';
@@ -151,7 +158,7 @@ function adviseOnBadCopy(badCopy: BadCopy, instance: string, deadNode: string): 
     : `If ${deadNode} has been off since then, nothing is missing`;
   return formatWithRemedy(
     risk,
-    advise('To start it afterwards, run', `gnt-ha repair --accept-old-copy ${instance}`, THE_MASTER),
+    advise('To start it afterwards, run', `gnt-ha repair --accept-old-copy ${instance}`, RUN_ON_MASTER),
   );
 }
 
@@ -162,7 +169,7 @@ const POLL_MS = 2_000;
 
 /** Whether none of the nodes shows a sign of life. Prints the signs, or else the checks that were skipped. */
 async function areSilent(
-  { env, io, nodes, ignored }: RecoverContext,
+  { env, io, nodes, ignored }: RecoverCommandContext,
   { snapshot, me }: ClusterStatus,
 ): Promise<boolean> {
   const others = excludeNodes([...findNodesWithState(snapshot.cluster, 'member')], me);
@@ -208,7 +215,7 @@ const MASTER_MS = 120_000;
  * recovery goes ahead, and the master applies its checks before it marks a node offline.
  */
 async function askMaster(
-  { env, io, nodes, ignored }: RecoverContext,
+  { env, io, nodes, ignored }: RecoverCommandContext,
   { snapshot }: ClusterStatus,
 ): Promise<boolean> {
   const { ssconf, cluster, onMaster } = snapshot;
@@ -235,7 +242,7 @@ export const NOTHING_CHANGED_MESSAGE = 'Nothing was changed.';
  * Scenario: `lifting-the-offline-limit-does-not-confirm-that-a-node-is-off`.
  */
 export async function liftOfflineLimit(
-  { env, io, nodes }: RecoverContext,
+  { env, io, nodes }: RecoverCommandContext,
   { snapshot, plan }: ClusterStatus,
   isDryRun: boolean,
 ): Promise<Attempt> {
@@ -259,7 +266,7 @@ export async function liftOfflineLimit(
   }
 
   for (const { node, state } of states) {
-    const written = isDryRun ? DONE : await writeLiftedLimit(env, node, formatOperatorName(env));
+    const written = isDryRun ? DONE : await writeLiftedOfflineLimit(env, node, formatOperatorName(env));
     if (written.kind === 'failed') {
       return failure(
         formatWithRemedy(
@@ -274,7 +281,7 @@ export async function liftOfflineLimit(
         ? formatAdvice(advise('See', 'gnt-ha status'))
         : formatWithRemedy('It is not fenced', advise('If it is off', `gnt-ha recover ${node}`));
     const exempt = `${isDryRun ? 'would be' : 'is'} exempt from the offline limit`;
-    io.print(`${node} ${exempt} for ${LIFTED_LIMIT_MS / 60_000} minutes. ${next}\n`);
+    io.print(`${node} ${exempt} for ${OFFLINE_LIMIT_LIFT_DURATION_MS / 60_000} minutes. ${next}\n`);
   }
   return DONE;
 }
@@ -286,8 +293,8 @@ const AGENT_MS = 90_000;
  * because that agent ignores a manual fencing confirmation that is older than its own start.
  * Scenario: `recover-lets-one-of-two-nodes-go-on-that-has-booted-alone`.
  */
-export async function gainQuorum({ env, io, nodes }: RecoverContext): Promise<Attempt> {
-  const alone = await continueAlone(env, assessSituationFromTags(env, 'person'));
+export async function forceQuorumOnLoneNode({ env, io, nodes }: RecoverCommandContext): Promise<Attempt> {
+  const alone = await grantQuorumToLoneNode(env, readPermissionContextFromTags(env, 'person'));
   if (alone.kind === 'failed') return alone;
 
   io.print('Corosync continues with this node alone.\n');
@@ -309,7 +316,7 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<
 
     const status = result.value;
     if (status !== undefined && hasQuorum(status.snapshot.cluster)) {
-      const running = countRunningAgents(status);
+      const running = summarizeRunningNodeAgents(status);
       const isEnough = running === 'some' || areAgentsWaitingForFencing(unconfirmed, status);
       if (running === 'all' || (isLate && isEnough)) return { kind: 'ok', value: status };
     }
@@ -328,7 +335,10 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<
  * they ignore one that is older than their own start.
  * Scenario: `recover-handles-a-node-that-stays-dead-after-a-cold-start`.
  */
-export async function beginRecovery(recovery: RecoverContext, status: ClusterStatus): Promise<Attempt> {
+export async function beginDeadNodeRecovery(
+  recovery: RecoverCommandContext,
+  status: ClusterStatus,
+): Promise<Attempt> {
   const { env, io, nodes } = recovery;
   const confirmed = await confirmNodes(recovery, status, listNodesNotConfirmedOff(nodes, status));
   if (confirmed.kind === 'failed' || !areAgentsWaitingForFencing(nodes, status)) return confirmed;
@@ -345,7 +355,7 @@ export async function beginRecovery(recovery: RecoverContext, status: ClusterSta
   }
 
   // Scenario: `recover-does-not-confirm-again-if-a-pause-has-begun-meanwhile`.
-  const [paused] = listPauseObstacles(situationFromSnapshot(current.snapshot, 'person'));
+  const [paused] = explainRecoveryBlockedByPause(permissionContextFromSnapshot(current.snapshot, 'person'));
   if (paused !== undefined) return failure(paused);
 
   const isStillOff = await areSilent(
@@ -362,7 +372,7 @@ export async function beginRecovery(recovery: RecoverContext, status: ClusterSta
  * starts.
  */
 async function confirmNodes(
-  { env, io, nodes }: RecoverContext,
+  { env, io, nodes }: RecoverCommandContext,
   status: ClusterStatus,
   due: readonly string[],
 ): Promise<Attempt> {
@@ -374,12 +384,12 @@ async function confirmNodes(
   }
 
   // The search for signs of life may have taken minutes, so the quorum is observed again.
-  const current = await observeForCommand(env, ssconf.nodeList);
-  const situation = situationFromSnapshot({ ...status.snapshot, cluster: current }, 'person');
+  const current = await observeClusterForCli(env, ssconf.nodeList);
+  const situation = permissionContextFromSnapshot({ ...status.snapshot, cluster: current }, 'person');
 
   for (const node of due) {
     const name = findNode(cluster, node).pacemaker?.name ?? node;
-    const confirmed = await confirmOff(env, situation, name);
+    const confirmed = await confirmNodeIsOff(env, situation, name);
     if (confirmed.kind === 'failed') return confirmed;
     io.print(`${node} now counts as fenced.\n`);
 
@@ -394,7 +404,12 @@ async function confirmNodes(
       ring: 0,
       failedMs: 0,
     } as const;
-    await setProperty(env, formatHoldPropertyName(name), formatHold(over), WRITE_TIMEOUT_MS);
+    await setProperty(
+      env,
+      formatFencingDelayPropertyName(name),
+      formatFencingDelayRecord(over),
+      WRITE_TIMEOUT_MS,
+    );
   }
   return DONE;
 }

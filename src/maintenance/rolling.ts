@@ -1,6 +1,6 @@
 // `gnt-ha maintenance --rolling`: empties one node after the other, and runs a command on each.
 
-import { observeSituation } from '../cluster/situation.ts';
+import { observePermissionContext } from '../cluster/permission-context.ts';
 import { type Attempt, DONE, type Failure, failure, type Ok, type Result } from '../env/attempt.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { changeTags, removeTags, setTags } from '../ganeti/opcodes.ts';
@@ -8,33 +8,33 @@ import { queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { describeRemoteFailure, EXIT_SSH_FAILED, runOnNode } from '../ganeti/ssh.ts';
 import { observeStatus } from '../health/observe.ts';
-import { runRollingCommand } from '../permissions/nodes.ts';
+import { runRollingMaintenanceCommand } from '../permissions/nodes.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
 import { checkNodeCanBeEmptied, runMaintenance } from './maintain.ts';
 import {
   chooseNextNode,
-  findDoneTags,
+  findRollingDoneTags,
   isRebootCommand,
-  isRunAbandoned,
-  type RollingNode,
+  isRollingMaintenanceAbandoned,
+  type RollingMaintenanceNode,
 } from './rules/rolling.ts';
-import { formatRollingTag } from './rules/tags.ts';
+import { formatRollingMaintenanceTag } from './rules/tags.ts';
 import {
   buildMaintenanceJobReason,
+  buildWaitAndRetryResult,
   type MaintenanceSession,
-  type NodeSession,
+  type NodeMaintenanceSession,
   queryNode,
   REMOTE_COMMAND_TIMEOUT_MS,
   repeatUntilDone,
   runJobOnMaster,
   runStepOnMaster,
-  waitingFor,
 } from './session.ts';
-import { findNodeProblem, queryResyncProgress } from './steps.ts';
+import { findWhyNodeIsUnavailable, queryResyncProgress } from './steps.ts';
 
 /** The part of a rolling maintenance that concerns one node. */
-interface RollingTurn extends NodeSession {
+interface RollingTurn extends NodeMaintenanceSession {
   /** The administrator's command and its arguments. */
   readonly words: readonly string[];
 }
@@ -42,7 +42,7 @@ interface RollingTurn extends NodeSession {
 /** The nodes of the cluster, as the master lists them. */
 interface NodeListing {
   readonly ssconf: Ssconf;
-  readonly nodes: readonly RollingNode[];
+  readonly nodes: readonly RollingMaintenanceNode[];
 }
 
 /**
@@ -71,8 +71,10 @@ export async function runRollingMaintenance(
 
     const { name: node, tags } = choice.node;
     const turn = { ...session, ssconf, node, run, words };
-    const isResumed = tags.includes(formatRollingTag('rolling', run));
-    const toCheck = isFirstTurn ? nodes.filter((other) => findDoneTags(other.tags, run).length === 0) : [];
+    const isResumed = tags.includes(formatRollingMaintenanceTag('rolling', run));
+    const toCheck = isFirstTurn
+      ? nodes.filter((other) => findRollingDoneTags(other.tags, run).length === 0)
+      : [];
     const allowed = isResumed ? DONE : await checkBeforeTurn(turn, toCheck);
     if (allowed.kind === 'failed') return allowed;
 
@@ -86,8 +88,12 @@ async function loadProgress(session: MaintenanceSession, run: string): Promise<R
   const { env, io } = session;
   for (;;) {
     const listing = await repeatUntilDone(session, () => runStepOnMaster(session, listNodes));
-    if (listing.kind === 'failed' || !isRunAbandoned(listing.value.nodes, run, env.clock.now()))
+    if (
+      listing.kind === 'failed' ||
+      !isRollingMaintenanceAbandoned(listing.value.nodes, run, env.clock.now())
+    ) {
       return listing;
+    }
 
     io.print('This command was last run more than a week ago. It begins with the first node again.\n');
     const removed = await removeProgressTags(session, listing.value.nodes, run);
@@ -101,7 +107,10 @@ async function loadProgress(session: MaintenanceSession, run: string): Promise<R
  * others were rebooted.
  * Scenario: `a-rolling-maintenance-checks-all-nodes-before-the-first`.
  */
-async function checkBeforeTurn(turn: RollingTurn, nodes: readonly RollingNode[]): Promise<Attempt> {
+async function checkBeforeTurn(
+  turn: RollingTurn,
+  nodes: readonly RollingMaintenanceNode[],
+): Promise<Attempt> {
   const healthy = await awaitHealthyCluster(turn);
   if (healthy.kind === 'failed') return healthy;
 
@@ -137,12 +146,12 @@ async function listNodes(call: LuxiCall, ssconf: Ssconf): Promise<Ok<NodeListing
 /** Removes the tags of the finished nodes. The next rolling maintenance begins with the first node again. */
 async function removeProgressTags(
   session: MaintenanceSession,
-  nodes: readonly RollingNode[],
+  nodes: readonly RollingMaintenanceNode[],
   run: string,
 ): Promise<Attempt> {
   const why = buildMaintenanceJobReason(session, 'all nodes');
   const ops = nodes.flatMap(({ name, tags }) =>
-    changeTags({ kind: 'node', name }, { set: [], remove: findDoneTags(tags, run) }, why),
+    changeTags({ kind: 'node', name }, { set: [], remove: findRollingDoneTags(tags, run) }, why),
   );
 
   const removed = await runJobOnMaster(session, ops);
@@ -156,7 +165,7 @@ async function removeProgressTags(
  */
 const HEALTHY_WITHIN_MS = 180_000;
 
-async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
+async function awaitHealthyCluster(session: NodeMaintenanceSession): Promise<Attempt> {
   const { env } = session;
   let untilMs = env.clock.monotonic() + HEALTHY_WITHIN_MS;
 
@@ -178,7 +187,7 @@ async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
     }
 
     const resyncProgress = isSyncing ? await queryResyncProgress(session) : undefined;
-    return waitingFor(resyncProgress ?? why);
+    return buildWaitAndRetryResult(resyncProgress ?? why);
   });
 }
 
@@ -186,12 +195,12 @@ async function awaitHealthyCluster(session: NodeSession): Promise<Attempt> {
 async function maintainNext(turn: RollingTurn, tags: readonly string[]): Promise<Attempt> {
   // A tag with the node's boot ID shows that an interrupted rolling maintenance has already started the
   // administrator's command here. If the node has rebooted since, the command is not run again.
-  const bootTag = tags.find((tag) => tag.startsWith(formatRollingTag('boot', '')));
+  const bootTag = tags.find((tag) => tag.startsWith(formatRollingMaintenanceTag('boot', '')));
   if (bootTag !== undefined) {
     const back = await waitUntilBack(turn);
     if (back.kind === 'failed') return back;
 
-    const hasRebooted = formatRollingTag('boot', back.value) !== bootTag;
+    const hasRebooted = formatRollingMaintenanceTag('boot', back.value) !== bootTag;
     if (hasRebooted) return await runMaintenance(turn, 'off');
   }
 
@@ -216,12 +225,17 @@ async function runCommand(turn: RollingTurn): Promise<Attempt> {
   if (remembered.kind === 'failed') return stop(remembered.message);
 
   io.print(`${node}: runs ${words.join(' ')}\n`);
-  const outcome = await runRollingCommand(env, await observeSituation(env, 'person'), ssconf, {
-    node,
-    words,
-    timeoutMs: REMOTE_COMMAND_TIMEOUT_MS,
-    onOutput: (text) => io.print(text),
-  });
+  const outcome = await runRollingMaintenanceCommand(
+    env,
+    await observePermissionContext(env, 'person'),
+    ssconf,
+    {
+      node,
+      words,
+      timeoutMs: REMOTE_COMMAND_TIMEOUT_MS,
+      onOutput: (text) => io.print(text),
+    },
+  );
   if (outcome.kind === 'failed') return stop(outcome.message);
   if (outcome.kind !== 'exited') return stop('the command did not end');
   if (outcome.code !== 0 && outcome.code !== EXIT_SSH_FAILED) {
@@ -238,16 +252,19 @@ async function runCommand(turn: RollingTurn): Promise<Attempt> {
 }
 
 /** Stores the node's boot ID in a tag, which also records that the command is about to start there. */
-async function rememberBoot(session: NodeSession, boot: string): Promise<Attempt> {
+async function rememberBoot(session: NodeMaintenanceSession, boot: string): Promise<Attempt> {
   const why = buildMaintenanceJobReason(session, session.node);
   const subject = { kind: 'node', name: session.node } as const;
   const found = await queryNode(session);
   if (found.kind === 'failed') return found;
 
   const { tags = [] } = found.value;
-  const oldTags = tags.filter((tag) => tag.startsWith(formatRollingTag('boot', '')));
+  const oldTags = tags.filter((tag) => tag.startsWith(formatRollingMaintenanceTag('boot', '')));
   const removal = oldTags.length === 0 ? [] : [removeTags(subject, oldTags, why)];
-  return await runJobOnMaster(session, [...removal, setTags(subject, [formatRollingTag('boot', boot)], why)]);
+  return await runJobOnMaster(session, [
+    ...removal,
+    setTags(subject, [formatRollingMaintenanceTag('boot', boot)], why),
+  ]);
 }
 
 /**
@@ -262,28 +279,28 @@ const HEALTHY_MS = 30_000;
  * @param oldBoot A boot ID that the node must no longer have.
  * @returns The node's boot ID, or a failure if the wait takes too long.
  */
-async function waitUntilBack(session: NodeSession, oldBoot?: string): Promise<Result<string>> {
+async function waitUntilBack(session: NodeMaintenanceSession, oldBoot?: string): Promise<Result<string>> {
   const { node } = session;
   const { clock } = session.env;
   let healthy: { readonly boot: string; readonly sinceMs: number } | undefined;
 
   return await repeatUntilDone(session, async () => {
-    const problem = await findNodeProblem(session);
+    const problem = await findWhyNodeIsUnavailable(session);
     const boot = problem === undefined ? await readBoot(session) : undefined;
     if (boot === undefined) {
       healthy = undefined;
-      return waitingFor(`${node} is not back yet`);
+      return buildWaitAndRetryResult(`${node} is not back yet`);
     }
 
     const isRebootPending = boot === oldBoot || (await mayShutDown(session));
     if (isRebootPending) {
       healthy = undefined;
-      return waitingFor(`${node} has to reboot`);
+      return buildWaitAndRetryResult(`${node} has to reboot`);
     }
 
     if (healthy?.boot !== boot) healthy = { boot, sinceMs: clock.monotonic() };
     if (clock.monotonic() - healthy.sinceMs < HEALTHY_MS) {
-      return waitingFor(`${node} must stay healthy for ${HEALTHY_MS / 1_000} s`);
+      return buildWaitAndRetryResult(`${node} must stay healthy for ${HEALTHY_MS / 1_000} s`);
     }
     return { kind: 'ok', value: boot };
   });
@@ -294,7 +311,7 @@ const SSH_TIMEOUT_MS = 20_000;
 /**
  * Whether the node may be shutting down: systemd or sysvinit has scheduled that, or the node does not answer.
  */
-async function mayShutDown({ env, ssconf, node }: NodeSession): Promise<boolean> {
+async function mayShutDown({ env, ssconf, node }: NodeMaintenanceSession): Promise<boolean> {
   const words = ['test', '!', '-e', '/run/systemd/shutdown/scheduled', '-a', '!', '-e', '/run/shutdown.pid'];
   const outcome = await runOnNode(env, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
   return outcome.kind !== 'exited' || outcome.code !== 0;
@@ -304,7 +321,7 @@ async function mayShutDown({ env, ssconf, node }: NodeSession): Promise<boolean>
  * Returns an ID that changes with every boot of the node, or undefined if SSH fails. Containers share the
  * kernel's boot ID, so the start time of process 1 is included.
  */
-async function readBoot({ env, ssconf, node }: NodeSession): Promise<string | undefined> {
+async function readBoot({ env, ssconf, node }: NodeMaintenanceSession): Promise<string | undefined> {
   const words = ['cat', '/proc/sys/kernel/random/boot_id', '/proc/1/stat'];
   const outcome = await runOnNode(env, ssconf, { node, words, timeoutMs: SSH_TIMEOUT_MS });
   if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;

@@ -1,8 +1,8 @@
 // Shared parts of the commands that take nodes out of service and back: the session, the lock, the retry
 // loop, and running Ganeti jobs.
 
+import { observePermissionContext } from '../cluster/permission-context.ts';
 import { locateMaster } from '../cluster/self.ts';
-import { observeSituation } from '../cluster/situation.ts';
 import { type Attempt, DONE, type Failure, failure, type Ok, type Result } from '../env/attempt.ts';
 import type { CommandIo, Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK_FILE } from '../env/paths.ts';
@@ -13,7 +13,11 @@ import type { JobReason, Opcode } from '../ganeti/opcodes.ts';
 import { type GanetiNode, queryNodes } from '../ganeti/queries.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { submitJob } from '../permissions/jobs.ts';
-import { type Purpose, type Situation, withException } from '../permissions/rules/table.ts';
+import {
+  type ActionInitiator,
+  type PermissionContext,
+  withPermissionException,
+} from '../permissions/rules/table.ts';
 import { withLock } from '../state/lock.ts';
 
 /**
@@ -50,7 +54,7 @@ export interface MaintenanceSession extends MaintenanceContext {
 }
 
 /** A session on the master that works on one node. */
-export interface NodeSession extends MaintenanceSession {
+export interface NodeMaintenanceSession extends MaintenanceSession {
   readonly ssconf: Ssconf;
   /** Ganeti's full name of the node. */
   readonly node: string;
@@ -60,7 +64,7 @@ export interface NodeSession extends MaintenanceSession {
  * Returns on whose behalf the maintenance acts, which determines what it is permitted to do: an
  * administrator, a fencing rehearsal, or the daemon (`automatic`) during a node's shutdown.
  */
-function purposeOf({ isShutdown, isRehearsal }: MaintenanceContext): Purpose {
+function purposeOf({ isShutdown, isRehearsal }: MaintenanceContext): ActionInitiator {
   if (isShutdown) return 'automatic';
   return isRehearsal ? 'rehearsal' : 'person';
 }
@@ -69,9 +73,11 @@ function purposeOf({ isShutdown, isRehearsal }: MaintenanceContext): Purpose {
  * Reads the cluster state, such as quorum and pauses, that determines whether the next maintenance action is
  * permitted.
  */
-export async function observeMaintenanceSituation(maintenance: MaintenanceContext): Promise<Situation> {
-  const situation = await observeSituation(maintenance.env, purposeOf(maintenance));
-  return withException(situation, 'reboot', maintenance.isShutdown === true);
+export async function observeMaintenancePermissions(
+  maintenance: MaintenanceContext,
+): Promise<PermissionContext> {
+  const situation = await observePermissionContext(maintenance.env, purposeOf(maintenance));
+  return withPermissionException(situation, 'reboot', maintenance.isShutdown === true);
 }
 
 const LUXI_TIMEOUT_MS = 30_000;
@@ -85,7 +91,7 @@ export function withLocalLuxid<T>(
 }
 
 /** Makes a change through luxid on this host. Fails if either the connection or the change fails. */
-export async function attemptWithLuxid(
+export async function applyChangeThroughLuxid(
   maintenance: MaintenanceContext,
   change: (call: LuxiCall) => Promise<Attempt>,
 ): Promise<Attempt> {
@@ -148,12 +154,12 @@ interface Waiting {
 export type MaintenanceProgress<Done = typeof DONE> = Waiting | Failure | Done;
 
 /** Returns the step result that makes `repeatUntilDone` print this text, sleep, and try again. */
-export function waitingFor(text: string): Waiting {
+export function buildWaitAndRetryResult(text: string): Waiting {
   return { kind: 'wait', text };
 }
 
 /** The step result that makes `repeatUntilDone` take the next step at once. */
-export const CONTINUE_IMMEDIATELY = waitingFor('');
+export const RUN_NEXT_STEP_NOW = buildWaitAndRetryResult('');
 
 /**
  * Calls `next` until it succeeds or fails, and prints each wait. Fails if one wait lasts for half an hour.
@@ -197,11 +203,11 @@ export async function runStepOnMaster<Done extends typeof DONE | Ok<unknown> = t
   step: (call: LuxiCall, ssconf: Ssconf) => Promise<MaintenanceProgress<Done>>,
 ): Promise<MaintenanceProgress<Done>> {
   const place = await locateMaster(session.env);
-  if (place.kind === 'unknown') return waitingFor(place.text);
+  if (place.kind === 'unknown') return buildWaitAndRetryResult(place.text);
   if (place.kind === 'other') return MASTER_MOVED_FAILURE;
 
   const result = await withLocalLuxid(session, (call) => step(call, place.ssconf));
-  return result.kind === 'failed' ? waitingFor(result.message) : result.value;
+  return result.kind === 'failed' ? buildWaitAndRetryResult(result.message) : result.value;
 }
 
 /** Returns the entry for the reason trail of the session's jobs. */
@@ -228,22 +234,24 @@ export async function runJob(
   ops: readonly Opcode[],
 ): Promise<Attempt> {
   const { env } = maintenance;
-  const answer = await submitJob(call, env, await observeMaintenanceSituation(maintenance), ops);
+  const answer = await submitJob(call, env, await observeMaintenancePermissions(maintenance), ops);
   if (answer.kind === 'refused') return failure(answer.text);
 
   const { job } = answer;
-  const ended = await awaitEndedJobs(call, env, [job]);
+  const ended = await waitForAnyJobToEnd(call, env, [job]);
   const attempt = ended.get(job);
   return attempt?.kind === 'failed' ? failure(`job ${job} failed: ${attempt.message}`) : DONE;
 }
 
 /** Connects to luxid, submits a job, and waits for its end. Succeeds at once if there are no opcodes. */
 export async function runJobOnMaster(session: MaintenanceContext, ops: readonly Opcode[]): Promise<Attempt> {
-  return ops.length === 0 ? DONE : await attemptWithLuxid(session, (call) => runJob(call, session, ops));
+  return ops.length === 0
+    ? DONE
+    : await applyChangeThroughLuxid(session, (call) => runJob(call, session, ops));
 }
 
 /** Waits until at least one job has ended, or until the timeout. Returns the results of those that have. */
-export async function awaitEndedJobs(
+export async function waitForAnyJobToEnd(
   call: LuxiCall,
   { clock }: Env,
   jobs: readonly number[],

@@ -1,7 +1,7 @@
 // The daemon task that evacuates a node on which somebody runs `reboot` or `poweroff`, and returns it to
 // service after its boot.
 
-import { observeForCommand } from '../cluster/observe.ts';
+import { observeClusterForCli } from '../cluster/observe.ts';
 import { isHealthy } from '../cluster/rules/members.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.ts';
@@ -11,22 +11,22 @@ import type { Env } from '../env/env.ts';
 import { MAINTENANCE_LOCK_FILE } from '../env/paths.ts';
 import { queryNodes } from '../ganeti/queries.ts';
 import { readClusterTags, readNodeList } from '../ganeti/ssconf.ts';
-import { GOING_DOWN_ATTRIBUTE, MAY_GO_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import { SHUTDOWN_ALLOWED_ATTRIBUTE, SHUTTING_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
 import { setMemberOrRemoteAttribute } from '../permissions/records.ts';
-import { findRefusal } from '../permissions/rules/table.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { withLock } from '../state/lock.ts';
 import { isInMaintenance, SHUTDOWN_TAG } from '../state/maintenance-tags.ts';
-import type { LastRun, PassOutcome, Task } from '../state/task.ts';
+import type { LastRunTiming, PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import { runMaintenanceStep } from './maintain.ts';
-import { planShutdownActions, type ShutdownAction, type ShutdownNode } from './rules/shutdown.ts';
+import { type NodeShutdownState, planShutdownActions, type ShutdownAction } from './rules/shutdown.ts';
 import {
+  buildWaitAndRetryResult,
   MASTER_MOVED_FAILURE,
   type MaintenanceProgress,
   type MaintenanceSession,
-  observeMaintenanceSituation,
-  waitingFor,
+  observeMaintenancePermissions,
   withLocalLuxid,
 } from './session.ts';
 
@@ -53,12 +53,12 @@ interface OpenMaintenance {
   waitsFor: string;
 }
 
-interface ObservedShutdownNode extends ShutdownNode {
+interface ObservedShutdownNode extends NodeShutdownState {
   readonly pacemaker: PacemakerNode | undefined;
 }
 
 /** The daemon task that empties a node which is shutting down, and returns it to service after its boot. */
-export class ShutdownTask implements Task<RepairSnapshot> {
+export class ShutdownTask implements PeriodicTask<RepairSnapshot> {
   readonly name = 'shutdowns';
   /** The time after which a run counts as hung. One run waits for the migrations of a whole node. */
   readonly limitMs = 2 * 3_600_000;
@@ -86,14 +86,14 @@ export class ShutdownTask implements Task<RepairSnapshot> {
    * Notes whether a running node is still in the maintenance that its shutdown has started. Such a node must
    * be returned to service even if migration at shutdown has been disabled since.
    */
-  follow(pass: PassOutcome<RepairSnapshot>): void {
+  follow(pass: RepairPassOutcomeForTask<RepairSnapshot>): void {
     if (pass.kind === 'ok') {
       const { facts, living } = pass.value;
       this.#isTaggedInPass = living.some((node) => facts.nodes.get(node)?.tags?.includes(SHUTDOWN_TAG));
     }
   }
 
-  isDue({ sinceEndMs, isRunning }: LastRun): boolean {
+  isDue({ sinceEndMs, isRunning }: LastRunTiming): boolean {
     const isIdle = this.#work.size === 0;
     if (isRunning || (isIdle && sinceEndMs < INTERVAL_MS)) return false;
 
@@ -109,7 +109,10 @@ export class ShutdownTask implements Task<RepairSnapshot> {
 
     // If migrations are forbidden, a node normally shuts down without them. Keep it waiting if the reason is
     // a newer master or a drained queue, because both occur briefly whenever the master role moves.
-    const refusal = findRefusal(await observeMaintenanceSituation(this.#session), 'move-instance');
+    const refusal = findPermissionRefusal(
+      await observeMaintenancePermissions(this.#session),
+      'move-instance',
+    );
     if (refusal?.kind === 'newer-master') return false;
     const isAllowedNow = refusal === undefined || refusal.kind === 'queue-drained';
 
@@ -160,7 +163,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
       if (!answer.value.nodes.some(isWaiting)) return [];
     }
 
-    const cluster = await observeForCommand(env, readNodeList(env.files));
+    const cluster = await observeClusterForCli(env, readNodeList(env.files));
     const configured = await withLocalLuxid(this.#session, queryNodes);
     if (!hasQuorum(cluster) || configured.kind !== 'ok') return undefined;
 
@@ -189,7 +192,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
     const step = (): Promise<MaintenanceProgress> =>
       runMaintenanceStep({ ...this.#session, node, wanted, settled: work.settled });
     const result = await withLock(env, MAINTENANCE_LOCK_FILE, 0, step, true);
-    const progress = result ?? waitingFor('another gnt-ha maintenance runs on this host');
+    const progress = result ?? buildWaitAndRetryResult('another gnt-ha maintenance runs on this host');
 
     if (progress === MASTER_MOVED_FAILURE) return undefined;
     if (progress.kind === 'failed') env.log('warning', progress.message);
@@ -205,13 +208,13 @@ export class ShutdownTask implements Task<RepairSnapshot> {
 
   /** Sets the attribute that lets the node continue its shutdown. */
   async #release(node: ObservedShutdownNode | undefined): Promise<void> {
-    const id = node?.pacemaker?.attributes[GOING_DOWN_ATTRIBUTE];
+    const id = node?.pacemaker?.attributes[SHUTTING_DOWN_ATTRIBUTE];
     if (node?.pacemaker === undefined || id === undefined) return;
 
     const released = await setMemberOrRemoteAttribute(
       this.#env,
       node.pacemaker.name,
-      MAY_GO_DOWN_ATTRIBUTE,
+      SHUTDOWN_ALLOWED_ATTRIBUTE,
       id,
     );
     if (released.kind === 'failed') {
@@ -222,7 +225,7 @@ export class ShutdownTask implements Task<RepairSnapshot> {
   }
 }
 
-function findMaintenanceOrigin(tags: readonly string[]): ShutdownNode['maintainedBy'] {
+function findMaintenanceOrigin(tags: readonly string[]): NodeShutdownState['maintainedBy'] {
   if (tags.includes(SHUTDOWN_TAG)) return 'shutdown';
   return isInMaintenance(tags) ? 'person' : undefined;
 }
@@ -232,6 +235,6 @@ function isMigrationWanted({ files }: Env): boolean {
 }
 
 function isWaiting({ attributes }: PacemakerNode): boolean {
-  const id = attributes[GOING_DOWN_ATTRIBUTE];
-  return id !== undefined && attributes[MAY_GO_DOWN_ATTRIBUTE] !== id;
+  const id = attributes[SHUTTING_DOWN_ATTRIBUTE];
+  return id !== undefined && attributes[SHUTDOWN_ALLOWED_ATTRIBUTE] !== id;
 }

@@ -1,7 +1,7 @@
 // What a node does between `reboot` or `poweroff` and the stop of Ganeti and Pacemaker:
 // `ganeti-shutdown.service`.
 
-import { observeForCommand } from '../cluster/observe.ts';
+import { observeClusterForCli } from '../cluster/observe.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { readShutdownMigrationTimeoutMs } from '../cluster/rules/pass-settings.ts';
 import type { ClusterSnapshot } from '../cluster/rules/snapshot.ts';
@@ -9,18 +9,18 @@ import { findMasterSuccessors } from '../cluster/rules/successors.ts';
 import { findOwnName } from '../cluster/self.ts';
 import { readDevices } from '../drbd/devices.ts';
 import type { Attempt } from '../env/attempt.ts';
-import { mapLimited } from '../env/concurrency.ts';
+import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { GOING_DOWN_FILE } from '../env/paths.ts';
+import { HOST_SHUTTING_DOWN_FILE } from '../env/paths.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
-import { GOING_DOWN_ATTRIBUTE, MAY_GO_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
-import { findPacemakerMasters, queryPlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
+import { SHUTDOWN_ALLOWED_ATTRIBUTE, SHUTTING_DOWN_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import { findPacemakerMasters, queryResourcePlacement, type ResourcePlacement } from '../pacemaker/cib.ts';
 import { takeDeviceDown } from '../permissions/drbd.ts';
-import { assessSituationFromTags } from '../permissions/guard.ts';
+import { readPermissionContextFromTags } from '../permissions/guard.ts';
 import { standByForShutdown } from '../permissions/nodes.ts';
 import { setMemberOrRemoteAttribute } from '../permissions/records.ts';
-import { findRefusal } from '../permissions/rules/table.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { decideShutdownWait, listDisconnectableMinors, type ShutdownFacts } from './rules/shutdown.ts';
 
 /**
@@ -61,7 +61,7 @@ export async function prepareShutdown(env: Env): Promise<void> {
   const ssconf = readSsconf(env.files).value;
   if (ssconf === undefined) return;
 
-  const refusal = findRefusal(assessSituationFromTags(env), 'go-down');
+  const refusal = findPermissionRefusal(readPermissionContextFromTags(env), 'go-down');
   if (refusal !== undefined) {
     return env.log('info', `this node goes down without migrating its instances: ${refusal.text}`);
   }
@@ -69,20 +69,20 @@ export async function prepareShutdown(env: Env): Promise<void> {
   const me = await findOwnName(env, { onNode: undefined }, ssconf.nodeList);
   if (me.kind !== 'ok') return env.log('warning', me.text);
 
-  env.files.write(GOING_DOWN_FILE, `${me.value}\n`);
+  env.files.write(HOST_SHUTTING_DOWN_FILE, `${me.value}\n`);
   await handOver(env, ssconf, me.value);
   await leaveMirrors(env);
 }
 
 /** Announces the shutdown to the cluster, and waits until the master role and the instances have moved. */
 async function handOver(env: Env, ssconf: Ssconf, me: string): Promise<void> {
-  const placement = await queryPlacement(env, TIMEOUT_MS);
+  const placement = await queryResourcePlacement(env, TIMEOUT_MS);
   if (placement === undefined || placement.instances.length === 0) {
     return env.log('info', 'this node goes down: Pacemaker reports no agent of ganeti-ha');
   }
 
   const id = String(env.clock.now());
-  const cluster = await observeForCommand(env, ssconf.nodeList);
+  const cluster = await observeClusterForCli(env, ssconf.nodeList);
   const announced = await announce(env, findNode(cluster, me).pacemaker?.name ?? '', id);
   if (announced.kind === 'failed') return env.log('warning', `this node goes down: ${announced.message}`);
 
@@ -103,10 +103,12 @@ async function leaveMirrors(env: Env): Promise<void> {
   const minors = listDisconnectableMinors(readDevices(env) ?? []);
   const endMs = env.clock.monotonic() + MAX_MIRRORS_MS;
 
-  await mapLimited(minors, MIRRORS_AT_ONCE, async (minor) => {
+  await mapWithConcurrencyLimit(minors, MIRRORS_AT_ONCE, async (minor) => {
     const timeoutMs = Math.min(TIMEOUT_MS, endMs - env.clock.monotonic());
     const left =
-      timeoutMs > 0 ? await takeDeviceDown(env, assessSituationFromTags(env), minor, timeoutMs) : undefined;
+      timeoutMs > 0
+        ? await takeDeviceDown(env, readPermissionContextFromTags(env), minor, timeoutMs)
+        : undefined;
     if (left?.kind === 'done') return;
 
     const why = left?.message ?? 'the timeout has expired';
@@ -119,10 +121,10 @@ async function leaveMirrors(env: Env): Promise<void> {
  */
 async function announce(env: Env, node: string, id: string): Promise<Attempt> {
   // The transient standby comes first, so that the master's maintenance does not set a permanent one.
-  const standby = await standByForShutdown(env, assessSituationFromTags(env), node);
+  const standby = await standByForShutdown(env, readPermissionContextFromTags(env), node);
   return standby.kind === 'failed'
     ? standby
-    : await setMemberOrRemoteAttribute(env, node, GOING_DOWN_ATTRIBUTE, id);
+    : await setMemberOrRemoteAttribute(env, node, SHUTTING_DOWN_ATTRIBUTE, id);
 }
 
 /** Waits until this node may go down, or until the timeouts have expired. */
@@ -169,14 +171,14 @@ function logDeparture({ log }: Env, reason: string, hasMigrationTimedOut: boolea
 
 async function observeDeparture(shutdown: Shutdown): Promise<ShutdownFacts> {
   const { env, ssconf, me, id, migrationMs } = shutdown;
-  const cluster = await observeForCommand(env, ssconf.nodeList);
-  const placement = await queryPlacement(env, TIMEOUT_MS);
+  const cluster = await observeClusterForCli(env, ssconf.nodeList);
+  const placement = await queryResourcePlacement(env, TIMEOUT_MS);
   const { pacemaker } = findNode(cluster, me);
   const pacemakerName = pacemaker?.name ?? '';
 
   let migration: ShutdownFacts['migration'] = 'not-wanted';
   if (migrationMs !== undefined) {
-    migration = pacemaker?.attributes[MAY_GO_DOWN_ATTRIBUTE] === id ? 'ended' : 'open';
+    migration = pacemaker?.attributes[SHUTDOWN_ALLOWED_ATTRIBUTE] === id ? 'ended' : 'open';
   }
 
   if (cluster.answer.kind !== 'ok' || placement === undefined) {

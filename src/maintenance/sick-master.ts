@@ -2,30 +2,33 @@
 // the role of a sick master to a healthy candidate. The code runs in the monitor of `ganeti-node`, because
 // the maintenance daemon may be the part that is broken.
 
+import { examineQueueDrainFlag } from '../cluster/permission-context.ts';
+import {
+  readHostFaultAttribute,
+  readMasterHandoverAttribute,
+} from '../cluster/rules/host-fault-attributes.ts';
 import { findNode } from '../cluster/rules/node.ts';
-import { readHandoverMark, readSickMark } from '../cluster/rules/sickness-attributes.ts';
 import type { ClusterSnapshot, NodesSnapshot } from '../cluster/rules/snapshot.ts';
-import { examineDrainFlag } from '../cluster/situation.ts';
 import type { Env } from '../env/env.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { type ClusterStatus, observeStatus } from '../health/observe.ts';
 import {
   buildMasterPreference,
   isSwitchoverUnderWay,
-  observeSwitchover,
+  observeSwitchoverTargets,
   withdrawMasterPreference,
 } from '../incidents/pacemaker.ts';
 import { observeInstances, toMembership } from '../instances/observe.ts';
 import { decideHandover, describeBlockedHandover, type HandoverDecision } from '../master/rules/handover.ts';
 import { warnIfFailed } from '../ocf/log.ts';
-import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../pacemaker/attributes.ts';
-import { queryPlacement } from '../pacemaker/cib.ts';
+import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import { queryResourcePlacement } from '../pacemaker/cib.ts';
 import type { PacemakerNode } from '../pacemaker/crm-mon.ts';
-import { preferSuccessor } from '../permissions/master.ts';
+import { setPreferredNextMaster } from '../permissions/master.ts';
 import { clearFailedCibWrite } from '../permissions/pacemaker.ts';
-import { deleteAttributeOf, setTimestampedAttribute } from '../permissions/records.ts';
-import { withConditions } from '../permissions/rules/situation.ts';
-import { findRefusal } from '../permissions/rules/table.ts';
+import { deleteAttributeOnNode, setTimestampedAttribute } from '../permissions/records.ts';
+import { withConditions } from '../permissions/rules/context.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import type { Problem } from '../problems/problem.ts';
 import { appendEvents } from '../state/event-log.ts';
 import type { HostFault } from '../state/host-faults.ts';
@@ -47,13 +50,13 @@ interface OwnState {
  *
  * @returns The problem that explains why a sick master keeps its role, if it does.
  */
-export async function publishSicknessAndHandOver(
+export async function reportHostFaultAndHandOverMaster(
   env: Env,
   cluster: ClusterSnapshot,
   { me, isMaster, sickness }: OwnState,
 ): Promise<Problem | undefined> {
   const { pacemaker } = findNode(cluster, me);
-  const previousMark = readSickMark(pacemaker);
+  const previousMark = readHostFaultAttribute(pacemaker);
   if (sickness?.part !== previousMark?.word) {
     if (previousMark?.word === '/var/lib') await clearFailedCibWrite(env);
     await writeSickMark(env, pacemaker?.name ?? '', sickness);
@@ -85,8 +88,8 @@ async function writeSickMark(
 ): Promise<void> {
   const written =
     sickness === undefined
-      ? await deleteAttributeOf(env, pacemakerName, SICK_ATTRIBUTE)
-      : await setTimestampedAttribute(env, pacemakerName, SICK_ATTRIBUTE, { word: sickness.part });
+      ? await deleteAttributeOnNode(env, pacemakerName, UNHEALTHY_NODE_ATTRIBUTE)
+      : await setTimestampedAttribute(env, pacemakerName, UNHEALTHY_NODE_ATTRIBUTE, { word: sickness.part });
   warnIfFailed(env, written);
 }
 
@@ -98,7 +101,7 @@ async function writeSickMark(
  */
 async function closeOffers(env: Env, cluster: ClusterSnapshot, me: string): Promise<void> {
   for (const { node, pacemaker } of cluster.states) {
-    const mark = readHandoverMark(pacemaker);
+    const mark = readMasterHandoverAttribute(pacemaker);
     if (mark?.word !== 'open' || pacemaker === undefined) continue;
 
     if (node !== me) {
@@ -108,13 +111,13 @@ async function closeOffers(env: Env, cluster: ClusterSnapshot, me: string): Prom
       if (!isWithdrawn) continue;
     }
 
-    await setTimestampedAttribute(env, pacemaker.name, HANDOVER_ATTRIBUTE, { ...mark, word: 'over' });
+    await setTimestampedAttribute(env, pacemaker.name, MASTER_HANDOVER_ATTRIBUTE, { ...mark, word: 'over' });
   }
 }
 
 /** Removes Pacemaker's preference for this successor, and returns whether that has succeeded. */
 async function withdrawOffer(env: Env, successor: PacemakerNode): Promise<boolean> {
-  const placement = await queryPlacement(env, TIMEOUT_MS);
+  const placement = await queryResourcePlacement(env, TIMEOUT_MS);
   if (placement === undefined) return false;
 
   const withdrawn = await withdrawMasterPreference(
@@ -141,11 +144,11 @@ async function handOver(
   const { ssconf, cluster } = snapshot;
 
   // Read the queue's drain flag from its file, because luxid may not be running on a faulty master.
-  const situation = withConditions(plan.situation, examineDrainFlag(env));
-  const refusal = findRefusal(situation, 'move-master-role');
+  const situation = withConditions(plan.situation, examineQueueDrainFlag(env));
+  const refusal = findPermissionRefusal(situation, 'move-master-role');
   if (refusal !== undefined) return refusal.text;
 
-  const switchover = await observeSwitchover(env, ssconf);
+  const switchover = await observeSwitchoverTargets(env, ssconf);
   if (switchover === undefined || successors === null) return 'Pacemaker does not answer';
 
   const facts = await collectPlannedSwitchoverFacts(env, status, { ...successors, able });
@@ -159,9 +162,11 @@ async function handOver(
   // Record the attempt in the handover attribute of both nodes before asking Pacemaker to move the role. An
   // unrecorded attempt would not count against the limit on attempts.
   const masterName = findNode(cluster, ssconf.masterNode).pacemaker?.name ?? '';
-  const masterMarked = await setTimestampedAttribute(env, masterName, HANDOVER_ATTRIBUTE, { word: 'over' });
+  const masterMarked = await setTimestampedAttribute(env, masterName, MASTER_HANDOVER_ATTRIBUTE, {
+    word: 'over',
+  });
   if (masterMarked.kind === 'failed') return masterMarked.message;
-  const successorMarked = await setTimestampedAttribute(env, preference.node, HANDOVER_ATTRIBUTE, {
+  const successorMarked = await setTimestampedAttribute(env, preference.node, MASTER_HANDOVER_ATTRIBUTE, {
     word: 'open',
   });
   if (successorMarked.kind === 'failed') return successorMarked.message;
@@ -170,7 +175,7 @@ async function handOver(
   env.log('warning', text);
   appendEvents(env, 'monitor', [{ event: 'master-handed-over', to: move.to, text }]);
 
-  const preferred = await preferSuccessor(env, situation, preference);
+  const preferred = await setPreferredNextMaster(env, situation, preference);
   return preferred.kind === 'failed' ? preferred.message : undefined;
 }
 

@@ -4,12 +4,16 @@
 import * as v from 'valibot';
 import { findSignOfLife } from '../cluster/peers.ts';
 import { isConnected } from '../drbd/rules/device.ts';
-import { mapLimited } from '../env/concurrency.ts';
+import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
-import { type GuestConfig, type GuestNode, readGuestConfig } from '../ganeti/guest-config.ts';
+import {
+  type InstancePlacementConfig,
+  type NodeWithInstances,
+  readInstancePlacementConfig,
+} from '../ganeti/guest-config.ts';
 import { askGuestsHook } from '../ganeti/guests-hook.ts';
 import { SSH_PORT, type Ssconf } from '../ganeti/ssconf.ts';
-import { askMirrors, toNodedEndpoint } from '../instances/ask-nodes.ts';
+import { queryDrbdStatesOnNode, toNodedEndpoint } from '../instances/ask-nodes.ts';
 import { HOST_PROBE_TIMEOUT_MS } from '../instances/node-hook.ts';
 
 /** An indication that a node is still on, or a note that one of the checks was not possible. */
@@ -25,7 +29,7 @@ export interface SignOfLife {
 }
 
 /** The members from which a node is probed, and the instances to leave out of the search. */
-export interface SignOfLifeSearch {
+export interface SignOfLifeProbeOptions {
   readonly ssconf: Ssconf;
   /** Ganeti's name of this node. */
   readonly me: string;
@@ -47,13 +51,13 @@ const MAX_PARALLEL_PROBES = 32;
 export async function listSignsOfLife(
   env: Env,
   node: string,
-  witnesses: SignOfLifeSearch,
+  witnesses: SignOfLifeProbeOptions,
 ): Promise<readonly SignOfLife[]> {
   const { ssconf, me, others } = witnesses;
-  const config = readGuestConfig(env);
+  const config = readInstancePlacementConfig(env);
   const [localSign, witnessSigns, instanceSigns] = await Promise.all([
     findSignOfLife(env, node, ssconf, HOST_PROBE_TIMEOUT_MS),
-    mapLimited(others, MAX_PARALLEL_PROBES, (other) => askWitness(env, other, node, ssconf)),
+    mapWithConcurrencyLimit(others, MAX_PARALLEL_PROBES, (other) => askWitness(env, other, node, ssconf)),
     config.kind === 'ok'
       ? askInstances(env, config.value, node, witnesses)
       : [{ kind: 'unasked', text: `its mirrors and instances were not checked: ${config.message}` } as const],
@@ -89,16 +93,16 @@ async function askWitness(
 /** Returns the signs of life from the node's mirrors and guests. */
 async function askInstances(
   env: Env,
-  config: GuestConfig,
+  config: InstancePlacementConfig,
   node: string,
-  { me, others, ignored }: SignOfLifeSearch,
+  { me, others, ignored }: SignOfLifeProbeOptions,
 ): Promise<SignOfLife[]> {
   const peers = listMirrorPeers(config, node, [me, ...others]);
   const guests = (config.nodes.get(node)?.primaries ?? []).filter((name) => !ignored.includes(name));
 
   const signs = await Promise.all([
-    mapLimited(peers, MAX_PARALLEL_PROBES, (peer) => askMirrorPeer(env, config, peer, node)),
-    mapLimited(guests, MAX_PARALLEL_PROBES, (name) => probeGuest(env, config, name)),
+    mapWithConcurrencyLimit(peers, MAX_PARALLEL_PROBES, (peer) => askMirrorPeer(env, config, peer, node)),
+    mapWithConcurrencyLimit(guests, MAX_PARALLEL_PROBES, (name) => probeGuest(env, config, name)),
   ]);
   return signs.flat(2);
 }
@@ -106,11 +110,11 @@ async function askInstances(
 /** Returns a sign for each instance whose mirror on the peer is still connected to the node. */
 async function askMirrorPeer(
   env: Env,
-  config: GuestConfig,
-  peer: GuestNode,
+  config: InstancePlacementConfig,
+  peer: NodeWithInstances,
   node: string,
 ): Promise<SignOfLife[]> {
-  const mirrors = await askMirrors(toNodedEndpoint({ env, config }, peer), peer.drbdDisks);
+  const mirrors = await queryDrbdStatesOnNode(toNodedEndpoint({ env, config }, peer), peer.drbdDisks);
   if (mirrors.size === 0) {
     return [
       { kind: 'unasked', text: `${peer.name} did not say whether its mirrors are connected to ${node}` },
@@ -131,10 +135,10 @@ async function askMirrorPeer(
 
 /** Returns the living nodes that share a mirror with `node`, each with only the shared disks. */
 export function listMirrorPeers(
-  config: GuestConfig,
+  config: InstancePlacementConfig,
   node: string,
   living: readonly string[],
-): readonly GuestNode[] {
+): readonly NodeWithInstances[] {
   return living
     .map((name) => config.nodes.get(name))
     .filter((peer) => peer !== undefined)
@@ -149,7 +153,7 @@ const NICS = v.array(v.object({ ip: v.nullish(v.string()) }));
  * unreachable. As in `gnt-instance add`, the instance's name serves as an address, and a refused connection
  * counts as an answer.
  */
-async function probeGuest(env: Env, config: GuestConfig, name: string): Promise<SignOfLife[]> {
+async function probeGuest(env: Env, config: InstancePlacementConfig, name: string): Promise<SignOfLife[]> {
   const parsed = v.safeParse(NICS, config.instance(name)?.object.nics);
   const nics = parsed.success ? parsed.output : [];
   const nicAddresses = nics.map(({ ip }) => ip).filter((ip) => typeof ip === 'string');

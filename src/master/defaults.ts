@@ -28,7 +28,7 @@ if [ -r ${DAEMON_UTIL_HOOK_PATH} ]; then . ${DAEMON_UTIL_HOOK_PATH}; fi
  * Appends `GANETI_DEFAULTS_BLOCK` to /etc/default/ganeti unless it is already there. The block stays until
  * the ganeti-ha package is removed.
  */
-export function addDefaultsBlock(env: Env): Attempt {
+export function addGanetiDefaultsBlock(env: Env): Attempt {
   const found = env.files.read(GANETI_DEFAULTS_FILE);
   if (found.kind === 'unreadable') {
     return failure(found.message);
@@ -56,8 +56,8 @@ export function addDefaultsBlock(env: Env): Attempt {
 }
 
 /** Restores our block in /etc/default/ganeti, as after a Ganeti upgrade. Returns a problem if that fails. */
-export function ensureDefaultsBlock(env: Env): readonly Problem[] {
-  const added = addDefaultsBlock(env);
+export function ensureGanetiDefaultsBlock(env: Env): readonly Problem[] {
+  const added = addGanetiDefaultsBlock(env);
   if (added.kind === 'done') {
     return [];
   }

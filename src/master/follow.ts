@@ -1,34 +1,38 @@
 // Makes a node that has missed a master failover accept the node on which Pacemaker runs the master role.
 
 import { askPeers, readOwnConfigSerial } from '../cluster/peers.ts';
-import { rejectsOwnMaster } from '../cluster/rules/forks.ts';
+import { isMasterMissingFromCandidates } from '../cluster/rules/config-forks.ts';
 import { findPacemakerNode } from '../cluster/rules/node.ts';
 import { listReportedMasters } from '../cluster/rules/votes.ts';
 import { readOwnNodeInfo } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
 import { readDaemonState, VOTING_DAEMONS } from '../ganeti/daemons.ts';
-import { readGuestConfig } from '../ganeti/guest-config.ts';
+import { readInstancePlacementConfig } from '../ganeti/guest-config.ts';
 import { listGuestsOn } from '../ganeti/noded.ts';
 import { KVM_DIR } from '../ganeti/qmp.ts';
 import { listSsconfLines, readMasterNode } from '../ganeti/ssconf.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { YIELDED_TO_MASTER_ATTRIBUTE } from '../pacemaker/attributes.ts';
-import { findWorkingMasters, queryPlacement } from '../pacemaker/cib.ts';
+import { listNodesWithHealthyMasterRole, queryResourcePlacement } from '../pacemaker/cib.ts';
 import { type PacemakerNode, queryClusterState } from '../pacemaker/crm-mon.ts';
-import { assessSituationFromTags } from '../permissions/guard.ts';
-import { followMaster } from '../permissions/master.ts';
-import { deleteAttributeOf, setNodeAttribute } from '../permissions/records.ts';
+import { readPermissionContextFromTags } from '../permissions/guard.ts';
+import { acceptOtherNodeAsMaster } from '../permissions/master.ts';
+import { deleteAttributeOnNode, setNodeAttribute } from '../permissions/records.ts';
 import { Reason } from '../problems/codes.ts';
 import { publishOneTimeProblem } from '../state/problems.ts';
-import { isMasterRoleStarting, markConfigOutdated, readRunState } from '../state/run-state.ts';
-import { type FollowMasterTrigger, mustFollowRoleHolder, type RoleHolder } from './rules/follow.ts';
+import { isMasterRoleStarting, markConfigOutdated, readMasterRoleRunState } from '../state/run-state.ts';
+import {
+  type FollowMasterTrigger,
+  type MasterRoleHolder,
+  mustFollowPacemakersMaster,
+} from './rules/follow.ts';
 import type { OwnNodeIdentity } from './rules/role.ts';
 
 const PACEMAKER_TIMEOUT_MS = 5_000;
 
 /**
- * Makes this node accept the master that Pacemaker runs, if `mustFollowRoleHolder` requires it: writes that
+ * Makes this node accept the master that Pacemaker runs, if `mustFollowPacemakersMaster` requires it: writes that
  * master's name to the local ssconf, and stops the local master daemons. This node then votes for that
  * master, and neither a boot nor ganeti-watcher can start a master here. config.data is not changed.
  *
@@ -40,11 +44,11 @@ export async function followWorkingMaster(
   occasion: FollowMasterTrigger,
 ): Promise<boolean> {
   const holder = await askRoleHolder(env, self);
-  if (holder === undefined || !mustFollowRoleHolder(self, holder, occasion)) {
+  if (holder === undefined || !mustFollowPacemakersMaster(self, holder, occasion)) {
     return false;
   }
 
-  const hasRole = readRunState(env) === 'started' || isMasterRoleStarting(env);
+  const hasRole = readMasterRoleRunState(env) === 'started' || isMasterRoleStarting(env);
   const hasNameChanged = readMasterNode(env.files).value !== self.ssconf.masterNode;
   if (hasRole || hasNameChanged) {
     return false;
@@ -56,7 +60,10 @@ export async function followWorkingMaster(
   markConfigOutdated(env, Math.max(holderSerial, (readOwnConfigSerial(env) ?? 0) + 1));
 
   const wasMaster = self.ssconf.masterNode === self.me;
-  const followed = await followMaster(env, assessSituationFromTags(env), { master: holder.node, wasMaster });
+  const followed = await acceptOtherNodeAsMaster(env, readPermissionContextFromTags(env), {
+    master: holder.node,
+    wasMaster,
+  });
   if (followed.kind === 'failed') {
     const text = `${holder.node} is the master, but this node could not give way to it: ${followed.message}`;
     publishOneTimeProblem(env, { code: Reason.masterDaemonsNotStopped, text });
@@ -74,18 +81,18 @@ export async function followWorkingMaster(
  *
  * @param ownNode This node's entry in Pacemaker, if it is known.
  */
-export async function publishIdleAfterFork(
+export async function publishYieldedToMaster(
   env: Env,
   self: OwnNodeIdentity,
   ownNode: PacemakerNode | undefined,
 ): Promise<void> {
-  const hasGivenWay = rejectsOwnMaster(self.ssconf) && (await isIdle(env, self));
+  const hasGivenWay = isMasterMissingFromCandidates(self.ssconf) && (await isIdle(env, self));
   const published = ownNode?.attributes[YIELDED_TO_MASTER_ATTRIBUTE];
 
   if (hasGivenWay && published !== self.ssconf.masterNode) {
     warnIfFailed(env, await setNodeAttribute(env, YIELDED_TO_MASTER_ATTRIBUTE, self.ssconf.masterNode));
   } else if (!hasGivenWay && ownNode !== undefined && published !== undefined) {
-    warnIfFailed(env, await deleteAttributeOf(env, ownNode.name, YIELDED_TO_MASTER_ATTRIBUTE));
+    warnIfFailed(env, await deleteAttributeOnNode(env, ownNode.name, YIELDED_TO_MASTER_ATTRIBUTE));
   }
 }
 
@@ -94,10 +101,10 @@ export async function publishIdleAfterFork(
  * A probe is the only action that Pacemaker calls in standby or maintenance mode.
  * Scenario: `a-forked-node-that-boots-in-standby-keeps-no-guest-down`.
  */
-export async function publishIdleAfterForkInProbe(context: ActionContext): Promise<void> {
+export async function publishYieldedToMasterInProbe(context: ActionContext): Promise<void> {
   const self = await readOwnNodeInfo(context);
   if (self !== undefined) {
-    await publishIdleAfterFork(context.env, self, undefined);
+    await publishYieldedToMaster(context.env, self, undefined);
   }
 }
 
@@ -107,7 +114,7 @@ async function isIdle(env: Env, { me, ssconf }: OwnNodeIdentity): Promise<boolea
     return false;
   }
 
-  const config = readGuestConfig(env);
+  const config = readInstancePlacementConfig(env);
   if (config.kind === 'ok' && ssconf.masterCandidates.includes(me)) {
     const listed = await listGuestsOn(
       { env, address: ssconf.primaryIps.get(me) ?? me },
@@ -128,7 +135,7 @@ async function isIdle(env: Env, { me, ssconf }: OwnNodeIdentity): Promise<boolea
  * Asks the node on which Pacemaker runs the master role what it knows about this node. Returns undefined if
  * there is no such node, or if the local ssconf already names it as master.
  */
-async function askRoleHolder(env: Env, self: OwnNodeIdentity): Promise<RoleHolder | undefined> {
+async function askRoleHolder(env: Env, self: OwnNodeIdentity): Promise<MasterRoleHolder | undefined> {
   const { me, ssconf } = self;
   const holder = await findRoleHolder(env, self);
   if (holder === undefined || holder.node === me || holder.node === ssconf.masterNode) {
@@ -148,8 +155,8 @@ async function askRoleHolder(env: Env, self: OwnNodeIdentity): Promise<RoleHolde
 async function findRoleHolder(
   env: Env,
   { ssconf: { nodeList } }: OwnNodeIdentity,
-): Promise<Pick<RoleHolder, 'node' | 'isMonitored'> | undefined> {
-  const holders = findWorkingMasters(await queryPlacement(env, PACEMAKER_TIMEOUT_MS));
+): Promise<Pick<MasterRoleHolder, 'node' | 'isMonitored'> | undefined> {
+  const holders = listNodesWithHealthyMasterRole(await queryResourcePlacement(env, PACEMAKER_TIMEOUT_MS));
   if (holders.length !== 1) {
     return undefined;
   }

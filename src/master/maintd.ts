@@ -3,7 +3,7 @@
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { MAINTD_PID_FILE } from '../env/paths.ts';
-import { describeOutcome } from '../env/tools.ts';
+import { describeCommandFailure } from '../env/tools.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
@@ -30,7 +30,7 @@ export async function startMaintenanceDaemon({ env, call }: ActionContext): Prom
 
   // Exit code 11, "not the master", is no error: the master role has just moved, so the daemon is not needed.
   const isFine = outcome.kind === 'exited' && (outcome.code === 0 || outcome.code === 11);
-  return isFine ? DONE : failure(describeOutcome(outcome));
+  return isFine ? DONE : failure(describeCommandFailure(outcome));
 }
 
 /** Replaces a dead or stuck maintenance daemon. Returns the problem that the monitor must report, if any. */

@@ -1,12 +1,12 @@
 // A planned move of the master role: waits for running jobs, and cleans up if the move fails.
 
 import { askNodeWhoIsMaster } from '../cluster/peers.ts';
-import { identifyMaster, identifyNode } from '../cluster/self.ts';
+import { checkIfMasterIsSelf, checkIfNodeIsSelf } from '../cluster/self.ts';
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { parenthesize } from '../env/format.ts';
 import { SWITCHOVER_BEGUN_FILE } from '../env/paths.ts';
-import { readText } from '../env/process.ts';
+import { readFileOrEmpty } from '../env/process.ts';
 import { DRAIN_FLAG_FILE, queryUnfinishedJobs, type UnfinishedJob } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { isSameNode } from '../ganeti/names.ts';
@@ -22,7 +22,7 @@ import { undoSwitchoverDrainOn } from '../permissions/queue.ts';
 import { Reason } from '../problems/codes.ts';
 import { appendEvents } from '../state/event-log.ts';
 import { publishOneTimeProblem } from '../state/problems.ts';
-import { readRunState } from '../state/run-state.ts';
+import { readMasterRoleRunState } from '../state/run-state.ts';
 import {
   drainQueue,
   publishAdminDrain,
@@ -63,7 +63,7 @@ export function deleteSwitchoverRecord({ files }: Env): void {
 /**
  * Records when this node began to take the role from another node. Further attempts do not change the time.
  */
-export function recordSwitchover(env: Env): void {
+export function recordSwitchoverStart(env: Env): void {
   if (hasBegunSwitchover(env)) return;
   const written = env.files.write(SWITCHOVER_BEGUN_FILE, `${env.clock.now()}\n`);
   warnIfFailed(env, written, 'GNH115 the start of the switchover could not be recorded: ');
@@ -82,7 +82,7 @@ export async function undrainAfterFailedPromote(context: ActionContext): Promise
 }
 
 /** Undrains the previous master's queue from an unpromoted node if the switchover has taken too long. */
-export async function undrainIfOverdue(context: ActionContext): Promise<void> {
+export async function undrainIfSwitchoverTimedOut(context: ActionContext): Promise<void> {
   if (isOverdue(context.env)) await undrainCurrentMaster(context);
 }
 
@@ -91,7 +91,7 @@ export async function undrainIfOverdue(context: ActionContext): Promise<void> {
  * damaged.
  */
 function isOverdue(env: Env): boolean {
-  const ageMs = env.clock.now() - (Number(readText(env, SWITCHOVER_BEGUN_FILE)) || 0);
+  const ageMs = env.clock.now() - (Number(readFileOrEmpty(env, SWITCHOVER_BEGUN_FILE)) || 0);
   return ageMs < 0 || ageMs >= SWITCHOVER_TIMEOUT_MS;
 }
 
@@ -111,7 +111,7 @@ async function undrainCurrentMaster(context: ActionContext): Promise<void> {
   if (ssconf === undefined) return;
 
   const { masterNode } = ssconf;
-  const identity = await identifyNode(context, masterNode);
+  const identity = await checkIfNodeIsSelf(context, masterNode);
   if (identity === 'ours') {
     deleteSwitchoverRecord(env);
     return;
@@ -233,9 +233,9 @@ const LONG_WAIT_MS = 20_000;
  */
 export async function drainAndAwaitJobs(context: ActionContext, deadline: Deadline): Promise<void> {
   const { env } = context;
-  if (readRunState(env) !== 'started') return;
+  if (readMasterRoleRunState(env) !== 'started') return;
 
-  const owner = await identifyMaster(context);
+  const owner = await checkIfMasterIsSelf(context);
   if (owner !== 'ours') return;
 
   // If quorum is lost or unknown, the master daemons must stop at once, without waiting for jobs.

@@ -1,22 +1,22 @@
 // The metrics about the health of the cluster, its instances and its last failure.
 
 import { HEALTH_STATES } from '../health/rules/health.ts';
-import { isAtRisk } from '../health/rules/instances.ts';
+import { hasUnacceptedFailoverRisk } from '../health/rules/instances.ts';
 import { listShownProblems } from '../health/texts.ts';
 import { INSTANCE_STATES } from '../instances/rules/health.ts';
 import { getRemedy, type Problem } from '../problems/problem.ts';
-import { matchReason, REASONS } from '../problems/reasons.ts';
+import { createReasonCodeFilter, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { formatRemedy } from '../problems/remedy.ts';
 import type { FailureRecord } from '../report/records.ts';
-import { classifyFailure, makeReport } from '../report/rules/report.ts';
+import { buildFailureReport, classifyFailure } from '../report/rules/report.ts';
 import {
+  type ClusterStatusWithFailures,
   countByLabel,
-  findPublicRemedy,
+  findRemedyShownWithoutLogin,
   type Metric,
-  type MonitoringView,
   type Sample,
   toSamples,
-  UNPROTECTED_REASONS,
+  UNPROTECTED_INSTANCE_REASONS,
 } from './metric.ts';
 
 /** The most problems or instances that are named in labels, since each name adds a time series to Prometheus. */
@@ -26,19 +26,19 @@ const MAX_NAMED = 200;
  * Returns a sample for each problem, with labels that are safe to show without a login. A Ganeti instance has
  * the label `name`, because Prometheus uses `instance` for the host that it scrapes.
  */
-function listProblems({ health }: MonitoringView): readonly Sample[] {
+function listProblems({ health }: ClusterStatusWithFailures): readonly Sample[] {
   const problems = listShownProblems(health);
-  const hasPlannedWork = problems.some(matchReason('planned'));
+  const hasPlannedWork = problems.some(createReasonCodeFilter('planned'));
 
   // Equal problems become one sample, because Prometheus rejects all metrics if a series appears twice.
   const samples = new Map<string, Sample>();
   for (const [index, full] of problems.entries()) {
     const problem: Problem = index < MAX_NAMED ? full : { code: full.code, text: '' };
     const { code, node = '', instances = [] } = problem;
-    const { title: reason, severity } = REASONS[code];
+    const { title: reason, severity } = REASON_CODE_DEFINITIONS[code];
     const name = instances.length === 1 ? instances.join() : '';
-    const planned = String(hasPlannedWork && matchReason('planned', 'follows-plan')(problem));
-    const remedy = formatRemedy(getRemedy({ ...problem, remedy: findPublicRemedy(problem) }));
+    const planned = String(hasPlannedWork && createReasonCodeFilter('planned', 'follows-plan')(problem));
+    const remedy = formatRemedy(getRemedy({ ...problem, remedy: findRemedyShownWithoutLogin(problem) }));
 
     const labels = { code, severity, planned, node, name, reason, remedy };
     samples.set(JSON.stringify(labels), { labels, value: 1 });
@@ -48,25 +48,25 @@ function listProblems({ health }: MonitoringView): readonly Sample[] {
 }
 
 /** Returns the last real node failure, skipping the fencing tests of `gnt-ha rehearse`. */
-function findLastFailure({ failures }: MonitoringView): FailureRecord | undefined {
+function findLastFailure({ failures }: ClusterStatusWithFailures): FailureRecord | undefined {
   return failures.findLast(({ nodes }) => classifyFailure(nodes) !== 'rehearsal');
 }
 
-function sampleFailureTime(view: MonitoringView): readonly Sample[] {
+function sampleFailureTime(view: ClusterStatusWithFailures): readonly Sample[] {
   const failure = findLastFailure(view);
   if (failure === undefined) return [];
 
-  const value = makeReport(failure, undefined).atMs / 1_000;
+  const value = buildFailureReport(failure, undefined).atMs / 1_000;
   const byNode = Map.groupBy(failure.nodes, ({ node }) => node);
 
   return [...byNode].map(([node, failed]) => ({ labels: { node, kind: classifyFailure(failed) }, value }));
 }
 
-function sampleRecoveryDuration(view: MonitoringView): readonly Sample[] {
+function sampleRecoveryDuration(view: ClusterStatusWithFailures): readonly Sample[] {
   const failure = findLastFailure(view);
   if (failure === undefined) return [];
 
-  const { isOver, steps, instances } = makeReport(failure, undefined);
+  const { isOver, steps, instances } = buildFailureReport(failure, undefined);
   if (!isOver || instances === null) return [];
 
   const durations = [...steps, ...instances].map(({ seconds }) => seconds);
@@ -110,7 +110,7 @@ export const INSTANCE_METRICS: readonly Metric[] = [
     help: 'Number of instances that would not restart by themselves after a failure of their node, by the reason.',
     labels: ['reason'],
     samples: ({ health }) =>
-      countByLabel(health.instances, 'reason', UNPROTECTED_REASONS, ({ protection }) => protection),
+      countByLabel(health.instances, 'reason', UNPROTECTED_INSTANCE_REASONS, ({ protection }) => protection),
   },
   {
     name: 'ganeti_ha_instance_unprotected',
@@ -118,7 +118,7 @@ export const INSTANCE_METRICS: readonly Metric[] = [
     labels: ['name', 'reason'],
     samples: ({ health }) =>
       (health.instances ?? [])
-        .filter(({ protection }) => isAtRisk(protection))
+        .filter(({ protection }) => hasUnacceptedFailoverRisk(protection))
         .slice(0, MAX_NAMED)
         .map(({ instance, protection }) => ({ labels: { name: instance, reason: protection }, value: 1 })),
   },

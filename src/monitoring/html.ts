@@ -29,7 +29,7 @@ export function html(
 /**
  * Renders the advice on how to fix a problem, with its commands marked as code, and each step on a new line.
  */
-export function renderRemedy(remedy: Remedy): Html {
+export function renderRemedySteps(remedy: Remedy): Html {
   const steps = remedy.map((step, index) => {
     const command = step.command !== undefined && html` <code>${step.command}</code>`;
     return html`${index > 0 && html`<br>`}${describeRemedyStep(step)}${command}`;
@@ -39,21 +39,21 @@ export function renderRemedy(remedy: Remedy): Html {
 }
 
 /** The colour of an element: a health state, `busy` for work in progress, or `idle` if nothing is to be done. */
-export type Tone = Health | 'busy' | 'idle';
+export type StatusColour = Health | 'busy' | 'idle';
 
 /**
  * Renders a small coloured label. Its default text is the state that the colour stands for, such as
  * `WARNING`.
  */
-export function renderBadge(tone: Tone, text: string = tone.toUpperCase()): Html {
+export function renderBadge(tone: StatusColour, text: string = tone.toUpperCase()): Html {
   return html`<strong class="${tone}">${text}</strong>`;
 }
 
 /** A function that removes the cluster's domain from the host names in a text. */
-export type NameShortener = (text: string) => string;
+export type HostNameShortener = (text: string) => string;
 
 /** Returns a function that removes the cluster's domain, which most nodes and instances share, from a text. */
-export function createNameShortener(cluster: string): NameShortener {
+export function createHostNameShortener(cluster: string): HostNameShortener {
   const domain = cluster.includes('.') ? cluster.slice(cluster.indexOf('.')) : undefined;
   const shorten = (name: string): string =>
     domain && name.endsWith(domain) ? name.slice(0, -domain.length) : name;

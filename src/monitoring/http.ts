@@ -3,20 +3,20 @@
 import type { Env } from '../env/env.ts';
 import type { HttpAnswer } from '../env/http-server.ts';
 import type { Incident } from '../state/incident-tags.ts';
-import type { MaintdView } from './daemon-view.ts';
+import type { MaintdStatusApiData } from './daemon-view.ts';
 import type { HttpPath } from './http-paths.ts';
-import type { MonitoringView } from './metric.ts';
+import type { ClusterStatusWithFailures } from './metric.ts';
 import { formatMetrics } from './metrics.ts';
 import { renderStatusPage } from './page.ts';
-import { renderReasonsPage } from './page-why.ts';
+import { renderReasonCodesPage } from './page-why.ts';
 
 /** The protocol versions that a request for `/` returns, as in ganeti-maintd(8). */
 const VERSIONS = [1];
 
 /** The data from which the daemon answers an HTTP request. */
-export interface HttpView extends MaintdView {
+export interface HttpEndpointData extends MaintdStatusApiData {
   /** The status of the cluster, which is observed only for `/metrics` and `/ui`. */
-  readonly seen?: MonitoringView | undefined;
+  readonly seen?: ClusterStatusWithFailures | undefined;
   /** Whether the administrator allows everybody to read the reports of diagnose scripts. */
   readonly showsReports?: boolean;
 }
@@ -33,7 +33,11 @@ const NOT_SEEN: HttpAnswer = {
  * Returns the HTTP response for a path. The server has no authentication, so by default the response omits
  * the output of diagnose scripts and any text that users wrote.
  */
-export function answerRequest(path: Exclude<HttpPath, '/why'>, view: HttpView, nowMs: number): HttpAnswer {
+export function answerRequest(
+  path: Exclude<HttpPath, '/why'>,
+  view: HttpEndpointData,
+  nowMs: number,
+): HttpAnswer {
   const { seen } = view;
 
   switch (path) {
@@ -60,12 +64,12 @@ export function answerRequest(path: Exclude<HttpPath, '/why'>, view: HttpView, n
  * Returns the response for `/why`, the page that explains all reason codes. It does not depend on the cluster
  * and can be cached.
  */
-export function answerWhy(files: Env['files']): HttpAnswer {
-  return { status: 200, type: HTML, body: renderReasonsPage(files) };
+export function serveReasonCodesPage(files: Env['files']): HttpAnswer {
+  return { status: 200, type: HTML, body: renderReasonCodesPage(files) };
 }
 
 /** Returns an incident with the keys that ganeti-maintd(8) defines, plus `node-name` and `action`. */
-function toIncidentJson(incident: Incident, view: HttpView): unknown {
+function toIncidentJson(incident: Incident, view: HttpEndpointData): unknown {
   const { uuid, node, nodeUuid, original, action, status, jobs, tag } = incident;
   const shown = view.showsReports === true ? original : original && { status: original.status };
 

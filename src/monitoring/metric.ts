@@ -1,9 +1,9 @@
 // The type of a Prometheus metric, and the helpers that the tables of metrics share.
 
 import type { ClusterStatus } from '../health/observe.ts';
-import { ALL_RISKS } from '../health/rules/instances.ts';
+import { ALL_FAILOVER_RISK_TEXTS } from '../health/rules/instances.ts';
 import type { Problem } from '../problems/problem.ts';
-import { matchReason } from '../problems/reasons.ts';
+import { createReasonCodeFilter } from '../problems/reasons.ts';
 import type { Remedy } from '../problems/remedy.ts';
 import type { FailureRecord } from '../report/records.ts';
 
@@ -14,7 +14,7 @@ export interface Sample {
 }
 
 /** The status of the cluster and its recorded failures, as the metrics and the status page show them. */
-export interface MonitoringView extends ClusterStatus {
+export interface ClusterStatusWithFailures extends ClusterStatus {
   /** The recorded failures, oldest first. */
   readonly failures: readonly FailureRecord[];
 }
@@ -27,7 +27,7 @@ export interface Metric {
   /** The names of the metric's labels, other than `cluster`. */
   readonly labels?: readonly string[];
   /** Returns the current values, or none if they are unknown, because zero would look healthy. */
-  samples(view: MonitoringView): readonly Sample[];
+  samples(view: ClusterStatusWithFailures): readonly Sample[];
 }
 
 /** Returns one sample with the value, or no sample if the value is unknown. */
@@ -55,8 +55,8 @@ export function countByLabel<T>(
  * The reasons for which an instance is shown as unprotected: its automatic restart after a node failure is
  * not assured, and no administrator has accepted that risk.
  */
-export const UNPROTECTED_REASONS: readonly string[] = [
-  ...Object.keys(ALL_RISKS),
+export const UNPROTECTED_INSTANCE_REASONS: readonly string[] = [
+  ...Object.keys(ALL_FAILOVER_RISK_TEXTS),
   'after-recover',
   'not-checked',
 ];
@@ -68,7 +68,12 @@ export const UNPROTECTED_REASONS: readonly string[] = [
  * Advice on an instance repair is always returned. It contains only names and commands, and the generic
  * advice to retry the repair could erase data that is still on a dead node.
  */
-export function findPublicRemedy({ code, remedy, isPublic, instances }: Problem): Remedy | undefined {
-  const isAboutRepair = instances !== undefined && !matchReason('harmless')({ code });
+export function findRemedyShownWithoutLogin({
+  code,
+  remedy,
+  isPublic,
+  instances,
+}: Problem): Remedy | undefined {
+  const isAboutRepair = instances !== undefined && !createReasonCodeFilter('harmless')({ code });
   return isPublic || isAboutRepair ? remedy : undefined;
 }

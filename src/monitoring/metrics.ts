@@ -1,15 +1,21 @@
 // The table of all metrics, and their text for Prometheus.
 
-import { isOwnSource } from '../ganeti/jobs.ts';
+import { isGanetiHaJobSource } from '../ganeti/jobs.ts';
 import type { ClusterStatus } from '../health/observe.ts';
-import { findCooldownEnd } from '../nodes/rules/limits.ts';
 import { computeOfflineLimit, listNodesCountedAgainstLimit } from '../nodes/rules/offline.ts';
+import { findMassFailureCooldownEnd } from '../nodes/rules/offline-limit.ts';
 import type { ClusterState } from '../pacemaker/crm-mon.ts';
-import { findMode, MODE_TEXTS } from '../permissions/rules/observe-only.ts';
+import { findOperatingMode, OPERATING_MODE_TEXTS } from '../permissions/rules/observe-only.ts';
 import { listActivePauses, type Pause } from '../permissions/rules/overrides.ts';
 import { INCIDENT_STATUSES } from '../state/incident-tags.ts';
 import { HEALTH_METRICS, INSTANCE_METRICS } from './health-metrics.ts';
-import { countByLabel, type Metric, type MonitoringView, type Sample, toSamples } from './metric.ts';
+import {
+  type ClusterStatusWithFailures,
+  countByLabel,
+  type Metric,
+  type Sample,
+  toSamples,
+} from './metric.ts';
 
 function findPacemakerState({ snapshot }: ClusterStatus): ClusterState | undefined {
   const { answer } = snapshot.cluster;
@@ -44,9 +50,10 @@ const NODE_METRICS: readonly Metric[] = [
   },
   {
     name: 'ganeti_ha_mode',
-    help: `1 for the mode of the cluster, 0 for the others: ${Object.keys(MODE_TEXTS).join(', ')}.`,
+    help: `1 for the mode of the cluster, 0 for the others: ${Object.keys(OPERATING_MODE_TEXTS).join(', ')}.`,
     labels: ['mode'],
-    samples: ({ snapshot }) => countByLabel([snapshot], 'mode', Object.keys(MODE_TEXTS), findMode),
+    samples: ({ snapshot }) =>
+      countByLabel([snapshot], 'mode', Object.keys(OPERATING_MODE_TEXTS), findOperatingMode),
   },
   {
     name: 'ganeti_ha_pauses',
@@ -81,7 +88,7 @@ const MASTER_METRICS: readonly Metric[] = [
     name: 'ganeti_ha_unfinished_jobs',
     help: 'Number of unfinished Ganeti jobs of ganeti-ha.',
     samples: ({ snapshot: { ganeti } }) =>
-      toSamples(ganeti?.jobs.filter(({ source }) => isOwnSource(source)).length),
+      toSamples(ganeti?.jobs.filter(({ source }) => isGanetiHaJobSource(source)).length),
   },
   {
     name: 'ganeti_ha_node_offline',
@@ -112,7 +119,8 @@ const MASTER_METRICS: readonly Metric[] = [
     name: 'ganeti_ha_offline_remaining',
     help: 'How many more nodes the offline limit allows now.',
     samples: ({ plan: { input } }) => {
-      const isBlocked = findCooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
+      const isBlocked =
+        findMassFailureCooldownEnd(input.massFailure, input.cooldownMs, input.nowMs) !== undefined;
       return toSamples(
         isBlocked ? 0 : Math.max(0, computeOfflineLimit(input) - listNodesCountedAgainstLimit(input).length),
       );
@@ -192,12 +200,12 @@ function samplePauseEnds(status: ClusterStatus): readonly Sample[] {
 }
 
 /** Formats the metrics in Prometheus' text format 0.0.4. A metric whose value is unknown is left out. */
-export function formatMetrics(view: MonitoringView): string {
+export function formatMetrics(view: ClusterStatusWithFailures): string {
   const available = METRICS.filter(({ knownBy }) => knownBy !== 'master' || view.snapshot.onMaster);
   return available.map((metric) => formatMetric(metric, view)).join('');
 }
 
-function formatMetric({ name, help, samples }: Metric, view: MonitoringView): string {
+function formatMetric({ name, help, samples }: Metric, view: ClusterStatusWithFailures): string {
   const lines = samples(view).map((sample) => {
     const labels = formatLabels({ cluster: view.cluster, ...sample.labels });
     return `${name}{${labels}} ${sample.value}\n`;

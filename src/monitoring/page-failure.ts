@@ -4,17 +4,17 @@
 import { formatAge } from '../env/format.ts';
 import { type InstanceRow, listInstanceRows, toInstanceRow } from '../report/rules/instance-rows.ts';
 import {
+  buildFailureReport,
   describeFailure,
-  describeReportStep,
+  describeRecoveryStep,
   type FailureReport,
-  makeReport,
 } from '../report/rules/report.ts';
-import { type Html, html, type NameShortener, type Tone } from './html.ts';
-import type { MonitoringView } from './metric.ts';
+import { type HostNameShortener, type Html, html, type StatusColour } from './html.ts';
+import type { ClusterStatusWithFailures } from './metric.ts';
 
 /** One bar of a timeline. If `seconds` is null, the bar has not ended and reaches the right edge. */
 interface Bar extends InstanceRow {
-  readonly tone: Tone;
+  readonly tone: StatusColour;
 }
 
 /** The number of earlier failures on the page. `gnt-ha report` also shows older ones. */
@@ -22,8 +22,8 @@ const MAX_EARLIER = 10;
 
 /** Renders the timeline of the last failure, followed by the earlier failures in collapsed form. */
 export function renderFailureSection(
-  { failures, health }: MonitoringView,
-  shorten: NameShortener,
+  { failures, health }: ClusterStatusWithFailures,
+  shorten: HostNameShortener,
   nowMs: number,
 ): Html {
   const last = failures.at(-1);
@@ -31,10 +31,12 @@ export function renderFailureSection(
     return html`<section><h2>Failures</h2><small>No failure is recorded.</small></section>`;
   }
 
-  const report = makeReport(last, health);
+  const report = buildFailureReport(last, health);
   // The reports of earlier failures get no current health, because an instance's present state says nothing
   // about how those recoveries ended.
-  const earlier = failures.slice(-1 - MAX_EARLIER, -1).map((failure) => makeReport(failure, undefined));
+  const earlier = failures
+    .slice(-1 - MAX_EARLIER, -1)
+    .map((failure) => buildFailureReport(failure, undefined));
 
   const outline = (shown: FailureReport): Html =>
     html`${shorten(describeFailure(shown))}. <b>${shown.result}</b>`;
@@ -50,11 +52,11 @@ ${renderTimeline(report, shorten, true)}
 ${earlier.length > 0 && earlierSection}`;
 }
 
-function renderTimeline(report: FailureReport, shorten: NameShortener, isLast: boolean): Html {
+function renderTimeline(report: FailureReport, shorten: HostNameShortener, isLast: boolean): Html {
   const steps = report.steps.map(
     (step): Bar => ({
       ...step,
-      text: describeReportStep(step),
+      text: describeRecoveryStep(step),
       tone: step.step === 'died' ? 'critical' : 'busy',
     }),
   );

@@ -1,12 +1,12 @@
 // Renders each node as a card with its instances. In a large cluster, the cards with problems come first, and
 // healthy instances are collapsed.
 
-import { type InstanceHealth, isAtRisk } from '../health/rules/instances.ts';
-import { describeProtection, sortByUrgency, summarizeInstances } from '../health/texts.ts';
-import { type Html, html, type NameShortener, renderBadge, type Tone } from './html.ts';
-import type { MonitoringView } from './metric.ts';
+import { hasUnacceptedFailoverRisk, type InstanceHealth } from '../health/rules/instances.ts';
+import { describeFailoverProtection, sortInstancesByUrgency, summarizeInstances } from '../health/texts.ts';
+import { type HostNameShortener, type Html, html, renderBadge, type StatusColour } from './html.ts';
+import type { ClusterStatusWithFailures } from './metric.ts';
 
-const STATE_TONES: Readonly<Record<InstanceHealth['state'], Tone>> = {
+const STATE_TONES: Readonly<Record<InstanceHealth['state'], StatusColour>> = {
   twice: 'critical',
   interrupted: 'warning',
   unknown: 'critical',
@@ -35,20 +35,20 @@ const MAX_OPEN = { card: 8, cluster: 60 } as const;
  * reason and is empty for an unchecked instance, because the top of the page shows both.
  */
 function outlineProtection({ protection }: InstanceHealth): string {
-  if (isAtRisk(protection)) return 'not protected';
-  return protection === 'not-checked' ? '' : describeProtection(protection);
+  if (hasUnacceptedFailoverRisk(protection)) return 'not protected';
+  return protection === 'not-checked' ? '' : describeFailoverProtection(protection);
 }
 
 interface Card {
   readonly node: string;
   readonly label: string;
-  readonly tone: Tone;
+  readonly tone: StatusColour;
   /** The instances of the node, most urgent first, or null if they are unknown. */
   readonly instances: readonly InstanceHealth[] | null;
 }
 
-function listCards({ plan, snapshot, health }: MonitoringView): readonly Card[] {
-  const byNode = Map.groupBy(sortByUrgency(health.instances ?? []), ({ node }) => node);
+function listCards({ plan, snapshot, health }: ClusterStatusWithFailures): readonly Card[] {
+  const byNode = Map.groupBy(sortInstancesByUrgency(health.instances ?? []), ({ node }) => node);
   const roles = new Map(snapshot.ganeti?.nodes.map(({ name, role }) => [name, role]));
 
   const cards = plan.states.map(({ node, state }): Card => {
@@ -71,7 +71,7 @@ function listCards({ plan, snapshot, health }: MonitoringView): readonly Card[] 
   return sortCards(cards);
 }
 
-function toNodeTone(isMember: boolean, isInService: boolean): Tone {
+function toNodeTone(isMember: boolean, isInService: boolean): StatusColour {
   if (!isMember) return 'critical';
   return isInService ? 'ok' : 'warning';
 }
@@ -92,7 +92,7 @@ function sortCards(cards: readonly Card[]): readonly Card[] {
 }
 
 /** Renders the instance filter and a card for each node. */
-export function renderNodeSection(view: MonitoringView, shorten: NameShortener): Html {
+export function renderNodeSection(view: ClusterStatusWithFailures, shorten: HostNameShortener): Html {
   const isLarge = (view.health.instances?.length ?? 0) > MAX_OPEN.cluster;
   const cards = listCards(view).map((card) => renderCard(card, isLarge, shorten));
 
@@ -105,7 +105,11 @@ export function renderNodeSection(view: MonitoringView, shorten: NameShortener):
 <div id="nodes" class="cards" data-live>${cards}</div>`;
 }
 
-function renderCard({ node, label, tone, instances }: Card, isLarge: boolean, shorten: NameShortener): Html {
+function renderCard(
+  { node, label, tone, instances }: Card,
+  isLarge: boolean,
+  shorten: HostNameShortener,
+): Html {
   const all = instances ?? [];
   const unhealthy = all.filter(({ state }) => !['ok', 'idle'].includes(STATE_TONES[state]));
   const openCount = Math.min(MAX_OPEN.card, isLarge ? unhealthy.length : all.length);
@@ -126,10 +130,10 @@ ${collapsed.length > 0 && details}
 </article>`;
 }
 
-function renderInstances(instances: readonly InstanceHealth[], shorten: NameShortener): Html {
+function renderInstances(instances: readonly InstanceHealth[], shorten: HostNameShortener): Html {
   const items = instances.map((health) => {
     const { instance, state, protection } = health;
-    const note = html`<small class="${isAtRisk(protection) && 'warning'}">${outlineProtection(health)}</small>`;
+    const note = html`<small class="${hasUnacceptedFailoverRisk(protection) && 'warning'}">${outlineProtection(health)}</small>`;
     return html`<li class="${STATE_TONES[state]}"><b>${shorten(instance)}</b> <span>${state}</span> ${note}</li>`;
   });
 

@@ -2,15 +2,15 @@
 
 import { posix } from 'node:path';
 import type { Env } from '../env/env.ts';
-import { REASON_PAGES_DIR } from '../env/paths.ts';
-import { isReasonCode, REASONS } from '../problems/reasons.ts';
+import { REASON_CODE_DOCS_DIR } from '../env/paths.ts';
+import { isReasonCode, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { type Html, html } from './html.ts';
 import { renderDocument } from './page-frame.ts';
 
 /** Renders the documentation that the package installs, so the explanations need no access to the Internet. */
-export function renderReasonsPage(files: Pick<Env['files'], 'read'>): string {
-  const sections = Object.keys(REASONS).map((code) => {
-    const file = files.read(`${REASON_PAGES_DIR}/${code}.md`);
+export function renderReasonCodesPage(files: Pick<Env['files'], 'read'>): string {
+  const sections = Object.keys(REASON_CODE_DEFINITIONS).map((code) => {
+    const file = files.read(`${REASON_CODE_DOCS_DIR}/${code}.md`);
     const text = file.value ?? `# ${code}\nIts text is missing. Install ganeti-ha again.`;
     const blocks = text.match(BLOCK) ?? [];
 
@@ -59,6 +59,6 @@ function renderInline(text: string): readonly Html[] {
 
     const code = file.replace('.md', '');
     if (isReasonCode(code)) return html`<a href="#${code}">${renderInline(label)}</a>`;
-    return html`${renderInline(label)} <small>(${posix.join(REASON_PAGES_DIR, file)})</small>`;
+    return html`${renderInline(label)} <small>(${posix.join(REASON_CODE_DOCS_DIR, file)})</small>`;
   });
 }

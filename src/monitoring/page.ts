@@ -1,31 +1,39 @@
 // Renders the status page `/ui`: the health, the problems, the result of `gnt-ha check`, a card for each
 // node, and the recent node failures.
 
-import { listKnownProblems } from '../check/observe.ts';
-import { CHECK_AREAS } from '../check/rules/all.ts';
+import { listHealthProblemsNotFromCheck } from '../check/observe.ts';
+import { CHECKS_BY_CATEGORY } from '../check/rules/all.ts';
 import { PROBLEM_STATUSES } from '../check/rules/finding.ts';
 import { formatAge, formatCount, formatTime, formatTimeOfDay, formatTruncatedList } from '../env/format.ts';
 import { MAINTD_LOG_FILE } from '../env/paths.ts';
 import { type ClusterHealth, fingerprintCluster } from '../health/rules/health.ts';
-import { isAtRisk } from '../health/rules/instances.ts';
-import { describeProtection, listShownProblems, mergeNodeProblems } from '../health/texts.ts';
-import { findMode } from '../permissions/rules/observe-only.ts';
+import { hasUnacceptedFailoverRisk } from '../health/rules/instances.ts';
+import {
+  describeFailoverProtection,
+  listShownProblems,
+  mergeSameProblemAcrossNodes,
+} from '../health/texts.ts';
+import { findOperatingMode } from '../permissions/rules/observe-only.ts';
 import { getRemedy, type Problem } from '../problems/problem.ts';
-import { matchReason, REASONS } from '../problems/reasons.ts';
+import { createReasonCodeFilter, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { formatRemedy } from '../problems/remedy.ts';
 import { computeNextPassDelayMs } from '../repair/summary.ts';
 import { describeRedactedEntry } from '../state/event-texts.ts';
 import { describeIncidentProgress } from '../state/incident-tags.ts';
 import {
-  createNameShortener,
+  createHostNameShortener,
+  type HostNameShortener,
   type Html,
   html,
-  type NameShortener,
   renderBadge,
-  renderRemedy,
-  type Tone,
+  renderRemedySteps,
+  type StatusColour,
 } from './html.ts';
-import { findPublicRemedy, type MonitoringView, UNPROTECTED_REASONS } from './metric.ts';
+import {
+  type ClusterStatusWithFailures,
+  findRemedyShownWithoutLogin,
+  UNPROTECTED_INSTANCE_REASONS,
+} from './metric.ts';
 import { renderFailureSection } from './page-failure.ts';
 import { renderDocument } from './page-frame.ts';
 import { renderNodeSection } from './page-nodes.ts';
@@ -35,9 +43,9 @@ import { renderNodeSection } from './page-nodes.ts';
  * names, states, codes and numbers, and no text that may quote a script or a user. Its script refreshes the
  * elements that have the attribute `data-live`.
  */
-export function renderStatusPage(view: MonitoringView, nowMs: number): string {
+export function renderStatusPage(view: ClusterStatusWithFailures, nowMs: number): string {
   const { cluster, health, snapshot, repairs } = view;
-  const shorten = createNameShortener(cluster);
+  const shorten = createHostNameShortener(cluster);
   const master = shorten(snapshot.ssconf.masterNode);
 
   return renderDocument(
@@ -78,7 +86,7 @@ function describeHealth({ state, problems, instances }: ClusterHealth): string {
   return state === 'ok' ? 'The cluster has no problems' : 'The state of a node is changing';
 }
 
-function renderTile(title: string, tone: Tone, value: string | number, note: string): Html {
+function renderTile(title: string, tone: StatusColour, value: string | number, note: string): Html {
   return html`<li class="${tone}"><small>${title}</small><b>${value}</b> <small>${note}</small></li>`;
 }
 
@@ -87,7 +95,7 @@ function renderTile(title: string, tone: Tone, value: string | number, note: str
  */
 function renderCount<T>(
   title: string,
-  tone: Tone,
+  tone: StatusColour,
   items: readonly T[] | null,
   isCounted: (item: T) => boolean,
 ): Html {
@@ -104,16 +112,16 @@ const MODE_TILES = {
 } as const;
 
 /** Renders the key figures, which match the first row of the Grafana dashboard. */
-function renderTiles({ snapshot, plan, health }: MonitoringView): Html {
+function renderTiles({ snapshot, plan, health }: ClusterStatusWithFailures): Html {
   const { instances } = health;
   const nodes = snapshot.cluster.answer.kind === 'ok' ? plan.states : null;
-  const mode = findMode(snapshot);
+  const mode = findOperatingMode(snapshot);
   const { tone, title, note } = MODE_TILES[mode];
 
   return html`<ul class="tiles">
 ${renderTile('Mode', tone, title, note)}
 ${renderCount('Instances down', 'critical', instances, ({ isAbsent }) => isAbsent)}
-${renderCount('Not protected', 'warning', instances, ({ protection }) => UNPROTECTED_REASONS.includes(protection))}
+${renderCount('Not protected', 'warning', instances, ({ protection }) => UNPROTECTED_INSTANCE_REASONS.includes(protection))}
 ${renderCount('Nodes down', 'warning', nodes, ({ state }) => state !== 'member')}
 </ul>`;
 }
@@ -124,7 +132,7 @@ ${renderCount('Nodes down', 'warning', nodes, ({ state }) => state !== 'member')
  */
 const MAX_DELAY_MS = 120_000;
 
-function warnOfOldPass({ repairs, snapshot }: MonitoringView, nowMs: number): Html | false {
+function warnOfOldPass({ repairs, snapshot }: ClusterStatusWithFailures, nowMs: number): Html | false {
   if (repairs === undefined) return false;
 
   const ageMs = nowMs - repairs.atMs;
@@ -139,7 +147,7 @@ function warnOfOldPass({ repairs, snapshot }: MonitoringView, nowMs: number): Ht
  */
 function toPublicProblems(problems: readonly Problem[]): readonly Problem[] {
   const groups = Map.groupBy(problems, (problem) =>
-    problem.isPublic ? problem : problem.code + formatRemedy(findPublicRemedy(problem) ?? []),
+    problem.isPublic ? problem : problem.code + formatRemedy(findRemedyShownWithoutLogin(problem) ?? []),
   );
 
   const shown: Problem[] = [];
@@ -147,7 +155,7 @@ function toPublicProblems(problems: readonly Problem[]): readonly Problem[] {
     if (first !== undefined) shown.push(first.isPublic ? first : redactProblems(first, others));
   }
 
-  return mergeNodeProblems(shown);
+  return mergeSameProblemAcrossNodes(shown);
 }
 
 function redactProblems(first: Problem, others: readonly Problem[]): Problem {
@@ -155,24 +163,24 @@ function redactProblems(first: Problem, others: readonly Problem[]): Problem {
     .flatMap(({ node, instances }) => instances ?? node)
     .filter((name) => name !== undefined);
   const names = formatTruncatedList([...new Set(subjects)]) || 'Cluster';
-  const text = `${names}: ${REASONS[first.code].title}.`;
+  const text = `${names}: ${REASON_CODE_DEFINITIONS[first.code].title}.`;
 
-  return { ...first, text, cause: undefined, remedy: findPublicRemedy(first) };
+  return { ...first, text, cause: undefined, remedy: findRemedyShownWithoutLogin(first) };
 }
 
 const MAX_PROBLEMS = 20;
 
-function renderProblemSection(problems: readonly Problem[], shorten: NameShortener): Html | false {
+function renderProblemSection(problems: readonly Problem[], shorten: HostNameShortener): Html | false {
   const groups = toPublicProblems([
-    ...problems.filter(matchReason('critical')),
-    ...problems.filter(matchReason('warning')),
+    ...problems.filter(createReasonCodeFilter('critical')),
+    ...problems.filter(createReasonCodeFilter('warning')),
   ]);
   if (groups.length === 0) return false;
 
   const items = groups.slice(0, MAX_PROBLEMS).map((shown) => {
     // Host names are not shortened in the advice, because the administrator may copy a command from it.
-    return html`<li>${renderBadge(REASONS[shown.code].severity)} <a href="why#${shown.code}">Explain ${shown.code}</a>
-<div><b>${shorten(shown.text)}</b><p>${renderRemedy(getRemedy(shown))}</p></div></li>`;
+    return html`<li>${renderBadge(REASON_CODE_DEFINITIONS[shown.code].severity)} <a href="why#${shown.code}">Explain ${shown.code}</a>
+<div><b>${shorten(shown.text)}</b><p>${renderRemedySteps(getRemedy(shown))}</p></div></li>`;
   });
 
   const more = groups.length - items.length;
@@ -185,14 +193,14 @@ function renderProblemSection(problems: readonly Problem[], shorten: NameShorten
  * Renders the result of the last `gnt-ha check` for each group of checks. Warnings are only counted, because
  * the page has no login and even their names, such as `fencing-secret`, would show an attacker where to look.
  */
-function renderCheckAreas(view: MonitoringView): Html {
+function renderCheckAreas(view: ClusterStatusWithFailures): Html {
   const { checked } = view;
-  const isCurrent = checked?.basis.cluster === fingerprintCluster(view, listKnownProblems(view));
+  const isCurrent = checked?.basis.cluster === fingerprintCluster(view, listHealthProblemsNotFromCheck(view));
   if (!isCurrent) {
     return html`<p>${renderBadge('unknown')} The cluster has not been checked since its last change.</p>`;
   }
 
-  const areas = Object.entries(CHECK_AREAS).map(([area, questions]) => {
+  const areas = Object.entries(CHECKS_BY_CATEGORY).map(([area, questions]) => {
     const results = checked.results.filter(({ id }) => id in questions);
     const byStatus = Object.groupBy(results, ({ status }) => status);
     const worst = PROBLEM_STATUSES.find((status) => status in byStatus) ?? 'ok';
@@ -207,12 +215,14 @@ function renderCheckAreas(view: MonitoringView): Html {
   return html`<ul class="areas">${areas}</ul>`;
 }
 
-function renderCheckSection(view: MonitoringView, shorten: NameShortener): Html {
-  const unprotected = (view.health.instances ?? []).filter(({ protection }) => isAtRisk(protection));
+function renderCheckSection(view: ClusterStatusWithFailures, shorten: HostNameShortener): Html {
+  const unprotected = (view.health.instances ?? []).filter(({ protection }) =>
+    hasUnacceptedFailoverRisk(protection),
+  );
   const byRisk = Map.groupBy(unprotected, ({ protection }) => protection);
   const risks = [...byRisk].map(([protection, instances]) => {
     const names = formatTruncatedList(instances.map(({ instance }) => shorten(instance)));
-    return html`<p class="risk"><b>${names}</b> &ndash; ${describeProtection(protection)}</p>`;
+    return html`<p class="risk"><b>${names}</b> &ndash; ${describeFailoverProtection(protection)}</p>`;
   });
 
   return html`<section id="check">
@@ -222,7 +232,7 @@ ${risks}
 </section>`;
 }
 
-function renderIncidentSection({ repairs }: MonitoringView): Html | false {
+function renderIncidentSection({ repairs }: ClusterStatusWithFailures): Html | false {
   const items = (repairs?.incidents ?? []).map(
     (incident) =>
       html`<li><b>${incident.node}</b>: ${describeIncidentProgress(incident)}. <small>See: <code>gnt-ha incidents</code></small></li>`,
@@ -233,7 +243,7 @@ function renderIncidentSection({ repairs }: MonitoringView): Html | false {
 
 const MAX_EVENTS = 20;
 
-function renderEventSection({ events }: MonitoringView, shorten: NameShortener): Html | false {
+function renderEventSection({ events }: ClusterStatusWithFailures, shorten: HostNameShortener): Html | false {
   const lines = events
     .slice(-MAX_EVENTS)
     .toReversed()

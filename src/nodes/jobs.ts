@@ -5,11 +5,11 @@ import type { Env } from '../env/env.ts';
 import { formatTimeOfDay } from '../env/format.ts';
 import type { FinishedJobOutcome } from '../ganeti/job-wait.ts';
 import {
-  isAgentSource,
+  isOcfAgentJobSource,
   type JobOutcome,
   parseOobResults,
   queryJobOutcomes,
-  queryOfflineJobs,
+  queryNodeOffliningJobs,
   type UnfinishedJob,
 } from '../ganeti/jobs.ts';
 import type { LuxiCall, LuxiSession } from '../ganeti/luxi.ts';
@@ -19,13 +19,13 @@ import type { Ssconf } from '../ganeti/ssconf.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { submitJob } from '../permissions/jobs.ts';
 import { cancelOwnJob } from '../permissions/queue.ts';
-import type { Situation } from '../permissions/rules/table.ts';
+import type { PermissionContext } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
 import type { EventLog } from '../state/event-log.ts';
 import {
-  findDecisionsWithoutJob,
+  findOfflineDecisionsWithoutJob,
   isJobAgainstRejoinedNode,
   listPendingJobs,
   type PendingJob,
@@ -35,7 +35,11 @@ import {
  * Builds the problem report for a Ganeti job filter that blocks a node's offline job. The report includes the
  * command that deletes the filter.
  */
-export function describeBlockingFilter(job: number, node: string, { uuid, action, why }: JobFilter): Problem {
+export function describeBlockingJobFilter(
+  job: number,
+  node: string,
+  { uuid, action, why }: JobFilter,
+): Problem {
   const reason = why === '' ? '' : ` ("${why}")`;
   const text = `A job filter${reason} with ${action} keeps job ${job} from marking ${node} offline.`;
   return {
@@ -87,7 +91,7 @@ async function recordJobEnd(
   const filter = await findRejectingFilter(call, pending, outcome);
   if (filter !== undefined) {
     eventLog.add({ ...event, filter });
-    eventLog.report(describeBlockingFilter(job, node, filter));
+    eventLog.report(describeBlockingJobFilter(job, node, filter));
     return;
   }
 
@@ -120,7 +124,7 @@ export async function cancelJobsOfOldMaster(
   const known = new Set(listPendingJobs(pass.eventLog.entries()).map(({ job }) => job));
 
   for (const { id, offlines, powers, source } of jobs.toReversed()) {
-    if (known.has(id) || !isAgentSource(source)) continue;
+    if (known.has(id) || !isOcfAgentJobSource(source)) continue;
 
     const rejoined = [...offlines, ...powers].filter((node) => pass.members.has(node));
     for (const node of rejoined) {
@@ -212,12 +216,12 @@ export function describeFailedJob(
  * configuration may have changed since. Throws LuxiError.
  * Scenario: `an-offline-job-whose-answer-is-lost-is-found-and-followed`.
  */
-export async function findUnacknowledgedJobs(
+export async function logUnacknowledgedOfflineJobs(
   call: LuxiCall,
   nowMs: number,
   eventLog: EventLog,
 ): Promise<void> {
-  const decisions = findDecisionsWithoutJob(eventLog.entries(), nowMs);
+  const decisions = findOfflineDecisionsWithoutJob(eventLog.entries(), nowMs);
   const known = new Set<number | undefined>();
   for (const entry of eventLog.entries()) {
     if ('job' in entry) known.add(entry.job);
@@ -226,8 +230,8 @@ export async function findUnacknowledgedJobs(
   // This query misses a job that luxid accepts only later. The node may then get a second offline job, which
   // does no harm.
   const nodes = decisions.map(({ node }) => node);
-  const offlineJobs = await queryOfflineJobs(call, nodes);
-  const jobs = offlineJobs.filter(({ id, source }) => !known.has(id) && isAgentSource(source));
+  const offlineJobs = await queryNodeOffliningJobs(call, nodes);
+  const jobs = offlineJobs.filter(({ id, source }) => !known.has(id) && isOcfAgentJobSource(source));
 
   for (const { node, at, text: because, evidence } of decisions) {
     const ownJobs = jobs.filter((job) => job.node === node && job.receivedMs >= at);
@@ -238,10 +242,10 @@ export async function findUnacknowledgedJobs(
 }
 
 /** Everything that is needed to submit a Ganeti job for a node, and to log it. */
-export interface JobSubmitter {
+export interface JobSubmissionContext {
   readonly env: Env;
   readonly call: LuxiCall;
-  readonly situation: Situation;
+  readonly situation: PermissionContext;
   readonly eventLog: EventLog;
   /** The submitter's name in Ganeti's reason trail, such as `ocf:ganeti:ganeti-node`. */
   readonly source: string;
@@ -255,8 +259,8 @@ export interface JobSubmitter {
  * @param subject What remains undone without the job, for the report.
  * @throws LuxiError if the connection cannot be used any more.
  */
-export async function submitOrReport(
-  { call, env, situation, eventLog }: Pick<JobSubmitter, 'call' | 'env' | 'situation' | 'eventLog'>,
+export async function submitJobOrReportFailure(
+  { call, env, situation, eventLog }: Pick<JobSubmissionContext, 'call' | 'env' | 'situation' | 'eventLog'>,
   subject: string,
   ops: readonly Opcode[],
 ): Promise<number | undefined> {
@@ -285,4 +289,4 @@ export interface NodePassContext extends Omit<ActionContext, 'call'> {
  * A `NodePassContext` plus the cluster state, such as quorum and pauses, that determines which actions are
  * permitted.
  */
-export type MasterContext = NodePassContext & { readonly situation: Situation };
+export type NodePassContextWithPermissions = NodePassContext & { readonly situation: PermissionContext };

@@ -6,11 +6,11 @@ import type { LuxiError } from '../ganeti/luxi.ts';
 import { type CandidatePoolNode, formatOfflinedTag, needsAutoPromote } from '../ganeti/node-roles.ts';
 import { offlineNode, powerOffNode, setTags, withSuccessDependency } from '../ganeti/opcodes.ts';
 import { queryClusterInfo } from '../ganeti/queries.ts';
-import { withFailedNodes } from '../permissions/rules/table.ts';
-import { type JobSubmitter, submitOrReport } from './jobs.ts';
+import { withFailedNodesAsCause } from '../permissions/rules/table.ts';
+import { type JobSubmissionContext, submitJobOrReportFailure } from './jobs.ts';
 import { listActionsOfKind, type NodePassPlan } from './rules/plan.ts';
 
-interface OfflineSubmitter extends JobSubmitter {
+interface OfflineSubmitter extends JobSubmissionContext {
   readonly plan: NodePassPlan;
   /**
    * Whether so much time has passed since the failed nodes were probed that no more jobs may be submitted.
@@ -49,8 +49,8 @@ export async function submitOfflineJobs(
 
     const autoPromote = needsAutoPromote(node, pool, poolSize);
     const op = offlineNode(node, { autoPromote }, { source, text: because, nowMs });
-    const situation = withFailedNodes(submitter.situation, node);
-    const job = await submitOrReport({ ...submitter, situation }, `${node} marked offline`, [op]);
+    const situation = withFailedNodesAsCause(submitter.situation, node);
+    const job = await submitJobOrReportFailure({ ...submitter, situation }, `${node} marked offline`, [op]);
     if (job === undefined) continue;
 
     eventLog.add({ event: 'offline-submitted', node, job, because, autoPromote, evidence });
@@ -68,7 +68,7 @@ export async function submitOfflineJobs(
  *
  * @returns The nodes for which a job was submitted.
  */
-export async function submitPowerJobs(
+export async function submitPowerOffJobs(
   submitter: OfflineSubmitter,
   offlineJobs: OfflineJobs,
 ): Promise<readonly string[]> {
@@ -84,7 +84,7 @@ export async function submitPowerJobs(
 
     // Ganeti refuses to power off a node that is not offline yet, so the job waits for the offline job.
     const op = powerOffNode(node, { source, text: 'tag ocf:node-offline:use-poweroff', nowMs });
-    const job = await submitOrReport(submitter, `poweroff of ${node}`, [
+    const job = await submitJobOrReportFailure(submitter, `poweroff of ${node}`, [
       withSuccessDependency(op, offlineJob),
     ]);
     if (job === undefined) continue;
@@ -102,7 +102,7 @@ export async function submitPowerJobs(
  * @returns The nodes for which a job was submitted.
  * @throws LuxiError
  */
-export async function submitOwnershipTags(
+export async function tagNodesAsOfflinedByHa(
   submitter: OfflineSubmitter,
   offlineJobs: OfflineJobs,
 ): Promise<readonly string[]> {
@@ -119,7 +119,7 @@ export async function submitOwnershipTags(
 
     const why = { source, text: `marked offline by job ${offlineJob}`, nowMs };
     const op = setTags({ kind: 'node', name: node }, [formatOfflinedTag(serial)], why);
-    const job = await submitOrReport(submitter, `ownership tag of ${node}`, [
+    const job = await submitJobOrReportFailure(submitter, `ownership tag of ${node}`, [
       withSuccessDependency(op, offlineJob),
     ]);
     if (job !== undefined) nodes.push(node);
@@ -170,7 +170,7 @@ interface SubmittedNodes {
  * Describes the jobs that were skipped because luxid was so slow that the observed node states became too old
  * to act on (GNH302). Returns undefined if no job was skipped. Refused jobs are reported separately.
  */
-export function describeExpiredSnapshot(
+export function describeJobsSkippedForSlowLuxid(
   wanted: readonly string[],
   { offlined, powered, tagged }: SubmittedNodes,
   { usePoweroff, onReturn }: Pick<NodePassSettings, 'usePoweroff' | 'onReturn'>,

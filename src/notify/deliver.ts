@@ -2,14 +2,19 @@
 
 import { type Attempt, DONE, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { NOTIFY_DIR, NOTIFY_TIMES_FILE } from '../env/paths.ts';
+import { NOTIFICATION_SCRIPTS_DIR, PROBLEM_TIMESTAMPS_FILE } from '../env/paths.ts';
 import { readUptimeMs } from '../env/process.ts';
-import { describeOutcome } from '../env/tools.ts';
+import { describeCommandFailure } from '../env/tools.ts';
 import type { LocalLogbook } from '../report/logbook.ts';
 import type { FailureRecord, Logbook, NotificationRecord } from '../report/records.ts';
-import { makeReport } from '../report/rules/report.ts';
+import { buildFailureReport } from '../report/rules/report.ts';
 import { isObject, readStateFile } from '../state/state-file.ts';
-import { decideMessages, NO_PROBLEM_TIMES, type NotifyFacts, type ProblemTimes } from './rules.ts';
+import {
+  decideDueNotifications,
+  EMPTY_PROBLEM_TIMESTAMPS,
+  type NotificationDecisionFacts,
+  type ProblemStartAndEndTimes,
+} from './rules.ts';
 
 const TIMEOUT_MS = 60_000;
 
@@ -28,7 +33,8 @@ const IN_ORDER_MS = 3_600_000;
 function toEventJson(message: NotificationRecord, failures: readonly FailureRecord[]): object {
   const { failure: failureId, open: _open, waitsFor: _waitsFor, ...shown } = message;
   const record = failures.find((known) => known.id === failureId);
-  const report = record === undefined ? null : { ...makeReport(record, undefined), left: message.problems };
+  const report =
+    record === undefined ? null : { ...buildFailureReport(record, undefined), left: message.problems };
 
   return { ...shown, report };
 }
@@ -45,7 +51,7 @@ export async function sendToReceiver(
 ): Promise<Attempt> {
   const outcome = await env.run({
     program: receiver,
-    directory: NOTIFY_DIR,
+    directory: NOTIFICATION_SCRIPTS_DIR,
     args: [],
     input: `${JSON.stringify(toEventJson(message, failures))}\n`,
     env: {
@@ -60,7 +66,7 @@ export async function sendToReceiver(
   });
 
   const isDelivered = outcome.kind === 'exited' && outcome.code === 0;
-  return isDelivered ? DONE : failure(describeOutcome(outcome).slice(0, 300));
+  return isDelivered ? DONE : failure(describeCommandFailure(outcome).slice(0, 300));
 }
 
 /** Returns the messages that still have to be delivered to a receiver, oldest first. */
@@ -111,29 +117,31 @@ function markDelivered(logbook: LocalLogbook, id: string, receiver: string): voi
 const TIMES_VALID_MS = 300_000;
 
 /** Reads how long each problem has lasted. The times are in a file, since each run from cron is a new process. */
-function readTimes(env: Env, nowMs: number): ProblemTimes {
-  const stat = env.files.stat(NOTIFY_TIMES_FILE);
+function readTimes(env: Env, nowMs: number): ProblemStartAndEndTimes {
+  const stat = env.files.stat(PROBLEM_TIMESTAMPS_FILE);
   const isValid = stat.kind === 'file' && Math.abs(nowMs - stat.mtimeMs) < TIMES_VALID_MS;
-  if (!isValid) return NO_PROBLEM_TIMES;
+  if (!isValid) return EMPTY_PROBLEM_TIMESTAMPS;
 
   return (
-    readStateFile<ProblemTimes>(env, NOTIFY_TIMES_FILE, { present: isObject, gone: isObject }) ??
-    NO_PROBLEM_TIMES
+    readStateFile<ProblemStartAndEndTimes>(env, PROBLEM_TIMESTAMPS_FILE, {
+      present: isObject,
+      gone: isObject,
+    }) ?? EMPTY_PROBLEM_TIMESTAMPS
   );
 }
 
-type Sender = Pick<NotifyFacts, 'cluster' | 'receivers' | 'health' | 'isMaster'>;
+type Sender = Pick<NotificationDecisionFacts, 'cluster' | 'receivers' | 'health' | 'isMaster'>;
 
 /**
  * Queues the notifications that are due in the logbook (the file of failures and messages), from which they
  * are delivered later.
  */
-export function addDueMessages(env: Env, logbook: LocalLogbook, sender: Sender): void {
+export function queueDueNotifications(env: Env, logbook: LocalLogbook, sender: Sender): void {
   const nowMs = env.clock.now();
   const times = readTimes(env, nowMs);
   const facts = { ...sender, nowMs, uptimeMs: readUptimeMs(env) ?? nowMs, host: env.host.nodename };
-  const decision = decideMessages(logbook.content, times, facts);
+  const decision = decideDueNotifications(logbook.content, times, facts);
 
   logbook.replace(decision.logbook);
-  if (sender.health !== undefined) env.files.write(NOTIFY_TIMES_FILE, JSON.stringify(decision.times));
+  if (sender.health !== undefined) env.files.write(PROBLEM_TIMESTAMPS_FILE, JSON.stringify(decision.times));
 }

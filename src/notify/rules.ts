@@ -2,19 +2,19 @@
 // Problems are tracked by keys, such as `node h3` or `GNH435 db`. Each key is announced once while it lasts.
 
 import { formatTime, formatTruncatedList } from '../env/format.ts';
-import { type ClusterHealth, isIncomplete } from '../health/rules/health.ts';
+import { type ClusterHealth, isHealthPartlyUnknown } from '../health/rules/health.ts';
 import { isInstanceDown, isInstanceUnavailable } from '../health/rules/instances.ts';
-import { mergeNodeProblems, outlineProblem, summarizeInstances } from '../health/texts.ts';
+import { formatProblemTitle, mergeSameProblemAcrossNodes, summarizeInstances } from '../health/texts.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem, getRemedy, type Problem } from '../problems/problem.ts';
-import { isReasonCode, matchReason, REASONS } from '../problems/reasons.ts';
+import { createReasonCodeFilter, isReasonCode, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import { formatRemedy, formatRemedyLines } from '../problems/remedy.ts';
 import type { FailedNode, FailureRecord, Logbook, NotificationRecord } from '../report/records.ts';
 import {
+  buildFailureReport,
   describeFailure,
   type FailureReport,
-  formatReport,
-  makeReport,
+  formatFailureReport,
   needsManualRecovery,
 } from '../report/rules/report.ts';
 import { toProblemKey } from '../state/problems.ts';
@@ -23,15 +23,15 @@ import { toProblemKey } from '../state/problems.ts';
  * When each problem appeared (`present`) or disappeared (`gone`), as this host's uptime in milliseconds, by
  * the key that identifies the problem.
  */
-export interface ProblemTimes {
+export interface ProblemStartAndEndTimes {
   readonly present: Readonly<Record<string, number>>;
   readonly gone: Readonly<Record<string, number>>;
 }
 
-export const NO_PROBLEM_TIMES: ProblemTimes = { present: {}, gone: {} };
+export const EMPTY_PROBLEM_TIMESTAMPS: ProblemStartAndEndTimes = { present: {}, gone: {} };
 
 /** The input of the decision on which notifications are due. */
-export interface NotifyFacts {
+export interface NotificationDecisionFacts {
   /** The current time, in milliseconds since the epoch. */
   readonly nowMs: number;
   readonly uptimeMs: number;
@@ -39,13 +39,13 @@ export interface NotifyFacts {
   /** The node that sends the notifications. */
   readonly host: string;
   readonly receivers: readonly string[];
-  /** The health of the cluster, or undefined if it was not observed this time: see `mayObserveHealth`. */
+  /** The health of the cluster, or undefined if it was not observed this time: see `mayPollClusterHealthNow`. */
   readonly health: ClusterHealth | undefined;
   /** Whether this node is the master, which alone may declare a problem resolved. */
   readonly isMaster: boolean;
 }
 
-type FactsWithHealth = NotifyFacts & { readonly health: ClusterHealth };
+type FactsWithHealth = NotificationDecisionFacts & { readonly health: ClusterHealth };
 
 const WAIT_MS = {
   /**
@@ -83,7 +83,7 @@ const MAX = { lines: 8, characters: 400, keys: 500 } as const;
  * Whether the cluster's health may be polled now. Returns false early in the recovery from a node failure,
  * because polling would slow the failovers.
  */
-export function mayObserveHealth({ failures }: Logbook, nowMs: number): boolean {
+export function mayPollClusterHealthNow({ failures }: Logbook, nowMs: number): boolean {
   return !failures.some((failure) => {
     const waitMs = areAllOffline(failure) ? WAIT_MS.recovery : WAIT_MS.offline;
     return failure.endedMs === null && Math.abs(nowMs - failure.seenMs) < waitMs;
@@ -96,14 +96,18 @@ function areAllOffline({ nodes }: FailureRecord): boolean {
 
 interface NotifyDecision {
   readonly logbook: Logbook;
-  readonly times: ProblemTimes;
+  readonly times: ProblemStartAndEndTimes;
 }
 
 /**
  * Adds the notifications that are due to the logbook, the stored list of failures and messages. Also returns
  * the updated start and end times of the problems, which the next call needs.
  */
-export function decideMessages(before: Logbook, times: ProblemTimes, facts: NotifyFacts): NotifyDecision {
+export function decideDueNotifications(
+  before: Logbook,
+  times: ProblemStartAndEndTimes,
+  facts: NotificationDecisionFacts,
+): NotifyDecision {
   let logbook = announceRestarts(before, facts);
   for (const failure of before.failures) logbook = announceFailure(logbook, failure, facts);
 
@@ -123,12 +127,16 @@ export function decideMessages(before: Logbook, times: ProblemTimes, facts: Noti
 }
 
 /** Whether the report on the recovery from a failure is still to be sent, and can be expected soon. */
-function isReportExpected(failure: FailureRecord, { nowMs }: NotifyFacts): boolean {
+function isReportExpected(failure: FailureRecord, { nowMs }: NotificationDecisionFacts): boolean {
   const isOnTime = failure.endedMs !== null || Math.abs(nowMs - failure.seenMs) < WAIT_MS.recovery;
   return failure.notified !== 'recovered' && isOnTime && areAllOffline(failure);
 }
 
-function updateTimes(times: ProblemTimes, logbook: Logbook, facts: FactsWithHealth): ProblemTimes {
+function updateTimes(
+  times: ProblemStartAndEndTimes,
+  logbook: Logbook,
+  facts: FactsWithHealth,
+): ProblemStartAndEndTimes {
   const { health, uptimeMs } = facts;
   const keys = listKeys(health);
   const announced = logbook.messages.flatMap(({ open }) => open);
@@ -142,7 +150,10 @@ function updateTimes(times: ProblemTimes, logbook: Logbook, facts: FactsWithHeal
     return !keys.has(key) && !announced.includes(key) && goneForMs < WAIT_MS.gap;
   });
 
-  const carryOver = (previous: ProblemTimes['present'], kept: readonly string[]): ProblemTimes['present'] =>
+  const carryOver = (
+    previous: ProblemStartAndEndTimes['present'],
+    kept: readonly string[],
+  ): ProblemStartAndEndTimes['present'] =>
     Object.fromEntries(kept.map((key) => [key, previous[key] ?? uptimeMs]));
 
   return {
@@ -153,10 +164,12 @@ function updateTimes(times: ProblemTimes, logbook: Logbook, facts: FactsWithHeal
 
 /** Returns the key of each current problem, with the time that it must last before it is announced. */
 function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, number> {
-  const isPlanned = problems.some(matchReason('planned'));
+  const isPlanned = problems.some(createReasonCodeFilter('planned'));
   const waitFor = (problem: Problem): number => {
     if (problem.code === Reason.instanceRunsTwice) return 0;
-    return isPlanned && matchReason('planned', 'follows-plan')(problem) ? WAIT_MS.planned : WAIT_MS.problem;
+    return isPlanned && createReasonCodeFilter('planned', 'follows-plan')(problem)
+      ? WAIT_MS.planned
+      : WAIT_MS.problem;
   };
 
   const ofProblems = problems.flatMap((problem) =>
@@ -176,15 +189,17 @@ function listKeys({ problems, instances }: ClusterHealth): ReadonlyMap<string, n
  */
 function toKeys(problem: Problem): readonly string[] {
   const { code, node, instances = [] } = problem;
-  const isAway = matchReason('absence')(problem);
+  const isAway = createReasonCodeFilter('absence')(problem);
 
   if (instances.length > 0) return instances.map((instance) => `${isAway ? 'instance' : code} ${instance}`);
-  if (matchReason('planned')(problem)) return [code];
+  if (createReasonCodeFilter('planned')(problem)) return [code];
   if (!isAway || node === undefined) return [toProblemKey(problem)];
 
   // Each key is announced only once. A critical problem gets an extra key, so that a new notification is sent
   // when a node's warning becomes critical.
-  return matchReason('critical')(problem) ? [`node ${node}`, `critical-node ${node}`] : [`node ${node}`];
+  return createReasonCodeFilter('critical')(problem)
+    ? [`node ${node}`, `critical-node ${node}`]
+    : [`node ${node}`];
 }
 
 /**
@@ -193,8 +208,10 @@ function toKeys(problem: Problem): readonly string[] {
  */
 function canBeOver(key: string, { health, isMaster }: FactsWithHealth): boolean {
   const [code = ''] = key.split(' ');
-  const isFoundByDaemon = code === 'instance' || (isReasonCode(code) && matchReason('daemon')({ code }));
-  const isBlind = isIncomplete(health) || health.problems.some(({ code }) => code === Reason.noQuorum);
+  const isFoundByDaemon =
+    code === 'instance' || (isReasonCode(code) && createReasonCodeFilter('daemon')({ code }));
+  const isBlind =
+    isHealthPartlyUnknown(health) || health.problems.some(({ code }) => code === Reason.noQuorum);
 
   return isMaster && !isBlind && (health.instances !== null || !isFoundByDaemon);
 }
@@ -214,11 +231,11 @@ type Draft = Pick<NotificationRecord, 'id' | 'event' | 'subject' | 'text'> & Par
  * Queues a message, unless one with the same ID exists. If no receiver is configured, the message is dropped,
  * so that a receiver added later gets no outdated messages.
  */
-function addMessage(logbook: Logbook, draft: Draft, facts: NotifyFacts): Logbook {
+function addMessage(logbook: Logbook, draft: Draft, facts: NotificationDecisionFacts): Logbook {
   const isDuplicate = logbook.messages.some(({ id }) => id === draft.id);
   if (facts.receivers.length === 0 || isDuplicate) return logbook;
 
-  return { ...logbook, messages: [...logbook.messages, completeMessage(draft, facts)] };
+  return { ...logbook, messages: [...logbook.messages, buildNotificationFromDraft(draft, facts)] };
 }
 
 function formatSubjectPrefix({
@@ -229,9 +246,9 @@ function formatSubjectPrefix({
 }
 
 /** Turns a draft into a message for all receivers, with its texts reduced to printable ASCII. */
-export function completeMessage(
+export function buildNotificationFromDraft(
   draft: Draft,
-  { nowMs, cluster, receivers }: Pick<NotifyFacts, 'nowMs' | 'cluster' | 'receivers'>,
+  { nowMs, cluster, receivers }: Pick<NotificationDecisionFacts, 'nowMs' | 'cluster' | 'receivers'>,
 ): NotificationRecord {
   // Replace unprintable characters, because the texts contain user-supplied names and reasons that could
   // otherwise inject a mail header.
@@ -265,11 +282,13 @@ function shorten(texts: readonly string[], command = 'status'): string[] {
  * truncation of the list. Long descriptions are cut, but the advice on how to fix a problem never is.
  */
 function fitProblems(problems: readonly Problem[]): readonly Problem[] {
-  return [...problems.filter(matchReason('critical')), ...problems.filter(matchReason('warning'))].map(
-    (problem) =>
-      problem.text.length > MAX.characters
-        ? { ...problem, text: `${problem.text.slice(0, MAX.characters)}...` }
-        : problem,
+  return [
+    ...problems.filter(createReasonCodeFilter('critical')),
+    ...problems.filter(createReasonCodeFilter('warning')),
+  ].map((problem) =>
+    problem.text.length > MAX.characters
+      ? { ...problem, text: `${problem.text.slice(0, MAX.characters)}...` }
+      : problem,
   );
 }
 
@@ -329,7 +348,7 @@ function draftRecovered(
     severity: health.state,
     remedy: worst ? formatRemedy(getRemedy(worst)) : null,
     subject: report.kind === 'rehearsal' ? `${what}, and is marked offline` : `${what}. ${result}`,
-    text: formatReport({ ...report, left: problems }, health),
+    text: formatFailureReport({ ...report, left: problems }, health),
     problems,
     failure: id,
     open: worst ? listNewKeys(logbook, health).map(([key]) => key) : [],
@@ -337,7 +356,10 @@ function draftRecovered(
 }
 
 /** Whether a recovery has ended, and the cluster has settled enough for its report. */
-function isReportDue({ endedMs }: FailureRecord, { health, receivers, nowMs }: NotifyFacts): boolean {
+function isReportDue(
+  { endedMs }: FailureRecord,
+  { health, receivers, nowMs }: NotificationDecisionFacts,
+): boolean {
   if (endedMs === null) return false;
   if (receivers.length === 0) return true;
   if (health === undefined) return false;
@@ -354,12 +376,12 @@ function isReportDue({ endedMs }: FailureRecord, { health, receivers, nowMs }: N
  * Adds the messages `failed` and `recovered` for one failure when they are due, and notes that in the
  * failure's record.
  */
-function announceFailure(before: Logbook, failure: FailureRecord, facts: NotifyFacts): Logbook {
+function announceFailure(before: Logbook, failure: FailureRecord, facts: NotificationDecisionFacts): Logbook {
   const { id, notified } = failure;
   const health = facts.health && { ...facts.health, problems: fitProblems(facts.health.problems) };
   if (notified === 'recovered' || failure.nodes.some((failed) => isOutdated(failed, health))) return before;
 
-  const report = makeReport(failure, health);
+  const report = buildFailureReport(failure, health);
   let logbook = before;
   if (notified === 'nothing') logbook = addMessage(logbook, draftFailed(failure, report), facts);
 
@@ -391,7 +413,7 @@ const RESTARTS_MS = {
  * Queues one notification for all instances that were restarted after their first crash. Repeated crashes are
  * reported separately, as the problem GNH437.
  */
-function announceRestarts(logbook: Logbook, facts: NotifyFacts): Logbook {
+function announceRestarts(logbook: Logbook, facts: NotificationDecisionFacts): Logbook {
   const unannounced = logbook.crashes.filter(({ isTold }) => !isTold);
   const restarted = unannounced.filter(({ restart }) => restart !== null);
   const [first] = restarted;
@@ -435,8 +457,8 @@ function describeHealth(
   const state = `Health at ${formatTime(nowMs)}, seen from ${host}: ${health.state}. Instances: ${instances}.`;
 
   const problems = fitProblems(health.problems);
-  const paragraphs = mergeNodeProblems(problems).map((problem) => {
-    const heading = `\n${REASONS[problem.code].severity.toUpperCase()} ${problem.code} ${problem.text}`;
+  const paragraphs = mergeSameProblemAcrossNodes(problems).map((problem) => {
+    const heading = `\n${REASON_CODE_DEFINITIONS[problem.code].severity.toUpperCase()} ${problem.code} ${problem.text}`;
     return [heading, ...formatRemedyLines(getRemedy(problem))].join('\n  ');
   });
 
@@ -445,7 +467,11 @@ function describeHealth(
 }
 
 /** Adds one message for all new problems, as soon as one of them has lasted long enough. */
-function announceProblems(logbook: Logbook, { present }: ProblemTimes, facts: FactsWithHealth): Logbook {
+function announceProblems(
+  logbook: Logbook,
+  { present }: ProblemStartAndEndTimes,
+  facts: FactsWithHealth,
+): Logbook {
   const { uptimeMs, nowMs, host, health } = facts;
   const newKeys = listNewKeys(logbook, health);
   const isDue = newKeys.some(([key, waitMs]) => uptimeMs - (present[key] ?? uptimeMs) >= waitMs);
@@ -465,11 +491,11 @@ function announceProblems(logbook: Logbook, { present }: ProblemTimes, facts: Fa
 
   // Keep the title specific to the new problem, because the later `resolved` notification repeats it when
   // other instances may be down.
-  const title = worst === undefined ? 'more instances do not run' : outlineProblem(worst);
+  const title = worst === undefined ? 'more instances do not run' : formatProblemTitle(worst);
   const draft: Draft = {
     id: `${nowMs}-${host}-attention`,
     event: 'attention',
-    severity: newProblems.some(matchReason('critical')) || hasNewOutage ? 'critical' : 'warning',
+    severity: newProblems.some(createReasonCodeFilter('critical')) || hasNewOutage ? 'critical' : 'warning',
     remedy: worst ? formatRemedy(getRemedy(worst)) : null,
     subject: affected.length === 0 ? title : `${title}; affects ${formatTruncatedList(affected)}`,
     ...describeHealth(facts, []),
@@ -483,7 +509,7 @@ function announceProblems(logbook: Logbook, { present }: ProblemTimes, facts: Fa
  * Forgets the keys of problems that have ended, so that they are announced again if they return.
  * Adds a `resolved` message when the last problem of an earlier message has ended.
  */
-function closeProblems(logbook: Logbook, { gone }: ProblemTimes, facts: FactsWithHealth): Logbook {
+function closeProblems(logbook: Logbook, { gone }: ProblemStartAndEndTimes, facts: FactsWithHealth): Logbook {
   const { uptimeMs, health } = facts;
   const isOver = (key: string): boolean => uptimeMs - (gone[key] ?? uptimeMs) >= WAIT_MS.over;
   const messages = logbook.messages.map((message) => ({

@@ -7,9 +7,9 @@ import type { StatusCache } from '../health/observe.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import type { LocalLogbook } from '../report/logbook.ts';
-import { describeReceiver, listReceivers } from '../state/receivers.ts';
-import type { Task } from '../state/task.ts';
-import { addDueMessages, deliverWaitingMessages, listUndeliveredMessages } from './deliver.ts';
+import { describeReceiver, listReceivers } from '../state/notification-receivers.ts';
+import type { PeriodicTask } from '../state/task.ts';
+import { deliverWaitingMessages, listUndeliveredMessages, queueDueNotifications } from './deliver.ts';
 
 /**
  * The interval at which the cluster's health is polled: normally, and while a finished recovery still awaits
@@ -24,7 +24,7 @@ const RETRY_MS = { first: 5_000, max: 60_000 } as const;
 const REPORT_AFTER_MS = 600_000;
 
 /** The daemon's task that queues the notifications that are due. `DeliveryTask` sends them. */
-export class NotifyTask implements Task {
+export class NotifyTask implements PeriodicTask {
   readonly name = 'notifications';
   /** The notification receivers (executables in notify.d) that this task found in its last run. */
   receivers: readonly string[] = [];
@@ -64,7 +64,7 @@ export class NotifyTask implements Task {
     // health.
     const cluster = readClusterName(env.files) ?? 'Ganeti';
     const sender = { cluster, receivers: this.receivers, isMaster: true };
-    addDueMessages(env, logbook, { ...sender, health: undefined });
+    queueDueNotifications(env, logbook, { ...sender, health: undefined });
     if (!isHealthDue || this.receivers.length === 0 || this.#isRecovering()) return true;
 
     const changesBefore = logbook.changes;
@@ -73,7 +73,7 @@ export class NotifyTask implements Task {
     // If a node failure was recorded or closed during the query, the status is outdated. Discard it, and
     // query again soon.
     if (status !== undefined && changesBefore === logbook.changes) {
-      addDueMessages(env, logbook, { ...sender, health: status.health });
+      queueDueNotifications(env, logbook, { ...sender, health: status.health });
     } else {
       this.#dueMs = env.clock.monotonic() + OBSERVE_MS.report;
     }
@@ -83,7 +83,7 @@ export class NotifyTask implements Task {
 }
 
 /** The daemon's task that delivers the waiting messages to each receiver, and retries after a failure. */
-export class DeliveryTask implements Task {
+export class DeliveryTask implements PeriodicTask {
   readonly name = 'delivery';
   readonly #env: Env;
   readonly #logbook: LocalLogbook;

@@ -24,7 +24,7 @@ export const promotableActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = 
     stop: async () => (await import('./promotable.ts')).stop,
     monitor: async () => (await import('./promotable-monitor.ts')).monitor,
   },
-  giveUp: async () => (await import('../state/run-state.ts')).markAllStopped,
+  giveUp: async () => (await import('../state/run-state.ts')).markMasterAndCloneStopped,
   publish: createResultPublisher('ganeti-master'),
 };
 
@@ -35,6 +35,6 @@ export const masterActions: Pick<Agent, 'actions' | 'giveUp' | 'publish'> = {
     stop: async () => (await import('./master-stop.ts')).stop,
     monitor: async () => (await import('./master-monitor.ts')).monitor,
   },
-  giveUp: async () => (await import('../state/run-state.ts')).markSteppedDown,
+  giveUp: async () => (await import('../state/run-state.ts')).markMasterSteppedDown,
   publish: createResultPublisher('ganeti-master'),
 };

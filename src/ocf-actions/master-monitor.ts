@@ -1,14 +1,14 @@
 // The monitor of `ganeti-master`. It runs often, so it loads other modules only when needed.
 
-import { isFullMode } from '../cluster/rules/pass-settings.ts';
-import { identifyMaster } from '../cluster/self.ts';
+import { isDaemonMonitoringEnabled } from '../cluster/rules/pass-settings.ts';
+import { checkIfMasterIsSelf } from '../cluster/self.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
 import { limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, degraded, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
 import { findRepeatedRestarts, readDaemonProgress } from '../state/daemon-progress.ts';
-import { isVotingDisabled, readRunState } from '../state/run-state.ts';
+import { isVotingDisabled, readMasterRoleRunState } from '../state/run-state.ts';
 
 /**
  * The part of the monitor's timeout that is reserved for checking the master daemons and for exiting. The
@@ -26,8 +26,8 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const simulated = simulations.active('monitor-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
 
-  const state = readRunState(env);
-  const isKnownMaster = !call.probe && state === 'started' && (await identifyMaster(context)) === 'ours';
+  const state = readMasterRoleRunState(env);
+  const isKnownMaster = !call.probe && state === 'started' && (await checkIfMasterIsSelf(context)) === 'ours';
   if (!isKnownMaster) {
     const { examineMasterRole } = await import('./master.ts');
 
@@ -39,13 +39,13 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   }
 
   if (isVotingDisabled(env)) {
-    const { watchNoVoting } = await import('../master/no-voting.ts');
-    await watchNoVoting(context);
+    const { recheckNoVotingMode } = await import('../master/no-voting.ts');
+    await recheckNoVotingMode(context);
   }
 
   // A probe leaves starting the maintenance daemon to the next recurring monitor.
   const repairs = call.probe ? SUCCESS : await watchMaintenanceDaemon(context);
-  if (!isFullMode(readClusterTags(env.files), 'master')) return repairs;
+  if (!isDaemonMonitoringEnabled(readClusterTags(env.files), 'master')) return repairs;
 
   const { checkMasterDaemons } = await import('../cluster/own-daemons.ts');
   const daemons = await checkMasterDaemons(context);

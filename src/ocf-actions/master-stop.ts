@@ -1,19 +1,19 @@
 // The stop of `ganeti-master`: this node steps down, and stops its master daemons if it must.
 
-import { requireFullPass } from '../cluster/changes.ts';
+import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
 import { stopMaintenanceDaemon } from '../master/maintd.ts';
-import { observeAndDecide } from '../master/observe.ts';
+import { gatherRoleFactsAndDecide } from '../master/observe.ts';
 import { decideStop, decideStopWithoutQuorum } from '../master/rules/stop.ts';
 import { applyMasterStopAction } from '../master/stop-daemons.ts';
 import { startDeadline } from '../ocf/deadline.ts';
 import { type ActionResult, actionFailure, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { assessSituationFromTags } from '../permissions/guard.ts';
-import { findRefusal } from '../permissions/rules/table.ts';
+import { readPermissionContextFromTags } from '../permissions/guard.ts';
+import { findPermissionRefusal } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import { appendEvents } from '../state/event-log.ts';
-import { markSteppedDown, readRunState } from '../state/run-state.ts';
-import { noteUnrecordedStop } from './publish.ts';
+import { markMasterSteppedDown, readMasterRoleRunState } from '../state/run-state.ts';
+import { reportStopStateWriteFailure } from './publish.ts';
 
 /**
  * Steps down as master, and stops the master daemons if leaving them running risks a split brain. Succeeds in
@@ -27,13 +27,13 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 
   stopMaintenanceDaemon(env);
 
-  // Record the step-down first, before anything that can fail. `markSteppedDown` works even on a full disk.
-  const stateBefore = readRunState(env);
-  const steppedDown = markSteppedDown(env);
-  if (steppedDown.kind === 'failed') noteUnrecordedStop(env, steppedDown.message);
-  requireFullPass(env);
+  // Record the step-down first, before anything that can fail. `markMasterSteppedDown` works even on a full disk.
+  const stateBefore = readMasterRoleRunState(env);
+  const steppedDown = markMasterSteppedDown(env);
+  if (steppedDown.kind === 'failed') reportStopStateWriteFailure(env, steppedDown.message);
+  invalidateNodePassCache(env);
 
-  const actions = await observeAndDecide(context, (facts) => decideStop(facts, stateBefore));
+  const actions = await gatherRoleFactsAndDecide(context, (facts) => decideStop(facts, stateBefore));
   const logStepDown = (text: string): void => {
     if (stateBefore === 'started') appendEvents(env, 'master-stop', [{ event: 'master-stepped-down', text }]);
   };
@@ -47,7 +47,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   for (const action of actions) {
     outcome = await applyMasterStopAction(
       context,
-      assessSituationFromTags(env),
+      readPermissionContextFromTags(env),
       action,
       deadline.remainingMs(),
     );
@@ -56,7 +56,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   if (fullStop === undefined) {
     // Log why the daemons keep running. If stopping them is forbidden, as in observe mode, quorum was never
     // checked, so the message must not cite it.
-    const refusal = findRefusal(assessSituationFromTags(env), 'control-master-daemons');
+    const refusal = findPermissionRefusal(readPermissionContextFromTags(env), 'control-master-daemons');
     const because = refusal?.text ?? 'this partition has quorum';
     logStepDown(`${because}; ${outcome || 'the daemons run until the next failover stops them'}`);
   }
@@ -67,12 +67,12 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 /** Stops the master daemons on an isolated node where Pacemaker sees no master role to stop. */
 export async function stopMasterWithoutQuorum(context: ActionContext): Promise<void> {
   const { env, call } = context;
-  const actions = await observeAndDecide(context, decideStopWithoutQuorum);
+  const actions = await gatherRoleFactsAndDecide(context, decideStopWithoutQuorum);
 
   for (const action of actions) {
     await applyMasterStopAction(
       context,
-      assessSituationFromTags(env),
+      readPermissionContextFromTags(env),
       action,
       startDeadline(env.clock, call.timeoutMs).remainingMs(),
     );

@@ -1,7 +1,7 @@
 // The start of `ganeti-master`, and the slow path of its monitor, which asks other nodes.
 
-import { requireFullPass } from '../cluster/changes.ts';
-import { trackReturningCandidates } from '../cluster/peers.ts';
+import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
+import { trackCandidatesYetToFollow } from '../cluster/peers.ts';
 import { describeVotesForOtherMaster } from '../cluster/rules/votes.ts';
 import { detectGanetiPresence, isOnRemoteNode } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
@@ -10,39 +10,47 @@ import { readConfig } from '../ganeti/config.ts';
 import { isDaemonActive, readDaemonState } from '../ganeti/daemons.ts';
 import { probeMasterIp } from '../ganeti/probes.ts';
 import { readMasterNode, readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
-import { addDefaultsBlock } from '../master/defaults.ts';
-import { claimVotesOfOutdatedNodes, runNewMasterPass, takeMasterRole } from '../master/failover.ts';
+import { addGanetiDefaultsBlock } from '../master/defaults.ts';
+import {
+  handleFailedNodesAsNewMaster,
+  makeOutdatedNodesVoteForSelf,
+  takeMasterRole,
+} from '../master/failover.ts';
 import { startMaintenanceDaemon } from '../master/maintd.ts';
 import {
-  clearMovedAttribute,
+  clearMasterMovedAttribute,
   deleteManualFailoverRecord,
   recordManualFailover,
   remainingManualFailoverMs,
-  setMovedAttribute,
+  setMasterMovedAttribute,
 } from '../master/manual-failover.ts';
 import { persistNoVotingOrWarn } from '../master/no-voting.ts';
-import { observeAndDecide } from '../master/observe.ts';
+import { gatherRoleFactsAndDecide } from '../master/observe.ts';
 import type { OwnMasterStatus, OwnNodeIdentity } from '../master/rules/role.ts';
 import {
   type AllowedStartSteps,
   decideDaemonRestart,
   decideStart,
-  describeUnknownIdentity,
+  describeIdentityLookupFailure,
   type StartPlan,
-  type WaitLimits,
+  type StartWaitDeadlines,
 } from '../master/rules/start.ts';
-import { decideRole, mayClaimRole, needsStartAfterBoot } from '../master/rules/status.ts';
+import {
+  decideOwnMasterStatus,
+  needsStartAfterBoot,
+  wouldProbeReportRoleActive,
+} from '../master/rules/status.ts';
 import { checkStillMaster, restoreMasterDaemons, waitForMasterDaemons } from '../master/start-daemons.ts';
 import { applyMasterStopAction } from '../master/stop-daemons.ts';
 import { blockFencedNodes } from '../nodes/firewall.ts';
 import { type Deadline, limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
+import { describeBadSsconf, failForInaccessibleStateFile } from '../ocf/local-file-problems.ts';
 import { warnIfFailed } from '../ocf/log.ts';
-import { describeBadSsconf, failRunState } from '../ocf/own-node.ts';
 import {
   type ActionResult,
   actionFailure,
   ExitCode,
-  failNotInstalled,
+  failForMissingGaneti,
   NOT_RUNNING,
   notRunning,
   SUCCESS,
@@ -50,16 +58,16 @@ import {
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { queryQuorum } from '../pacemaker/membership.ts';
-import { isForbiddenByMode } from '../permissions/rules/table.ts';
+import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import { advise } from '../problems/remedy.ts';
 import { openEventLog } from '../state/event-log.ts';
 import {
+  type MasterRoleRunState,
   markMasterStarted,
-  type RunState,
-  readRunState,
+  readMasterRoleRunState,
   saveMasterIpState,
-  withStartMarker,
+  withMasterStartingFile,
 } from '../state/run-state.ts';
 
 const QUORUM_TIMEOUT_MS = 1_500;
@@ -78,11 +86,13 @@ const LUXID_LEFT_RUNNING = toActionFailure({
  */
 export async function examineMasterRole(
   context: ActionContext,
-  state: RunState,
+  state: MasterRoleRunState,
 ): Promise<ActionResult | 'confirmed'> {
   // In a probe, ask noded on the other nodes as well as ConfD. The role may have moved just after the local
   // luxid won its vote, and ConfD cannot report that if the clocks differ by more than 5 minutes.
-  const role = await observeAndDecide(context, (facts) => decideRole(facts, context.call.probe));
+  const role = await gatherRoleFactsAndDecide(context, (facts) =>
+    decideOwnMasterStatus(facts, context.call.probe),
+  );
 
   const hasLostClusterData =
     state === 'started' && (role.kind === 'not-installed' || role.kind === 'no-cluster');
@@ -90,12 +100,12 @@ export async function examineMasterRole(
 
   // A former master that rejoins must yield to the current one during its probe, and report "not running".
   // Pacemaker would otherwise see the role active twice, and stop it on the current master too.
-  const mayBeReturningMaster = context.call.probe && state !== 'started' && mayClaimRole(role);
+  const mayBeReturningMaster = context.call.probe && state !== 'started' && wouldProbeReportRoleActive(role);
   if (mayBeReturningMaster) {
-    const { followWorkingMaster, publishIdleAfterForkInProbe } = await import('../master/follow.ts');
+    const { followWorkingMaster, publishYieldedToMasterInProbe } = await import('../master/follow.ts');
     const hasGivenWay = await followWorkingMaster(context.env, role, 'claim');
     if (hasGivenWay) {
-      await publishIdleAfterForkInProbe(context);
+      await publishYieldedToMasterInProbe(context);
       return NOT_RUNNING;
     }
   }
@@ -109,19 +119,21 @@ export async function examineMasterRole(
 async function reportRole(
   context: ActionContext,
   role: OwnMasterStatus,
-  state: RunState,
+  state: MasterRoleRunState,
 ): Promise<ActionResult | 'confirmed'> {
   const isLeftRunning = state === 'stepped-down' && (await isIsolated(context));
   if (isLeftRunning && role.kind !== 'confirmed') return LUXID_LEFT_RUNNING;
 
   switch (role.kind) {
     case 'not-installed':
-      return failNotInstalled('the master role cannot run here');
+      return failForMissingGaneti('the master role cannot run here');
     case 'no-cluster':
       return NOT_RUNNING;
     case 'unreadable':
     case 'name-unknown':
-      return toActionFailure(describeUnknownIdentity(role, 'it is not known whether this node is master'));
+      return toActionFailure(
+        describeIdentityLookupFailure(role, 'it is not known whether this node is master'),
+      );
     case 'other':
       return await monitorNonMaster(context, role, state);
     case 'stale':
@@ -176,8 +188,8 @@ function monitorStaleMaster(
  * and records which candidates do not yet name this node as master.
  */
 async function beginRole(env: Env, ssconf: Ssconf): Promise<void> {
-  warnIfFailed(env, addDefaultsBlock(env));
-  await trackReturningCandidates(env, ssconf, 'role-started');
+  warnIfFailed(env, addGanetiDefaultsBlock(env));
+  await trackCandidatesYetToFollow(env, ssconf, 'role-started');
 }
 
 /**
@@ -221,16 +233,16 @@ function failMissingCluster(): ActionResult {
 async function monitorNonMaster(
   context: ActionContext,
   { me, ssconf }: OwnNodeIdentity,
-  state: RunState,
+  state: MasterRoleRunState,
 ): Promise<ActionResult> {
   const wasMovedManually = state === 'started' && !context.call.probe;
   if (wasMovedManually) {
     recordManualFailover(context.env);
-    await setMovedAttribute(context, ssconf);
+    await setMasterMovedAttribute(context, ssconf);
 
     const text = `A manual failover moved the master role to ${ssconf.masterNode}; this node is no longer master.`;
     const problem = { code: Reason.manualFailover, text };
-    const isExpected = isForbiddenByMode(ssconf.clusterTags, 'move-master-role');
+    const isExpected = isForbiddenByObserveMode(ssconf.clusterTags, 'move-master-role');
     return notRunning(isExpected ? { ...problem, remedy: advise('No action is needed.') } : problem);
   }
 
@@ -270,7 +282,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
 
   if (detectGanetiPresence(env) === 'not-installed') {
-    return failNotInstalled('the master role was not taken');
+    return failForMissingGaneti('the master role was not taken');
   }
   if (isOnRemoteNode(env)) {
     return toActionFailure({
@@ -281,7 +293,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   }
 
   const deadline = startDeadline(env.clock, call.timeoutMs, 5_000);
-  return await withStartMarker(env, () => startBeforeDeadline(context, deadline));
+  return await withMasterStartingFile(env, () => startBeforeDeadline(context, deadline));
 }
 
 /** The delay before a second attempt at a failover, and the time that must be left for that attempt. */
@@ -315,8 +327,9 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   const { env } = context;
   const plan = await awaitStartPlan(context, deadline);
   const { master } = plan;
-  if (!('me' in master))
-    return toActionFailure(describeUnknownIdentity(master, 'the master role was not taken'));
+  if (!('me' in master)) {
+    return toActionFailure(describeIdentityLookupFailure(master, 'the master role was not taken'));
+  }
 
   const applied = await applyStart(context, master, plan, deadline);
   if (applied.code !== ExitCode.success) return applied;
@@ -336,17 +349,17 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   // role.
   // Scenario: `the-role-returns-to-a-sick-master-if-its-successors-fail`.
   const marked = markMasterStarted(env);
-  if (marked.kind === 'failed' && readRunState(env) === 'stepped-down') {
-    return failRunState('write', marked.message);
+  if (marked.kind === 'failed' && readMasterRoleRunState(env) === 'stepped-down') {
+    return failForInaccessibleStateFile('write', marked.message);
   }
-  requireFullPass(env);
+  invalidateNodePassCache(env);
 
   // Cut the remaining work short before Pacemaker's timeout, which would fail the whole start. The next
   // monitor completes whatever is left.
   const boundedContext = { ...context, env: limitEnvToDeadline(env, deadline) };
-  const cluster = await runNewMasterPass(boundedContext, deadline.cap(10_000));
+  const cluster = await handleFailedNodesAsNewMaster(boundedContext, deadline.cap(10_000));
   await startMaintenanceDaemon(boundedContext);
-  await clearMovedAttribute(boundedContext, cluster?.answer);
+  await clearMasterMovedAttribute(boundedContext, cluster?.answer);
 
   return await recheckLuxid(context, master.me, deadline);
 }
@@ -364,7 +377,7 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
   if (ssconf === undefined || ssconf.masterNode !== me) return SUCCESS;
 
   const self = { me, ssconf };
-  const steps = await observeAndDecide(context, (facts) => decideDaemonRestart(facts, self));
+  const steps = await gatherRoleFactsAndDecide(context, (facts) => decideDaemonRestart(facts, self));
   return await applyStart(context, self, steps, deadline);
 }
 
@@ -374,18 +387,18 @@ async function recheckLuxid(context: ActionContext, me: string, deadline: Deadli
  */
 async function awaitStartPlan(context: ActionContext, deadline: Deadline): Promise<StartPlan> {
   const { env } = context;
-  let runningLimits: Partial<WaitLimits> = {};
+  let runningLimits: Partial<StartWaitDeadlines> = {};
   let namedMaster: string | undefined;
 
   for (;;) {
     const nowMs = env.clock.monotonic();
-    const limits: WaitLimits = {
+    const limits: StartWaitDeadlines = {
       confirmation: nowMs + deadline.cap(WAIT_TIMEOUT_MS),
       manualFailover: nowMs + Math.min(remainingManualFailoverMs(env), deadline.remainingMs() / 3),
       preconditions: nowMs + Math.min(WAIT_TIMEOUT_MS, deadline.remainingMs() / 3) - POLL_MS,
       ...runningLimits,
     };
-    const plan = await observeAndDecide(context, (facts) => decideStart(facts, limits));
+    const plan = await gatherRoleFactsAndDecide(context, (facts) => decideStart(facts, limits));
     const { master, wait } = plan;
 
     const previousMaster = namedMaster;
@@ -438,7 +451,7 @@ async function applyStart(
         await applyMasterStopAction(context, situation, action, deadline.cap(LEFTOVER_BUDGET_MS));
         break;
       case 'claim-votes':
-        result = await claimVotesOfOutdatedNodes(env, { ...action, me, ssconf, situation });
+        result = await makeOutdatedNodesVoteForSelf(env, { ...action, me, ssconf, situation });
         break;
       case 'skip-vote':
         await persistNoVotingOrWarn(context, action.because);

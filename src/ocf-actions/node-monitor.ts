@@ -1,24 +1,28 @@
 // The monitor of `ganeti-node`. It runs often, so it loads other modules only when needed.
 
-import { readProblemsOfIdlePass } from '../cluster/changes.ts';
+import { readCachedNodePassProblems } from '../cluster/node-pass-cache.ts';
 import type { DaemonProblems } from '../cluster/own-daemons.ts';
-import { isFullMode } from '../cluster/rules/pass-settings.ts';
+import { isDaemonMonitoringEnabled } from '../cluster/rules/pass-settings.ts';
 import { detectGanetiPresence, readOwnNodeInfo } from '../cluster/self.ts';
-import { KNOWN_OFFLINE_FILE } from '../env/paths.ts';
+import { OWN_NODE_MARKED_OFFLINE_FILE } from '../env/paths.ts';
 import { isDaemonActive } from '../ganeti/daemons.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
 import { type Deadline, limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
-import { describeBadSsconf, describeNoCluster, failRunState } from '../ocf/own-node.ts';
+import {
+  describeBadSsconf,
+  describeNodeWithoutCluster,
+  failForInaccessibleStateFile,
+} from '../ocf/local-file-problems.ts';
 import {
   type ActionResult,
   actionFailure,
   ExitCode,
-  failNotInstalled,
+  failForMissingGaneti,
   NOT_RUNNING,
   SUCCESS,
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { listAllSimulations } from '../ocf/simulation.ts';
+import { describeActiveSimulatedFaults } from '../ocf/simulation.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { findHostFault, type HostFault } from '../state/host-faults.ts';
@@ -30,7 +34,9 @@ type OwnDaemons = DaemonProblems & { readonly me?: string };
 /** Checks Ganeti's daemons on this node if `agents.node-mode` is `full`, and otherwise does nothing. */
 async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Promise<OwnDaemons> {
   const { env } = context;
-  const self = isFullMode(readClusterTags(env.files), 'node') ? await readOwnNodeInfo(context) : undefined;
+  const self = isDaemonMonitoringEnabled(readClusterTags(env.files), 'node')
+    ? await readOwnNodeInfo(context)
+    : undefined;
   if (self?.address === undefined) return { optional: [] };
 
   const { ssconf, me, address } = self;
@@ -58,7 +64,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const deadline = startDeadline(env.clock, call.timeoutMs, MARGIN_MS);
 
   const readable = checkRunStateReadable(env);
-  if (readable.kind === 'failed') return failRunState('read', readable.message);
+  if (readable.kind === 'failed') return failForInaccessibleStateFile('read', readable.message);
   if (!isNodeStarted(env)) return await answerNotStarted(context);
 
   const simulated = simulations.active('monitor-fails');
@@ -71,7 +77,7 @@ export async function monitor(context: ActionContext): Promise<ActionResult> {
   const isNodedWorking = isDaemonActive(env, 'ganeti-noded');
   const sickness = findHostFault(env);
   const isHealthy = ssconfProblems.length === 0 && isNodedWorking && !sickness && !isMasterIpMissing(env);
-  const unresolved = isHealthy ? readProblemsOfIdlePass(env) : undefined;
+  const unresolved = isHealthy ? readCachedNodePassProblems(env) : undefined;
 
   // Check the daemons in parallel with the cluster. If a slow check of the cluster ran first, it could use up
   // the deadline, and healthy daemons would seem to hang.
@@ -98,7 +104,7 @@ function toMonitorResult({ env, simulations }: ActionContext, problems: readonly
   const refused = simulations.refused.map(
     (text): Problem => ({ code: Reason.simulationFileRefused, text, topic: text }),
   );
-  const simulated = listAllSimulations(env).map(
+  const simulated = describeActiveSimulatedFaults(env).map(
     (text): Problem => ({ code: Reason.simulated, text, topic: text }),
   );
   const found = [...problems, ...refused, ...simulated];
@@ -127,13 +133,13 @@ async function runMonitorPass(
 async function answerNotStarted(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
   if (detectGanetiPresence(env) === 'not-installed') {
-    return failNotInstalled('the role cannot run here');
+    return failForMissingGaneti('the role cannot run here');
   }
 
-  const mayHaveGivenWay = env.files.stat(KNOWN_OFFLINE_FILE).kind === 'file';
+  const mayHaveGivenWay = env.files.stat(OWN_NODE_MARKED_OFFLINE_FILE).kind === 'file';
   if (mayHaveGivenWay) {
-    const { publishIdleAfterForkInProbe } = await import('../master/follow.ts');
-    await publishIdleAfterForkInProbe(context);
+    const { publishYieldedToMasterInProbe } = await import('../master/follow.ts');
+    await publishYieldedToMasterInProbe(context);
   }
   return NOT_RUNNING;
 }
@@ -146,7 +152,11 @@ function findSsconfProblems({ env }: ActionContext): readonly Problem[] {
   if (master.kind === 'ok') return [];
 
   const result = 'this node makes no decisions';
-  return [master.kind === 'missing' ? describeNoCluster(result) : describeBadSsconf(master.message, result)];
+  return [
+    master.kind === 'missing'
+      ? describeNodeWithoutCluster(result)
+      : describeBadSsconf(master.message, result),
+  ];
 }
 
 /** Merges problems into the one line that Pacemaker keeps: the first problem, and the codes of the others. */

@@ -1,16 +1,20 @@
 // The node pass: the check of this node and the cluster that `ganeti-node` runs on every node in start,
 // monitor and notify. On the master it also handles failed and rejoined nodes.
 
-import { readClusterFingerprints, recordIdlePass, requireFullPass } from '../cluster/changes.ts';
-import { observeForAgent } from '../cluster/observe.ts';
-import { findNode } from '../cluster/rules/node.ts';
-import { readRequiredEvidence } from '../cluster/rules/pass-settings.ts';
-import { findFencingModeMismatch } from '../cluster/rules/protection.ts';
+import {
+  cacheIdleNodePassResult,
+  invalidateNodePassCache,
+  readClusterFingerprints,
+} from '../cluster/node-pass-cache.ts';
+import { observeClusterForAgent } from '../cluster/observe.ts';
 import {
   findUnwritableDirectory,
-  readHandoverMark,
-  readSickMark,
-} from '../cluster/rules/sickness-attributes.ts';
+  readHostFaultAttribute,
+  readMasterHandoverAttribute,
+} from '../cluster/rules/host-fault-attributes.ts';
+import { findNode } from '../cluster/rules/node.ts';
+import { readStateRequiredForOffline } from '../cluster/rules/pass-settings.ts';
+import { findFencingModeMismatch } from '../cluster/rules/protection.ts';
 import { type ClusterSnapshot, findNodeState, findNodesWithState } from '../cluster/rules/snapshot.ts';
 import { findMasterSuccessors } from '../cluster/rules/successors.ts';
 import { findOwnName, isOnRemoteNode } from '../cluster/self.ts';
@@ -18,44 +22,48 @@ import { isConnected } from '../drbd/rules/device.ts';
 import type { Env } from '../env/env.ts';
 import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import {
-  KNOWN_OFFLINE_FILE,
   MASTER_IP_MISSING_FILE,
   MASTER_STARTED_FILE,
   MASTER_STEPPED_DOWN_FILE,
   MASTER_TAKEOVER_FILE,
+  OWN_NODE_MARKED_OFFLINE_FILE,
 } from '../env/paths.ts';
-import { withShortUdpTimeoutFor } from '../env/process.ts';
+import { shortenUdpTimeoutForFenced } from '../env/process.ts';
 import { isSameNode, resolveName } from '../ganeti/names.ts';
 import { readSsconf, type Ssconf, type SsconfResult } from '../ganeti/ssconf.ts';
-import { ensureDefaultsBlock } from '../master/defaults.ts';
-import { followWorkingMaster, publishIdleAfterFork } from '../master/follow.ts';
+import { ensureGanetiDefaultsBlock } from '../master/defaults.ts';
+import { followWorkingMaster, publishYieldedToMaster } from '../master/follow.ts';
 import { endNoVoting, mayControlMasterDaemons, reconcileNoVoting } from '../master/no-voting.ts';
-import { observeAndDecide } from '../master/observe.ts';
+import { gatherRoleFactsAndDecide } from '../master/observe.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
-import { decideRoleInNodePass, type LeftoverCleanupPlan, type RoleInNodePass } from '../master/rules/stop.ts';
+import {
+  decideRoleAndDaemonCleanup,
+  type EffectiveMasterRole,
+  type MasterDaemonCleanupPlan,
+} from '../master/rules/stop.ts';
 import { applyMasterStopAction } from '../master/stop-daemons.ts';
 import { watchMissingNodes } from '../nodes/missing.ts';
-import { type NodePassReport, runMasterPass } from '../nodes/pass.ts';
+import { type NodePassReport, runNodePassOnMaster } from '../nodes/pass.ts';
 import {
+  checkCloneNotifyEnabled,
   checkLocalNodeOffline,
   checkMasterFencing,
   checkMasterHasSuccessor,
-  checkNotifyEnabled,
   checkOwnConfd,
 } from '../nodes/report.ts';
 import { type Deadline, limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { CANDIDATE_ATTRIBUTE } from '../pacemaker/attributes.ts';
-import { queryPlacement } from '../pacemaker/cib.ts';
+import { MASTER_CANDIDATE_ATTRIBUTE } from '../pacemaker/attributes.ts';
+import { queryResourcePlacement } from '../pacemaker/cib.ts';
 import { type ClusterStateAnswer, hasRemoteNodes } from '../pacemaker/crm-mon.ts';
 import { readBootIdsBeforePowerCycle } from '../pacemaker/power-cycles.ts';
 import { setNodeAttribute } from '../permissions/records.ts';
-import { isForbiddenByMode } from '../permissions/rules/table.ts';
+import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import type { HostFault } from '../state/host-faults.ts';
-import { isMasterRoleStarting, isOldConfigurationAccepted, readRunState } from '../state/run-state.ts';
+import { isMasterRoleStarting, isOutdatedConfigAllowed, readMasterRoleRunState } from '../state/run-state.ts';
 import { stopMasterWithoutQuorum } from './master-stop.ts';
 
 interface PassOptions {
@@ -91,11 +99,11 @@ export async function runNodePass(context: ActionContext, options: PassOptions):
     const reasons = await runBoundedPass(boundedContext, { ...options, passWaitMs });
     if (deadline.remainingMs() > 0) return reasons;
 
-    requireFullPass(env);
+    invalidateNodePassCache(env);
     return [describeTimeout(call.timeoutMs), ...reasons];
   } catch (error) {
     env.log('error', `GNH011 internal error in the pass of ${options.trigger}: ${errorStackOf(error)}`);
-    requireFullPass(env);
+    invalidateNodePassCache(env);
     const text = `Internal error while checking the cluster (${errorMessageOf(error)}); this node makes no decisions.`;
     return [{ code: Reason.internalError, text }];
   }
@@ -134,7 +142,7 @@ async function runBoundedPass(
     .map((name) => resolveName(name, ssconf.nodeList))
     .filter((node) => node !== undefined);
   const fencedIps = notified.map((node) => ssconf.primaryIps.get(node)).filter((ip) => ip !== undefined);
-  const env = withShortUdpTimeoutFor(boundedContext.env, fencedIps);
+  const env = shortenUdpTimeoutForFenced(boundedContext.env, fencedIps);
 
   const me = await findOwnName(env, call, ssconf.nodeList);
   if (me.kind === 'unknown') return [{ code: Reason.ownNameUnknown, text: me.text }];
@@ -149,8 +157,8 @@ async function runBoundedPass(
   }
 
   const [report] = await Promise.all([runFullPass(pass), disconnecting]);
-  const { reasons, needsRecheck, cluster: cluster } = report;
-  await publishIdleAfterFork(env, pass, cluster && findNode(cluster, me.value).pacemaker);
+  const { reasons, needsRecheck, cluster } = report;
+  await publishYieldedToMaster(env, pass, cluster && findNode(cluster, me.value).pacemaker);
 
   // Disconnect DRBD from all fenced nodes, because a notification names only one of two that were fenced
   // together.
@@ -159,9 +167,9 @@ async function runBoundedPass(
   }
 
   if (needsRecheck) {
-    requireFullPass(env);
+    invalidateNodePassCache(env);
   } else {
-    recordIdlePass(env, changeMarks, reasons);
+    cacheIdleNodePassResult(env, changeMarks, reasons);
   }
   return reasons;
 }
@@ -172,13 +180,13 @@ async function runBoundedPass(
  */
 async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
   const { env, me, ssconf, trigger } = pass;
-  if (trigger === 'notify' || readRunState(env) === 'started' || isMasterRoleStarting(env)) {
+  if (trigger === 'notify' || readMasterRoleRunState(env) === 'started' || isMasterRoleStarting(env)) {
     return pass;
   }
 
   const isJoining = trigger === 'start';
   const mayBeOutdated =
-    isJoining || ssconf.masterNode === me || env.files.stat(KNOWN_OFFLINE_FILE).kind === 'file';
+    isJoining || ssconf.masterNode === me || env.files.stat(OWN_NODE_MARKED_OFFLINE_FILE).kind === 'file';
   if (!mayBeOutdated) {
     return pass;
   }
@@ -193,21 +201,22 @@ async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
  */
 async function handleSickness(
   pass: NodePass,
-  status: RoleInNodePass,
+  status: EffectiveMasterRole,
   cluster?: ClusterSnapshot,
 ): Promise<PartReport> {
   const { env, me, trigger, sickness } = pass;
   if (cluster?.answer.kind !== 'ok') return { reasons: [], needsRecheck: false };
 
   const isMaster = status.kind === 'master';
-  const isMarkedSick = readSickMark(findNode(cluster, me).pacemaker) !== undefined;
+  const isMarkedSick = readHostFaultAttribute(findNode(cluster, me).pacemaker) !== undefined;
   const hasOpenOffer =
-    isMaster && cluster.states.some(({ pacemaker }) => readHandoverMark(pacemaker)?.word === 'open');
+    isMaster &&
+    cluster.states.some(({ pacemaker }) => readMasterHandoverAttribute(pacemaker)?.word === 'open');
   const hasWork = sickness !== undefined || isMarkedSick || hasOpenOffer;
   if (!hasWork || trigger !== 'monitor') return { reasons: [], needsRecheck: hasWork };
 
-  const { publishSicknessAndHandOver } = await import('../maintenance/sick-master.ts');
-  const problem = await publishSicknessAndHandOver(env, cluster, { me, isMaster, sickness });
+  const { reportHostFaultAndHandOverMaster } = await import('../maintenance/sick-master.ts');
+  const problem = await reportHostFaultAndHandOverMaster(env, cluster, { me, isMaster, sickness });
   return { reasons: problem === undefined ? [] : [problem], needsRecheck: true };
 }
 
@@ -237,7 +246,7 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
 
   // Skip the check for `notify=true` in a notify action: the option is evidently set, and the extra command
   // would delay the recovery jobs.
-  const notifyProblems = pass.trigger === 'notify' ? [] : await checkNotifyEnabled(pass);
+  const notifyProblems = pass.trigger === 'notify' ? [] : await checkCloneNotifyEnabled(pass);
 
   const reasons = [
     ...describeStaleMaster(status, offline),
@@ -250,7 +259,7 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
     // offline.
     ...findFencingModeMismatch(
       clusterForFencing?.answer,
-      readRequiredEvidence(ssconf.clusterTags),
+      readStateRequiredForOffline(ssconf.clusterTags),
       ssconf.clusterTags,
     ),
     ...confdProblems,
@@ -273,11 +282,11 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
  */
 function isUsableCandidate(
   { env, me, ssconf }: NodePass,
-  status: RoleInNodePass,
+  status: EffectiveMasterRole,
   offline: readonly Problem[],
 ): boolean {
   const isOutdated = status.kind === 'stale' || offline.length > 0;
-  return ssconf.masterCandidates.includes(me) && (!isOutdated || isOldConfigurationAccepted(env));
+  return ssconf.masterCandidates.includes(me) && (!isOutdated || isOutdatedConfigAllowed(env));
 }
 
 /**
@@ -293,7 +302,7 @@ async function mayTakeRole({ env, me, ssconf }: NodePass, cluster?: ClusterSnaps
     cluster !== undefined && findUnwritableDirectory(findNode(cluster, me).pacemaker) !== undefined;
   if (!isUnwritable) return true;
 
-  const placement = await queryPlacement(env, PLACEMENT_TIMEOUT_MS);
+  const placement = await queryResourcePlacement(env, PLACEMENT_TIMEOUT_MS);
   const successors = findMasterSuccessors(ssconf, cluster, placement);
   return successors === undefined || successors.able.length === 0;
 }
@@ -311,19 +320,19 @@ const PRE_NOTIFY_MS = 3_000;
  * does not prove that the node was fenced, so the cluster state is queried first.
  * Scenario: `a-fencing-of-the-master-ends-the-wait-of-drbd`.
  */
-export async function disconnectFencedMaster(context: ActionContext): Promise<void> {
+export async function disconnectDrbdFromFencedMaster(context: ActionContext): Promise<void> {
   const env = limitEnvToDeadline(context.env, startDeadline(context.env.clock, PRE_NOTIFY_MS, 0));
   const ssconf = readSsconf(env.files).value;
   const { readDevices } = await import('../drbd/devices.ts');
   if (ssconf === undefined || readDevices(env)?.some(isConnected) !== true) return;
 
-  const cluster = await observeForAgent({ ...context, env }, ssconf);
+  const cluster = await observeClusterForAgent({ ...context, env }, ssconf);
   await disconnectMirrors(env, ssconf, [...findNodesWithState(cluster, 'fenced')]);
 }
 
 /** Disconnects the local DRBD mirrors to the given Ganeti nodes, except in observe mode. */
 async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly string[]): Promise<void> {
-  if (fenced.length === 0 || isForbiddenByMode(ssconf.clusterTags, 'control-drbd')) return;
+  if (fenced.length === 0 || isForbiddenByObserveMode(ssconf.clusterTags, 'control-drbd')) return;
 
   const addresses = fenced.map((node) => ssconf.secondaryIps.get(node)).filter((ip) => ip !== undefined);
   const { disconnectFencedPeers } = await import('../drbd/devices.ts');
@@ -336,16 +345,16 @@ async function disconnectMirrors(env: Env, ssconf: Ssconf, fenced: readonly stri
  */
 async function handleMissingNodes(
   pass: NodePass,
-  status: RoleInNodePass,
+  status: EffectiveMasterRole,
   cluster?: ClusterSnapshot,
 ): Promise<PartReport> {
   const { env, ssconf, trigger } = pass;
   if (cluster === undefined || status.kind === 'stale') return { reasons: [], needsRecheck: false };
 
   const masterState = findNodeState(cluster, ssconf.masterNode);
-  if (isForbiddenByMode(ssconf.clusterTags, 'fence') && masterState === 'lost') {
-    const { recordLostMaster } = await import('../report/failure-task.ts');
-    await recordLostMaster(env, pass, cluster);
+  if (isForbiddenByObserveMode(ssconf.clusterTags, 'fence') && masterState === 'lost') {
+    const { recordMasterNodeFailure } = await import('../report/failure-task.ts');
+    await recordMasterNodeFailure(env, pass, cluster);
   }
 
   // Only the monitor requests fencing and waits for it. The exception is `start` while the master is absent:
@@ -356,17 +365,17 @@ async function handleMissingNodes(
     return { reasons: [], needsRecheck: isAnyNodeMissing || readBootIdsBeforePowerCycle(env).size > 0 };
   }
 
-  const observe = (): Promise<ClusterSnapshot> => observeForAgent(pass, ssconf);
+  const observe = (): Promise<ClusterSnapshot> => observeClusterForAgent(pass, ssconf);
   return await watchMissingNodes({ ...pass, observe }, cluster);
 }
 
-async function runPassForRole(pass: NodePass, role: LeftoverCleanupPlan): Promise<NodePassReport> {
+async function runPassForRole(pass: NodePass, role: MasterDaemonCleanupPlan): Promise<NodePassReport> {
   const { ssconf, trigger, notifiedFenced, passWaitMs } = pass;
-  const observe = (): Promise<ClusterSnapshot> => observeForAgent(pass, ssconf, notifiedFenced);
+  const observe = (): Promise<ClusterSnapshot> => observeClusterForAgent(pass, ssconf, notifiedFenced);
   if (role.master.kind !== 'master') return await runNonMasterPass(pass, role, await observe());
 
   const source = 'ocf:ganeti:ganeti-node';
-  return await runMasterPass(pass, { ssconf, source, trigger, lockWaitMs: passWaitMs, observe });
+  return await runNodePassOnMaster(pass, { ssconf, source, trigger, lockWaitMs: passWaitMs, observe });
 }
 
 /**
@@ -376,7 +385,7 @@ async function runPassForRole(pass: NodePass, role: LeftoverCleanupPlan): Promis
  */
 async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
   await publishCandidateAttribute(pass, false, undefined);
-  await publishIdleAfterFork(pass.env, pass, undefined);
+  await publishYieldedToMaster(pass.env, pass, undefined);
   return await checkLocalNodeOffline(pass);
 }
 
@@ -384,7 +393,7 @@ async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
  * Returns the problem that the local ssconf wrongly names this node as master. It is omitted if the node is
  * already reported as offline and runs no working luxid.
  */
-function describeStaleMaster(status: RoleInNodePass, offline: readonly Problem[]): readonly Problem[] {
+function describeStaleMaster(status: EffectiveMasterRole, offline: readonly Problem[]): readonly Problem[] {
   if (status.kind !== 'stale') return [];
 
   // For an offline node, such as a fenced old master that has rejoined, report only a split brain. The advice
@@ -399,11 +408,11 @@ function describeStaleMaster(status: RoleInNodePass, offline: readonly Problem[]
  */
 async function updateNoVoting(
   { env, ssconf }: NodePass,
-  status: RoleInNodePass,
+  status: EffectiveMasterRole,
   cluster?: ClusterSnapshot,
 ): Promise<readonly Problem[]> {
   if (status.kind === 'master') {
-    const defaultsProblems = ensureDefaultsBlock(env);
+    const defaultsProblems = ensureGanetiDefaultsBlock(env);
     const votingProblems = await reconcileNoVoting(env, ssconf, cluster);
     return [...defaultsProblems, ...votingProblems];
   }
@@ -416,17 +425,18 @@ async function updateNoVoting(
  * Determines whether this node is the master. If it is not, deletes the state files from its time as master,
  * and stops leftover master daemons.
  */
-async function reconcileRole(pass: NodePass): Promise<LeftoverCleanupPlan> {
+async function reconcileRole(pass: NodePass): Promise<MasterDaemonCleanupPlan> {
   const { files } = pass.env;
 
   // Delete the state files of a former master before the slow queries of other nodes. Deleting them
   // afterwards could remove new files that a failover to this node has written meanwhile.
   if (pass.ssconf.masterNode !== pass.me) {
-    for (const file of [MASTER_STEPPED_DOWN_FILE, MASTER_IP_MISSING_FILE, MASTER_TAKEOVER_FILE])
+    for (const file of [MASTER_STEPPED_DOWN_FILE, MASTER_IP_MISSING_FILE, MASTER_TAKEOVER_FILE]) {
       files.remove(file);
+    }
   }
 
-  const plan = await observeAndDecide(pass, (facts) => decideRoleInNodePass(facts, pass));
+  const plan = await gatherRoleFactsAndDecide(pass, (facts) => decideRoleAndDaemonCleanup(facts, pass));
 
   // The master role may have moved while this node was isolated or frozen. Deleting `MASTER_STARTED_FILE`
   // makes the next monitor of `ganeti-master` ask the other nodes, and so notice the move too.
@@ -443,7 +453,7 @@ async function reconcileRole(pass: NodePass): Promise<LeftoverCleanupPlan> {
  */
 async function runNonMasterPass(
   pass: NodePass,
-  role: LeftoverCleanupPlan,
+  role: MasterDaemonCleanupPlan,
   cluster: ClusterSnapshot,
 ): Promise<NodePassReport> {
   const { env, ssconf } = pass;
@@ -475,8 +485,8 @@ async function publishCandidateAttribute(
   const wanted = isCandidate && !isOnRemoteNode(env) ? 'true' : 'false';
   const nodes = answer?.kind === 'ok' ? answer.value.nodes : [];
   const ownNode = nodes.find(({ name }) => isSameNode(name, call.onNode ?? env.host.nodename));
-  if (ownNode?.attributes[CANDIDATE_ATTRIBUTE] === wanted) return;
+  if (ownNode?.attributes[MASTER_CANDIDATE_ATTRIBUTE] === wanted) return;
 
-  const written = await setNodeAttribute(env, CANDIDATE_ATTRIBUTE, wanted);
-  warnIfFailed(env, written, `node attribute ${CANDIDATE_ATTRIBUTE}=${wanted} not set: `);
+  const written = await setNodeAttribute(env, MASTER_CANDIDATE_ATTRIBUTE, wanted);
+  warnIfFailed(env, written, `node attribute ${MASTER_CANDIDATE_ATTRIBUTE}=${wanted} not set: `);
 }

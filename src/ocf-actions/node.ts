@@ -1,22 +1,22 @@
 // The actions start, stop, notify and validate-all of `ganeti-node`.
 
-import { requireFullPass } from '../cluster/changes.ts';
-import { isFullMode } from '../cluster/rules/pass-settings.ts';
+import { invalidateNodePassCache } from '../cluster/node-pass-cache.ts';
+import { isDaemonMonitoringEnabled } from '../cluster/rules/pass-settings.ts';
 import { detectGanetiPresence, readOwnNodeInfo } from '../cluster/self.ts';
 import type { Env } from '../env/env.ts';
-import { EVENT_LOG_FILE, GANETI_RUN_DIR, NODE_STARTED_FILE } from '../env/paths.ts';
+import { EVENT_LOG_FILE, GANETI_RUN_DIR, NODE_RESOURCE_STARTED_FILE } from '../env/paths.ts';
 import { VOTING_DAEMONS } from '../ganeti/daemons.ts';
 import { isSameNode } from '../ganeti/names.ts';
 import { readClusterTags, readMasterNode } from '../ganeti/ssconf.ts';
-import { listNotifiedFencings, readNotification } from '../ocf/call.ts';
+import { listFencedNodesInNotification, readNotification } from '../ocf/call.ts';
 import { startDeadline } from '../ocf/deadline.ts';
-import { describeNoCluster, failRunState } from '../ocf/own-node.ts';
-import { type ActionResult, actionFailure, ExitCode, failNotInstalled, SUCCESS } from '../ocf/result.ts';
+import { describeNodeWithoutCluster, failForInaccessibleStateFile } from '../ocf/local-file-problems.ts';
+import { type ActionResult, actionFailure, ExitCode, failForMissingGaneti, SUCCESS } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
 import { isNodeStarted, markNodeStarted, markNodeStopped } from '../state/run-state.ts';
-import { noteUnrecordedStop } from './publish.ts';
+import { reportStopStateWriteFailure } from './publish.ts';
 
 /**
  * Starts `ganeti-node` and runs its first check of the cluster. If `agents.node-mode` is `full`, a dead or
@@ -27,11 +27,11 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
   if (detectGanetiPresence(env) === 'not-installed') {
-    return failNotInstalled('the role was not started');
+    return failForMissingGaneti('the role was not started');
   }
 
   const deadline = startDeadline(env.clock, call.timeoutMs);
-  if (isFullMode(readClusterTags(env.files), 'node')) {
+  if (isDaemonMonitoringEnabled(readClusterTags(env.files), 'node')) {
     const self = await readOwnNodeInfo(context);
     const { restartBrokenDaemons } = await import('../cluster/own-daemons.ts');
     const failed = await restartBrokenDaemons(env, self?.address, deadline);
@@ -39,10 +39,10 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   }
 
   const marked = markNodeStarted(env);
-  if (marked.kind === 'failed') return failRunState('write', marked.message);
+  if (marked.kind === 'failed') return failForInaccessibleStateFile('write', marked.message);
   removeTemporaryFiles(env);
 
-  requireFullPass(env);
+  invalidateNodePassCache(env);
   const { runNodePass } = await import('./node-pass.ts');
   await runNodePass(context, { trigger: 'start', notifiedFenced: [], passWaitMs: 0, deadline });
   return SUCCESS;
@@ -50,7 +50,7 @@ export async function start(context: ActionContext): Promise<ActionResult> {
 
 /** Deletes temporary files (`NAME.PID.new`) of processes that were killed while writing them. */
 function removeTemporaryFiles({ files, host }: Env): void {
-  for (const file of [NODE_STARTED_FILE, EVENT_LOG_FILE]) {
+  for (const file of [NODE_RESOURCE_STARTED_FILE, EVENT_LOG_FILE]) {
     const folder = file.slice(0, file.lastIndexOf('/'));
 
     for (const name of files.list(folder)) {
@@ -83,9 +83,9 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
 
   if (!isNodeStarted(env)) return SUCCESS;
 
-  requireFullPass(env);
+  invalidateNodePassCache(env);
   const removed = markNodeStopped(env);
-  if (removed.kind === 'failed') noteUnrecordedStop(env, removed.message);
+  if (removed.kind === 'failed') reportStopStateWriteFailure(env, removed.message);
   return SUCCESS;
 }
 
@@ -115,14 +115,14 @@ export async function notify(context: ActionContext): Promise<ActionResult> {
       notification.operation === 'stop' && notification.stop.some((node) => isSameNode(node, master.value));
     const mayHaveStalledMirrors = isMasterStopping && env.files.read('/proc/drbd').kind === 'ok';
     if (mayHaveStalledMirrors) {
-      const { disconnectFencedMaster } = await import('./node-pass.ts');
-      await disconnectFencedMaster(context);
+      const { disconnectDrbdFromFencedMaster } = await import('./node-pass.ts');
+      await disconnectDrbdFromFencedMaster(context);
     }
     return SUCCESS;
   }
 
-  requireFullPass(env);
-  const notifiedFenced = listNotifiedFencings(notification);
+  invalidateNodePassCache(env);
+  const notifiedFenced = listFencedNodesInNotification(notification);
   const { runNodePass } = await import('./node-pass.ts');
   const problems = await runNodePass(context, {
     trigger: 'notify',
@@ -145,6 +145,6 @@ export async function validateAll({ env, call }: ActionContext): Promise<ActionR
 
   const presence = detectGanetiPresence(env);
   if (presence === 'cluster') return SUCCESS;
-  if (presence === 'not-installed') return failNotInstalled('the role cannot run here');
-  return { code: ExitCode.args, reason: describeNoCluster('the role cannot run here') };
+  if (presence === 'not-installed') return failForMissingGaneti('the role cannot run here');
+  return { code: ExitCode.args, reason: describeNodeWithoutCluster('the role cannot run here') };
 }

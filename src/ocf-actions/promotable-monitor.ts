@@ -1,12 +1,12 @@
 // The monitor of `ganeti-master-promotable`. It runs often, so it loads other modules only when needed.
 
-import { identifyMaster } from '../cluster/self.ts';
+import { checkIfMasterIsSelf } from '../cluster/self.ts';
 import { QUEUE_DRAINED_FILE, SWITCHOVER_BEGUN_FILE } from '../env/paths.ts';
 import { publishPromotedScore, updatePromotionScore } from '../master/score.ts';
 import { type ActionResult, ExitCode } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
 import { Reason } from '../problems/codes.ts';
-import { isPromotableStarted, markPromotableStarted, readRunState } from '../state/run-state.ts';
+import { isPromotableStarted, markPromotableStarted, readMasterRoleRunState } from '../state/run-state.ts';
 import { monitor as monitorMaster } from './master-monitor.ts';
 
 /**
@@ -18,8 +18,8 @@ import { monitor as monitorMaster } from './master-monitor.ts';
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
   const isRecurring = !call.probe;
-  const state = readRunState(env);
-  const owner = await identifyMaster(context);
+  const state = readMasterRoleRunState(env);
+  const owner = await checkIfMasterIsSelf(context);
   const isFailureSimulated = simulations.active('monitor-fails') !== undefined;
 
   if (isRecurring && !isFailureSimulated) {
@@ -51,8 +51,8 @@ async function answerUnpromoted(context: ActionContext, hasOtherMaster: boolean)
   }
 
   if (context.env.files.stat(SWITCHOVER_BEGUN_FILE).kind === 'file') {
-    const { undrainIfOverdue } = await import('../master/planned-move.ts');
-    await undrainIfOverdue(context);
+    const { undrainIfSwitchoverTimedOut } = await import('../master/planned-move.ts');
+    await undrainIfSwitchoverTimedOut(context);
   }
 
   await updatePromotionScore(context);

@@ -1,28 +1,28 @@
 // The actions start, stop, promote and demote of `ganeti-master-promotable`.
 
-import { detectGanetiPresence, identifyMaster } from '../cluster/self.ts';
+import { checkIfMasterIsSelf, detectGanetiPresence } from '../cluster/self.ts';
 import { errorStackOf } from '../env/format.ts';
 import { DRAIN_FLAG_FILE } from '../ganeti/jobs.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
-import { observeAndDecide } from '../master/observe.ts';
+import { gatherRoleFactsAndDecide } from '../master/observe.ts';
 import {
   deleteSwitchoverRecord,
   drainAndAwaitJobs,
   hasBegunSwitchover,
-  recordSwitchover,
+  recordSwitchoverStart,
   undrainAfterFailedPromote,
-  undrainIfOverdue,
+  undrainIfSwitchoverTimedOut,
 } from '../master/planned-move.ts';
 import {
   deleteDrainRecord,
-  findAdminDrains,
+  findNodesWithAdminQueueDrain,
   readDrainRecord,
   restoreAdminDrain,
   undrainQueue,
   writeDrainRecord,
 } from '../master/queue-drain.ts';
-import { describeUnknownIdentity } from '../master/rules/start.ts';
-import { decideRole } from '../master/rules/status.ts';
+import { describeIdentityLookupFailure } from '../master/rules/start.ts';
+import { decideOwnMasterStatus } from '../master/rules/status.ts';
 import {
   publishPromotedScore,
   readPublishedScore,
@@ -30,26 +30,26 @@ import {
   removeOwnScore,
 } from '../master/score.ts';
 import { limitEnvToDeadline, startDeadline } from '../ocf/deadline.ts';
+import { failForInaccessibleStateFile } from '../ocf/local-file-problems.ts';
 import { warnIfFailed } from '../ocf/log.ts';
-import { failRunState } from '../ocf/own-node.ts';
 import {
   type ActionResult,
   actionFailure,
-  failNotInstalled,
+  failForMissingGaneti,
   SUCCESS,
   toActionFailure,
 } from '../ocf/result.ts';
 import type { ActionContext } from '../ocf/run-agent.ts';
-import { isForbiddenByMode } from '../permissions/rules/table.ts';
+import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import {
   isPromotableStarted,
+  markMasterSteppedDown,
   markPromotableStarted,
   markPromotableStopped,
-  markSteppedDown,
 } from '../state/run-state.ts';
 import { stop as stopOfMaster } from './master-stop.ts';
-import { noteUnrecordedStop } from './publish.ts';
+import { reportStopStateWriteFailure } from './publish.ts';
 
 /**
  * Starts this clone instance as unpromoted, with a promotion score if the node is a master candidate. On
@@ -61,19 +61,21 @@ export async function start(context: ActionContext): Promise<ActionResult> {
   const simulated = simulations.active('start-fails');
   if (simulated !== undefined) return actionFailure(Reason.simulated, simulated);
   if (detectGanetiPresence(env) === 'not-installed') {
-    return failNotInstalled('the resource was not started');
+    return failForMissingGaneti('the resource was not started');
   }
 
-  const role = await observeAndDecide(context, (facts) => decideRole(facts, true));
-  if (!('me' in role)) return toActionFailure(describeUnknownIdentity(role, 'the resource was not started'));
+  const role = await gatherRoleFactsAndDecide(context, (facts) => decideOwnMasterStatus(facts, true));
+  if (!('me' in role)) {
+    return toActionFailure(describeIdentityLookupFailure(role, 'the resource was not started'));
+  }
 
   // Record a step-down only if this node may really be the master. On a replaced master with a stale ssconf,
   // a recorded step-down would keep `ganeti-node` from reporting that problem.
   if (role.kind === 'other') {
     deleteDrainRecord(env);
   } else if (role.kind !== 'stale') {
-    const steppedDown = markSteppedDown(env);
-    if (steppedDown.kind === 'failed') return failRunState('write', steppedDown.message);
+    const steppedDown = markMasterSteppedDown(env);
+    if (steppedDown.kind === 'failed') return failForInaccessibleStateFile('write', steppedDown.message);
 
     // An interrupted switchover may have left the queue drained, for example after a power failure of all
     // hosts.
@@ -85,10 +87,10 @@ export async function start(context: ActionContext): Promise<ActionResult> {
 
   // A promote that was killed may have left the previous master's queue drained. Undrain it if no monitor
   // has.
-  if (hasBegunSwitchover(env)) await undrainIfOverdue(context);
+  if (hasBegunSwitchover(env)) await undrainIfSwitchoverTimedOut(context);
 
   const active = markPromotableStarted(env);
-  if (active.kind === 'failed') return failRunState('write', active.message);
+  if (active.kind === 'failed') return failForInaccessibleStateFile('write', active.message);
 
   await refreshPromotionScore(context);
   return SUCCESS;
@@ -121,7 +123,7 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   if (result.code !== 0) return result;
 
   const inactive = markPromotableStopped(env);
-  if (inactive.kind === 'failed') noteUnrecordedStop(env, inactive.message);
+  if (inactive.kind === 'failed') reportStopStateWriteFailure(env, inactive.message);
 
   if (readDrainRecord(env)?.leaving === false) {
     await undrainOrWarn({ ...context, env: limitEnvToDeadline(env, deadline) }, STOP_UNDRAIN_TIMEOUT_MS);
@@ -141,14 +143,14 @@ const UNDRAIN_TIMEOUT_MS = 2_000;
  */
 export async function promote(context: ActionContext): Promise<ActionResult> {
   const { env } = context;
-  const isMaster = (await identifyMaster(context)) === 'ours';
+  const isMaster = (await checkIfMasterIsSelf(context)) === 'ours';
 
   // If this node is still master, undrain the queue first, because starting the master role may submit jobs.
   if (isMaster) await undrainQueue(context, UNDRAIN_TIMEOUT_MS);
 
-  const adminDrains = isMaster ? [] : await findAdminDrains(context);
+  const adminDrains = isMaster ? [] : await findNodesWithAdminQueueDrain(context);
   if (!isMaster) {
-    recordSwitchover(env);
+    recordSwitchoverStart(env);
     if (adminDrains.length === 0) recordUnfinishedFailover(context);
   }
 
@@ -156,7 +158,7 @@ export async function promote(context: ActionContext): Promise<ActionResult> {
   const result = await startOfMaster(context);
 
   // Even a failed start may have moved the role, so check who is master now.
-  const owner = await identifyMaster(context);
+  const owner = await checkIfMasterIsSelf(context);
   if (owner === 'another') deleteDrainRecord(env);
   if (owner === 'ours') await undrainOrWarn(context, UNDRAIN_TIMEOUT_MS);
 
@@ -202,7 +204,7 @@ export async function demote(context: ActionContext): Promise<ActionResult> {
 
   let result: ActionResult | undefined;
   try {
-    if (!isForbiddenByMode(readClusterTags(env.files), 'move-master-role')) {
+    if (!isForbiddenByObserveMode(readClusterTags(env.files), 'move-master-role')) {
       await runOptionalStep(context, () => drainAndAwaitJobs(context, deadline));
     }
     result = await stopOfMaster(context);

@@ -52,7 +52,7 @@ export function createResultPublisher(resource: 'ganeti-node' | 'ganeti-master')
 }
 
 /** Reports that a role has stopped, but that the stop could not be written to the run state. */
-export function noteUnrecordedStop(env: Env, message: string): void {
+export function reportStopStateWriteFailure(env: Env, message: string): void {
   publishOneTimeProblem(env, {
     code: Reason.runStateUnwritable,
     text: `stopped, but not recorded: ${message}.`,

@@ -60,8 +60,9 @@ function boundedNet(net: Net, deadline: Deadline): Net {
     httpGet: (url, timeoutMs) => beforeDeadline(timeoutMs, (ms) => net.httpGet(url, ms)),
     httpsPost: (post) => beforeDeadline(post.timeoutMs, (ms) => net.httpsPost({ ...post, timeoutMs: ms })),
     askUdp: async (question) => {
-      if (deadline.remainingMs() > 0)
+      if (deadline.remainingMs() > 0) {
         await net.askUdp({ ...question, timeoutMs: deadline.cap(question.timeoutMs) });
+      }
     },
   };
 }

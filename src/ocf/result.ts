@@ -2,7 +2,7 @@
 
 import type { ReasonCode } from '../problems/codes.ts';
 import { Reason } from '../problems/codes.ts';
-import { formatFurtherCodes, formatProblem, type Problem } from '../problems/problem.ts';
+import { formatAdditionalReasonCodes, formatProblem, type Problem } from '../problems/problem.ts';
 
 /** Exit codes of the OCF resource agent API 1.1 ("Exit status codes"). The agents return no other codes. */
 export const ExitCode = {
@@ -93,13 +93,13 @@ export function isFailure(
 export const MAX_EXIT_REASON_BYTES = 128;
 
 /** Whether the reason is too long for Pacemaker. The complete text then goes to the log. */
-export function isReasonTooLong(reason: Problem): boolean {
+export function isExitReasonTooLong(reason: Problem): boolean {
   return Buffer.byteLength(formatProblem(reason)) > MAX_EXIT_REASON_BYTES;
 }
 
 /** Returns the line for standard error that Pacemaker shows as the exit reason, shortened if necessary. */
 export function formatExitReason(reason: Problem): string {
-  const text = isReasonTooLong(reason) ? shortenReason(reason) : formatProblem(reason);
+  const text = isExitReasonTooLong(reason) ? shortenReason(reason) : formatProblem(reason);
   return `ocf-exit-reason:${text}`;
 }
 
@@ -119,7 +119,7 @@ function shortenReason(reason: Problem): string {
   const { furtherCodes = [], ...problem } = reason;
   const head = formatProblem({ ...problem, remedy: [] });
   const remedy = formatProblem(problem).slice(head.length);
-  const codes = furtherCodes.length === 0 ? '' : `${formatFurtherCodes(furtherCodes)}.`;
+  const codes = furtherCodes.length === 0 ? '' : `${formatAdditionalReasonCodes(furtherCodes)}.`;
 
   const subcommand = reason.instances || codes ? 'status' : `why ${reason.code}`;
   const pointer = ` See: gnt-ha ${subcommand}`;
@@ -144,7 +144,7 @@ function truncate(text: string, bytes: number): string {
  *
  * @param consequence What was not done, for example `the role was not started`.
  */
-export function failNotInstalled(consequence: string): ActionResult {
+export function failForMissingGaneti(consequence: string): ActionResult {
   return actionFailure(
     Reason.ganetiNotInstalled,
     `Ganeti is not installed on this node; ${consequence}.`,

@@ -6,23 +6,23 @@ import { errorMessageOf, errorStackOf } from '../env/format.ts';
 import { Reason } from '../problems/codes.ts';
 import { formatProblem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
-import { type OcfCall, readCall } from './call.ts';
+import { type OcfCall, readOcfCall } from './call.ts';
 import {
   type ActionResult,
   actionFailure,
   ExitCode,
   formatExitReason,
+  isExitReasonTooLong,
   isFailure,
-  isReasonTooLong,
   SUCCESS,
 } from './result.ts';
-import { NO_SIMULATIONS, readSimulations, type Simulations } from './simulation.ts';
+import { NO_SIMULATED_FAULTS, readSimulatedFaults, type SimulatedFaults } from './simulation.ts';
 
 /** The input of every action. */
 export interface ActionContext {
   readonly env: Env;
   readonly call: OcfCall;
-  readonly simulations: Simulations;
+  readonly simulations: SimulatedFaults;
 }
 
 /** The function that carries out one OCF action, such as `start` or `monitor`. */
@@ -54,7 +54,7 @@ export interface AgentOutput {
  * (internal error). In `stop` the exception is only logged, because a failed `stop` gets the node fenced.
  */
 export async function runAgent(agent: Agent, env: Env, args: readonly string[]): Promise<AgentOutput> {
-  const call = readCall(agent.name, args, env.vars);
+  const call = readOcfCall(agent.name, args, env.vars);
 
   if (call.action === 'meta-data') {
     return { code: ExitCode.success, stdout: await agent.metadata(), stderr: '' };
@@ -86,7 +86,7 @@ async function runAction(agent: Agent, env: Env, call: OcfCall): Promise<ActionR
     return actionFailure(Reason.notRoot, `${call.action} needs root; nothing was done.`, ExitCode.permission);
   }
 
-  const simulations = readSimulations(env, agent.name);
+  const simulations = readSimulatedFaults(env, agent.name);
   for (const file of simulations.refused) {
     env.log('warning', `${Reason.simulationFileRefused} simulation file refused: ${file}`);
   }
@@ -114,7 +114,7 @@ function refuseUnknownAction(agent: Agent, { action }: OcfCall): ActionResult {
  */
 async function runWithSimulations(handler: ActionHandler, context: ActionContext): Promise<ActionResult> {
   let isMet = false;
-  const active: Simulations['active'] = (condition) => {
+  const active: SimulatedFaults['active'] = (condition) => {
     const text = context.simulations.active(condition);
     isMet ||= text !== undefined;
     return text;
@@ -138,7 +138,7 @@ async function stopAfterError(
     // Run the `stop` handler once more before giving up, because a node without quorum may still have to stop
     // its master daemons.
     const stop = await load();
-    return await stop({ ...context, simulations: NO_SIMULATIONS });
+    return await stop({ ...context, simulations: NO_SIMULATED_FAULTS });
   } catch (error) {
     reportInternalError(env, call, error);
   }
@@ -168,7 +168,7 @@ function reportInternalError(env: Env, call: OcfCall, error: unknown): ActionRes
 function toOutput(env: Env, { code, reason }: ActionResult): AgentOutput {
   if (reason === undefined) return { code, stdout: '', stderr: '' };
 
-  if (isReasonTooLong(reason)) env.log('warning', formatProblem(reason));
+  if (isExitReasonTooLong(reason)) env.log('warning', formatProblem(reason));
   return { code, stdout: '', stderr: `${formatExitReason(reason)}\n` };
 }
 

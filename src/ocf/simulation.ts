@@ -8,7 +8,7 @@ import { SIMULATED_FAULTS_DIR } from '../env/paths.ts';
  * The faults that can be simulated. It is deliberately impossible to simulate proof that a node is dead,
  * because the agents would then treat a running node as dead.
  */
-export const SIMULATED_CONDITIONS = [
+export const SIMULATED_FAULT_NAMES = [
   'monitor-fails',
   'start-fails',
   'stop-fails',
@@ -20,12 +20,12 @@ export const SIMULATED_CONDITIONS = [
   'fencing-unproven',
 ] as const;
 
-type SimulatedCondition = (typeof SIMULATED_CONDITIONS)[number];
+type SimulatedCondition = (typeof SIMULATED_FAULT_NAMES)[number];
 
 /**
  * The faults that an administrator currently simulates for one agent on this host, with files in simulate.d.
  */
-export interface Simulations {
+export interface SimulatedFaults {
   /**
    * Returns a message that names the file which simulates the given fault, or undefined if that fault is not
    * being simulated.
@@ -47,20 +47,20 @@ const MAX_LIFETIME_MS = 24 * 3_600_000;
 /** The agents to which a file named `AGENT.CONDITION` can restrict a simulation. */
 const AGENTS = ['ganeti-node', 'ganeti-master', 'ganeti-master-promotable'];
 
-export const NO_SIMULATIONS: Simulations = { active: () => undefined, refused: [] };
+export const NO_SIMULATED_FAULTS: SimulatedFaults = { active: () => undefined, refused: [] };
 
 /**
  * Reads the simulation files for one agent. A file named `CONDITION` applies to all agents, and one named
  * `AGENT.CONDITION` to that agent. The files and their directory must belong to root and be writable only by
  * root, because a simulation can stop the whole cluster. Never throws: Pacemaker fences a node if `stop` fails.
  */
-export function readSimulations(env: Env, agentName: string): Simulations {
+export function readSimulatedFaults(env: Env, agentName: string): SimulatedFaults {
   const texts = new Map<SimulatedCondition, string>();
   const refused: string[] = [];
 
   try {
     const names = env.files.list(SIMULATED_FAULTS_DIR);
-    if (names.length === 0) return NO_SIMULATIONS;
+    if (names.length === 0) return NO_SIMULATED_FAULTS;
 
     const folder = env.files.lstat(SIMULATED_FAULTS_DIR);
     for (const name of names) {
@@ -76,8 +76,8 @@ export function readSimulations(env: Env, agentName: string): Simulations {
 }
 
 /** Returns a sentence for each simulation that is active on this host, for any agent. */
-export function listAllSimulations(env: Env): readonly string[] {
-  const texts = AGENTS.flatMap((agent) => SIMULATED_CONDITIONS.map(readSimulations(env, agent).active));
+export function describeActiveSimulatedFaults(env: Env): readonly string[] {
+  const texts = AGENTS.flatMap((agent) => SIMULATED_FAULT_NAMES.map(readSimulatedFaults(env, agent).active));
   return [...new Set(texts)].filter((text) => text !== undefined);
 }
 
@@ -98,11 +98,11 @@ function readSimulationFile(env: Env, agentName: string, name: string, folder: S
 
   const path = `${SIMULATED_FAULTS_DIR}/${name}`;
   const forAgent = AGENTS.find((agent) => name.startsWith(`${agent}.`));
-  const condition = SIMULATED_CONDITIONS.find(
+  const condition = SIMULATED_FAULT_NAMES.find(
     (known) => name === (forAgent ? `${forAgent}.${known}` : known),
   );
   if (condition === undefined) {
-    return refuse(`${path} is not the name of a condition; known: ${SIMULATED_CONDITIONS.join(', ')}`);
+    return refuse(`${path} is not the name of a condition; known: ${SIMULATED_FAULT_NAMES.join(', ')}`);
   }
   if (forAgent !== undefined && forAgent !== agentName) return IGNORED;
 

@@ -6,7 +6,7 @@ import { runTool } from '../env/tools.ts';
 /**
  * The node attribute that marks master candidates. A location rule keeps the master role off all other nodes.
  */
-export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
+export const MASTER_CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 
 /**
  * The node attribute by which a node reports that it has accepted the master named in the value, and runs no
@@ -16,19 +16,19 @@ export const CANDIDATE_ATTRIBUTE = 'ganeti-master-candidate';
 export const YIELDED_TO_MASTER_ATTRIBUTE = 'ganeti-given-way-to';
 
 /** The attribute that a node sets after `reboot` or `poweroff`. Its value identifies that shutdown. */
-export const GOING_DOWN_ATTRIBUTE = 'ganeti-going-down';
+export const SHUTTING_DOWN_ATTRIBUTE = 'ganeti-going-down';
 
 /**
- * The attribute that lets a node continue its shutdown. The master copies the value of `GOING_DOWN_ATTRIBUTE`
+ * The attribute that lets a node continue its shutdown. The master copies the value of `SHUTTING_DOWN_ATTRIBUTE`
  * into it once no instance is left to migrate.
  */
-export const MAY_GO_DOWN_ATTRIBUTE = 'ganeti-may-go-down';
+export const SHUTDOWN_ALLOWED_ATTRIBUTE = 'ganeti-may-go-down';
 
 /** The attribute that a node has while it cannot write its files or run the maintenance daemon. */
-export const SICK_ATTRIBUTE = 'ganeti-sick';
+export const UNHEALTHY_NODE_ATTRIBUTE = 'ganeti-sick';
 
 /** The attribute that an unhealthy master sets on itself and on its successor to hand over the role. */
-export const HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
+export const MASTER_HANDOVER_ATTRIBUTE = 'ganeti-master-handover';
 
 export const CRM_TIMEOUT_MS = 10_000;
 

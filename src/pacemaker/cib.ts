@@ -24,7 +24,7 @@ export function isGanetiManagedByPacemaker(env: Pick<Env, 'files'>): boolean {
  *
  * @param neededText If the file lacks this text, parsing is skipped and the result is undefined.
  */
-export async function readStoredConfiguration(
+export async function readCibConfigurationFromDisk(
   { files }: Pick<Env, 'files'>,
   neededText = '',
 ): Promise<XmlElement | undefined> {
@@ -37,8 +37,8 @@ export async function readStoredConfiguration(
  * Returns the permanent node attribute `ganeti-name` by Pacemaker name, or an empty map if the CIB is
  * unreadable. The values come from the file on disk, because crm_mon prints no attributes for offline nodes.
  */
-export async function readPermanentGanetiNames(env: Env): Promise<ReadonlyMap<string, string>> {
-  const configuration = await readStoredConfiguration(env, `"${GANETI_NAME_ATTRIBUTE}"`);
+export async function readGanetiNameAttributes(env: Env): Promise<ReadonlyMap<string, string>> {
+  const configuration = await readCibConfigurationFromDisk(env, `"${GANETI_NAME_ATTRIBUTE}"`);
 
   const names = new Map<string, string>();
   for (const node of childrenOf(childOf(configuration, 'nodes'), 'node')) {
@@ -61,14 +61,14 @@ export const CRM_MON_COMMAND = ['crm_mon', '--one-shot', '--output-as=xml', '--e
 
 /** Where the resources of our agents run, and on which nodes they must not run. */
 export interface ResourcePlacement {
-  readonly instances: readonly AgentInstance[];
+  readonly instances: readonly ResourceAgentInstance[];
   readonly bans: readonly ResourceBan[];
   /** Ids of the fence devices that are disabled, or that Pacemaker has given up after their failures. */
   readonly brokenDevices: readonly string[];
 }
 
 /** The current state of a Pacemaker resource, or clone instance, that uses one of our resource agents. */
-export interface AgentInstance {
+export interface ResourceAgentInstance {
   readonly id: string;
   /** The agent's name: `ganeti-node`, `ganeti-master` or `ganeti-master-promotable`. */
   readonly type: string;
@@ -114,7 +114,10 @@ export function parseScore(text = ''): number {
 }
 
 /** Returns where our resources run and where they are banned, or undefined if Pacemaker does not answer. */
-export async function queryPlacement(env: Env, timeoutMs: number): Promise<ResourcePlacement | undefined> {
+export async function queryResourcePlacement(
+  env: Env,
+  timeoutMs: number,
+): Promise<ResourcePlacement | undefined> {
   const sections = '--include=resources,bans,failcounts,failures';
   const { value: root } = await queryXml(env, [...CRM_MON_COMMAND, sections], timeoutMs);
   const resources = childOf(root, 'resources');
@@ -181,8 +184,11 @@ function addExitReason(ban: ResourceBan, failures: readonly XmlElement[]): Resou
 }
 
 /** Returns the instances of our agents below an element of crm_mon, including those in clones and groups. */
-function readInstances(element: XmlElement, containers: readonly string[] = []): readonly AgentInstance[] {
-  const instances: AgentInstance[] = [];
+function readInstances(
+  element: XmlElement,
+  containers: readonly string[] = [],
+): readonly ResourceAgentInstance[] {
+  const instances: ResourceAgentInstance[] = [];
 
   for (const child of element.children) {
     if (child.name !== 'resource') {
@@ -195,7 +201,7 @@ function readInstances(element: XmlElement, containers: readonly string[] = []):
   return instances;
 }
 
-function toAgentInstance(resource: XmlElement, containers: readonly string[]): AgentInstance {
+function toAgentInstance(resource: XmlElement, containers: readonly string[]): ResourceAgentInstance {
   const { id = '', resource_agent: agent = '', role = '', ...flags } = resource.attributes;
   const unmanaged = flags.managed === 'false';
   const failed = flags.failed === 'true';
@@ -247,7 +253,7 @@ export function findPacemakerMasters({ instances }: Pick<ResourcePlacement, 'ins
   return [...new Set(holders)].sort();
 }
 
-function isMasterInstance({ type, role }: AgentInstance): boolean {
+function isMasterInstance({ type, role }: ResourceAgentInstance): boolean {
   if (type === 'ganeti-master') return role === 'Started';
   return type === 'ganeti-master-promotable' && (role === 'Promoted' || role === 'Master');
 }
@@ -277,7 +283,7 @@ export function listConfiguredAgents(configuration: XmlElement | undefined): rea
  * The `description` that marks an `ocf:pacemaker:remote` resource as created by `gnt-ha setup`. Setup never
  * removes a remote resource without this description.
  */
-export const SETUP_CONNECTION_DESCRIPTION = 'Made by gnt-ha setup';
+export const REMOTE_RESOURCE_DESCRIPTION = 'Made by gnt-ha setup';
 
 /** Finds the connections to Pacemaker Remote nodes. Each has the name of its node. */
 export function listRemoteConnections(configuration: XmlElement | undefined): readonly ConfiguredResource[] {
@@ -326,8 +332,10 @@ function applyTemplate(primitive: XmlElement, templates: readonly XmlElement[]):
  * not stop Ganeti's master daemons. The CIB is read from disk, because a host that is cut off from the
  * cluster must decide quickly, and Pacemaker may not answer there.
  */
-export async function isMasterConfigured(env: Env): Promise<boolean> {
-  return listConfiguredAgents(await readStoredConfiguration(env)).some(({ type }) => isMasterAgent(type));
+export async function isMasterResourceConfigured(env: Env): Promise<boolean> {
+  return listConfiguredAgents(await readCibConfigurationFromDisk(env)).some(({ type }) =>
+    isMasterAgent(type),
+  );
 }
 
 /**
@@ -377,11 +385,11 @@ export interface AgentConfiguration {
  * @returns Undefined if there is no CIB, or no `ganeti-node` in it.
  */
 export async function readAgentConfiguration(env: Env): Promise<AgentConfiguration | undefined> {
-  const configuration = await readStoredConfiguration(env);
+  const configuration = await readCibConfigurationFromDisk(env);
   const agents = listConfiguredAgents(configuration);
   if (!agents.some(({ type }) => isNodeAgent(type))) return undefined;
 
-  const placement = await queryPlacement(env, TIMEOUT_MS);
+  const placement = await queryResourcePlacement(env, TIMEOUT_MS);
   const active = new Set(placement?.instances.filter(({ nodes }) => nodes.length > 0).map(({ id }) => id));
   const findUsed = (isType: (type: string) => boolean): ConfiguredResource | undefined => {
     const ofType = agents.filter(({ type }) => isType(type));
@@ -451,6 +459,6 @@ export function parseSeconds(interval: string | undefined): number | undefined {
  * Returns the nodes with the master role, except for those on which it has failed and is about to be stopped.
  * Scenario: `a-cold-start-with-a-replaced-master-brings-its-successor-back`.
  */
-export function findWorkingMasters(placement: ResourcePlacement | undefined): readonly string[] {
+export function listNodesWithHealthyMasterRole(placement: ResourcePlacement | undefined): readonly string[] {
   return findPacemakerMasters({ instances: placement?.instances.filter(({ failed }) => !failed) ?? [] });
 }

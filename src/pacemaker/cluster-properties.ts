@@ -7,7 +7,7 @@ import { childOf, type XmlElement } from './xml.ts';
  * The new names of the properties that Pacemaker 3.0.2 has renamed, by old name. Pacemaker reads an old name
  * only if the new one is not set.
  */
-export const NEW_PROPERTY_NAMES: ReadonlyMap<string, string> = new Map(
+export const RENAMED_STONITH_PROPERTIES: ReadonlyMap<string, string> = new Map(
   ['enabled', 'action', 'timeout', 'max-attempts', 'watchdog-timeout'].map((end) => [
     `stonith-${end}`,
     `fencing-${end}`,
@@ -18,7 +18,7 @@ export const NEW_PROPERTY_NAMES: ReadonlyMap<string, string> = new Map(
  * Whether the Pacemaker version named in a text is 3.0.2 or later, and so accepts `fencing-*` as names of the
  * `stonith-*` properties. Returns undefined if the text contains no version.
  */
-export function knowsNewPropertyNames(text = ''): boolean | undefined {
+export function supportsRenamedStonithProperties(text = ''): boolean | undefined {
   const [version] = /\d+\.\d+\.\d+/.exec(text) ?? [];
   if (version === undefined) return undefined;
 
@@ -34,9 +34,9 @@ export function readClusterProperties(
   configuration: XmlElement | undefined,
 ): Readonly<Record<string, string>> {
   const properties = { ...readNvpairs(childOf(configuration, 'crm_config'), 'cluster_property_set') };
-  if (knowsNewPropertyNames(properties['dc-version']) === false) return properties;
+  if (supportsRenamedStonithProperties(properties['dc-version']) === false) return properties;
 
-  for (const [oldName, newName] of NEW_PROPERTY_NAMES) {
+  for (const [oldName, newName] of RENAMED_STONITH_PROPERTIES) {
     const value = properties[newName];
     if (value !== undefined) properties[oldName] = value;
   }

@@ -1,6 +1,6 @@
 // Reads from corosync.conf the members, and the settings that decide which partition has quorum.
 
-import type { Result, Unknown } from '../env/attempt.ts';
+import type { Result, UnknownResult } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import {
   type ConfItem,
@@ -16,12 +16,12 @@ export const COROSYNC_CONF_FILE = '/etc/corosync/corosync.conf';
  * The first line of a corosync.conf that `gnt-ha setup` wrote. Later runs of setup edit the file only if it
  * begins with this line.
  */
-export const SETUP_HEADER =
+export const WRITTEN_BY_SETUP_HEADER =
   '# Written by gnt-ha setup. Run it again when Ganeti nodes were added or removed.';
 
 /** Whether `gnt-ha setup` wrote this text of corosync.conf. */
 export function isWrittenBySetup(conf: string | undefined): boolean {
-  return conf?.startsWith(SETUP_HEADER) === true;
+  return conf?.startsWith(WRITTEN_BY_SETUP_HEADER) === true;
 }
 
 /** The settings that decide which partition has quorum. */
@@ -34,7 +34,7 @@ export interface CorosyncConf {
   readonly others: readonly string[];
 }
 
-export type CorosyncConfAnswer = Result<CorosyncConf, Unknown>;
+export type CorosyncConfReadResult = Result<CorosyncConf, UnknownResult>;
 
 const OTHER_SETTINGS = [
   'quorum.device',
@@ -56,7 +56,7 @@ export function hasTwoNode(env: Pick<Env, 'files'>): boolean {
  * Reads the quorum settings from corosync.conf. The running Corosync may use older ones, if the file was
  * changed without a reload.
  */
-export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfAnswer {
+export function readCorosyncConf({ files }: Pick<Env, 'files'>): CorosyncConfReadResult {
   const file = files.read(COROSYNC_CONF_FILE);
   if (file.kind !== 'ok') {
     const message = file.kind === 'missing' ? 'is missing' : `cannot be read (${file.message})`;
@@ -142,7 +142,7 @@ interface OutdatedLink {
  *
  * @param inGaneti The node's current addresses, from `listNodeAddresses`.
  */
-export function listOutdatedLinks(
+export function listLinksWithOutdatedAddress(
   { items, addresses }: CorosyncNode,
   inGaneti: readonly string[],
 ): OutdatedLink[] {

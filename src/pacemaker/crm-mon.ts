@@ -2,10 +2,10 @@
 
 import type { Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { describeOutcome } from '../env/tools.ts';
-import { GANETI_NAME_ATTRIBUTE, toListedSpelling } from '../ganeti/names.ts';
-import { CRM_MON_COMMAND, readPermanentGanetiNames } from './cib.ts';
-import { adjustAttemptForHold, type FencingAttempt, readStoredHolds } from './holds.ts';
+import { describeCommandFailure } from '../env/tools.ts';
+import { GANETI_NAME_ATTRIBUTE, normalizeNodeNameCase } from '../ganeti/names.ts';
+import { CRM_MON_COMMAND, readGanetiNameAttributes } from './cib.ts';
+import { adjustFenceEventForDelay, type FencingAttempt, readFencingDelayRecords } from './fencing-delays.ts';
 import { childOf, childrenOf, parseXml, queryXml, type XmlElement } from './xml.ts';
 
 /** The state of the whole cluster, from one call of `crm_mon` on this node. */
@@ -99,7 +99,7 @@ function readFenceEvent(element: XmlElement): FenceEvent | undefined {
   const exitReason = element.attributes['exit-reason'];
   if (!target || !action || !status) return undefined;
 
-  const completedMs = completed === undefined ? undefined : parseCompletionTime(completed);
+  const completedMs = completed === undefined ? undefined : parseFencingCompletionTime(completed);
   return {
     id: [target, action, origin, client, identityOfTime(completed, completedMs)].join('|'),
     target,
@@ -131,7 +131,7 @@ function identityOfTime(completed: string | undefined, completedMs: number | und
  *
  * Examples: `2024-05-01 10:20:30Z`, `2024-05-01 12:20:30 +02:00`, `2024-05-01 10:20:30.123456Z`.
  */
-export function parseCompletionTime(text: string): number | undefined {
+export function parseFencingCompletionTime(text: string): number | undefined {
   const match = /^(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)(\.\d{1,3})?\d* ?(Z|[+-]\d\d:\d\d)$/.exec(text.trim());
   if (match === null) return undefined;
 
@@ -158,10 +158,10 @@ export async function queryClusterState(env: Env, timeoutMs: number): Promise<Cl
   // crm_mon runs in UTC, because the ID of a fencing event contains the printed time.
   const outcome = await env.run({ program: 'crm_mon', args: ARGS, timeoutMs, env: { TZ: 'UTC' } });
   if (outcome.kind !== 'exited' || outcome.code !== 0) {
-    return unavailable(`crm_mon did not report the state of the cluster: ${describeOutcome(outcome)}`);
+    return unavailable(`crm_mon did not report the state of the cluster: ${describeCommandFailure(outcome)}`);
   }
 
-  const answer = await parseClusterState(outcome.stdout, await readPermanentGanetiNames(env));
+  const answer = await parseClusterState(outcome.stdout, await readGanetiNameAttributes(env));
   if (answer.kind !== 'ok') return answer;
 
   const state = { ...answer.value, fenceEvents: applyHolds(env, answer.value.fenceEvents) };
@@ -175,9 +175,9 @@ function unavailable(message: string): ClusterStateAnswer {
 function applyHolds(env: Env, events: readonly FenceEvent[]): readonly FenceEvent[] {
   if (events.length === 0) return events;
 
-  const holds = readStoredHolds(env);
+  const holds = readFencingDelayRecords(env);
   const nowMs = env.clock.now();
-  return events.flatMap((event) => adjustAttemptForHold(event, holds.get(event.target), nowMs));
+  return events.flatMap((event) => adjustFenceEventForDelay(event, holds.get(event.target), nowMs));
 }
 
 /**
@@ -292,7 +292,10 @@ function readState(root: XmlElement | undefined, ganetiNames: ReadonlyMap<string
     maintenanceMode: options['maintenance-mode'] === 'true',
     nodes,
     fenceHistoryKnown: (history?.attributes.status ?? '0') === '0',
-    fenceEvents: fenceEvents.map((event) => ({ ...event, target: toListedSpelling(listed, event.target) })),
+    fenceEvents: fenceEvents.map((event) => ({
+      ...event,
+      target: normalizeNodeNameCase(listed, event.target),
+    })),
   };
 }
 

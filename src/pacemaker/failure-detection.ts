@@ -1,6 +1,6 @@
 // Asks the running Corosync how soon it notices a dead node, and over how many links it reaches the others.
 
-import type { Result, Unknown } from '../env/attempt.ts';
+import type { Result, UnknownResult } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
 
@@ -30,12 +30,12 @@ interface DetectionWithPeers extends DetectionTime {
 }
 
 /** How soon Corosync detects a dead node, and the state of its links, if Corosync answers. */
-export type DetectionAnswer = Result<DetectionWithPeers, Unknown>;
+export type DetectionTimeAndLinksResult = Result<DetectionWithPeers, UnknownResult>;
 
 const TIMEOUT_MS = 5_000;
 
 /** Asks Corosync how long it takes to detect a dead node. */
-export async function queryDetectionTime(env: Env): Promise<Result<DetectionTime, Unknown>> {
+export async function queryDetectionTime(env: Env): Promise<Result<DetectionTime, UnknownResult>> {
   // `runtime.config.totem` has the values in use, which include `token_coefficient`: see cmap_keys(7).
   const output = await runTool(env, ['corosync-cmapctl', 'runtime.config.totem.'], TIMEOUT_MS);
   if (output.kind === 'failed') return { kind: 'unknown', message: output.message };
@@ -49,7 +49,7 @@ export async function queryDetectionTime(env: Env): Promise<Result<DetectionTime
 }
 
 /** Asks Corosync for its detection time, and for the state of its links to the other members. */
-export async function queryDetectionTimeAndLinks(env: Env): Promise<DetectionAnswer> {
+export async function queryDetectionTimeAndLinks(env: Env): Promise<DetectionTimeAndLinksResult> {
   const [time, links] = await Promise.all([
     queryDetectionTime(env),
     runTool(env, ['corosync-cfgtool', '-n'], TIMEOUT_MS),

@@ -1,6 +1,6 @@
 // Asks Pacemaker about its fence devices, and reads its fencing history.
 
-import type { Result, Unknown } from '../env/attempt.ts';
+import type { Result, UnknownResult } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
 import { advise, type Remedy } from '../problems/remedy.ts';
@@ -19,13 +19,13 @@ interface FencingReport {
   readonly featureSets: ReadonlyMap<string, string>;
 }
 
-export type FencingAnswer = Result<FencingReport, Unknown>;
+export type FenceDeviceStatesResult = Result<FencingReport, UnknownResult>;
 
 /**
  * Asks Pacemaker for its fence devices. `stonith_admin --query DEVICE` is not used: if the device runs on
  * another node, it always reports success (2.1.5, execute_agent_action).
  */
-export async function queryFencingReport(env: Env, timeoutMs: number): Promise<FencingAnswer> {
+export async function queryFenceDeviceStates(env: Env, timeoutMs: number): Promise<FenceDeviceStatesResult> {
   const read = await queryXml(env, [...CRM_MON_COMMAND, '--include=nodes,resources'], timeoutMs);
   if (read.kind === 'failed') return { kind: 'unknown', message: read.message };
 
@@ -66,15 +66,15 @@ export type FencingRequester = (typeof REQUESTERS)[number];
  * The prefix of the tag on our fencing requests. Pacemaker appends the tag to the client's name, so it
  * appears in every node's fencing history.
  */
-export const REQUESTER_TAG_PREFIX = 'ganeti-ha-';
+export const STONITH_ADMIN_TAG_PREFIX = 'ganeti-ha-';
 
 /**
  * Returns who requested a fencing, given its client in the fencing history, such as `pacemaker-controld.108`.
  */
-export function findRequesterOf(client: string): FencingRequester | 'pacemaker' | 'other' {
+export function parseFencingRequester(client: string): FencingRequester | 'pacemaker' | 'other' {
   const parts = client.split('.');
   if (parts[0] === 'pacemaker-controld') return 'pacemaker';
-  return REQUESTERS.find((requester) => parts.includes(REQUESTER_TAG_PREFIX + requester)) ?? 'other';
+  return REQUESTERS.find((requester) => parts.includes(STONITH_ADMIN_TAG_PREFIX + requester)) ?? 'other';
 }
 
 /** Returns the fencing that ended most recently, ignoring pending ones. */

@@ -1,9 +1,9 @@
 // Asks the running Corosync for its votes, because corosync.conf cannot say whether a quorum device is
 // voting.
 
-import type { Result, Unknown } from '../env/attempt.ts';
+import type { Result, UnknownResult } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { describeOutcome } from '../env/tools.ts';
+import { describeCommandFailure } from '../env/tools.ts';
 
 export interface QuorumVotes {
   /** The current number of votes in this partition, including that of a quorum device. */
@@ -14,12 +14,12 @@ export interface QuorumVotes {
   readonly byNode: ReadonlyMap<string, number>;
 }
 
-export type VotesAnswer = Result<QuorumVotes, Unknown>;
+export type QuorumVotesResult = Result<QuorumVotes, UnknownResult>;
 
 export const COROSYNC_TIMEOUT_MS = 5_000;
 
 /** Asks Corosync how many votes this partition has, and how many it needs. */
-export async function queryVotes(env: Env): Promise<VotesAnswer> {
+export async function queryVotes(env: Env): Promise<QuorumVotesResult> {
   // `-i` prints addresses, which avoids name lookups. The exit code is ignored, because it is 2 without
   // quorum.
   const outcome = await env.run({
@@ -35,7 +35,7 @@ export async function queryVotes(env: Env): Promise<VotesAnswer> {
   // The pattern skips the quorum device, which has the ID 0.
   const rows = [...text.matchAll(/^ +([1-9]\d*) +(\d+) /gm)];
   if (Number.isNaN(total + needed) || rows.length === 0) {
-    return { kind: 'unknown', message: `corosync-quorumtool: ${describeOutcome(outcome)}` };
+    return { kind: 'unknown', message: `corosync-quorumtool: ${describeCommandFailure(outcome)}` };
   }
 
   return {

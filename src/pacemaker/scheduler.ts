@@ -1,10 +1,10 @@
 // Asks Pacemaker's own scheduler what it would do after a failure, and whether it has work now.
 
-import type { Result, Unknown } from '../env/attempt.ts';
-import { mapLimited } from '../env/concurrency.ts';
+import type { Result, UnknownResult } from '../env/attempt.ts';
+import { mapWithConcurrencyLimit } from '../env/concurrency.ts';
 import type { Env } from '../env/env.ts';
 import { runTool } from '../env/tools.ts';
-import { type AgentInstance, findPacemakerMasters } from './cib.ts';
+import { findPacemakerMasters, type ResourceAgentInstance } from './cib.ts';
 import type { PacemakerNode } from './crm-mon.ts';
 
 /**
@@ -20,7 +20,7 @@ export interface SchedulerPrediction {
   readonly withNodeRole: readonly string[];
 }
 
-export type SchedulerPredictionAnswer = Result<SchedulerPrediction, Unknown>;
+export type SchedulerPredictionAnswer = Result<SchedulerPrediction, UnknownResult>;
 
 const TIMEOUT_MS = 10_000;
 
@@ -38,9 +38,9 @@ export async function simulateNodeFailures(
   env: Env,
   failed: readonly Pick<PacemakerNode, 'name' | 'type'>[],
   hasQuorum: boolean,
-  agents: readonly AgentInstance[],
+  agents: readonly ResourceAgentInstance[],
 ): Promise<SchedulerPredictionAnswer> {
-  const failures = await mapLimited(failed, LOCATE_AT_ONCE, (node) => formatFailure(env, node));
+  const failures = await mapWithConcurrencyLimit(failed, LOCATE_AT_ONCE, (node) => formatFailure(env, node));
   const args = ['--live-check', '--simulate', `--quorum=${hasQuorum}`, ...failures];
 
   const ran = await runTool(env, ['crm_simulate', ...args], TIMEOUT_MS);
@@ -57,7 +57,7 @@ export async function simulateNodeFailures(
  */
 export function parseSchedulerPrediction(
   text: string,
-  agents: readonly AgentInstance[],
+  agents: readonly ResourceAgentInstance[],
 ): SchedulerPrediction | undefined {
   const [plan = '', revised] = text.split(/^Revised Cluster Status:$/im);
   if (revised === undefined) return undefined;
@@ -72,9 +72,12 @@ export function parseSchedulerPrediction(
 }
 
 /** Returns our agents with the roles and nodes that crm_simulate's "Revised Cluster Status" gives them. */
-function parseRevisedStatus(text: string, agents: readonly AgentInstance[]): readonly AgentInstance[] {
-  const instances: AgentInstance[] = [];
-  let inClone: readonly AgentInstance[] = [];
+function parseRevisedStatus(
+  text: string,
+  agents: readonly ResourceAgentInstance[],
+): readonly ResourceAgentInstance[] {
+  const instances: ResourceAgentInstance[] = [];
+  let inClone: readonly ResourceAgentInstance[] = [];
 
   for (const line of text.split('\n')) {
     const [, clone] = /\* Clone Set: (\S+) /.exec(line) ?? [];

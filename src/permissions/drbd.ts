@@ -6,12 +6,12 @@ import type { Env } from '../env/env.ts';
 import { closeSocket } from '../ganeti/changes/connections.ts';
 import { runDrbdsetup, writeModuleParameter } from '../ganeti/changes/drbd.ts';
 import { alwaysAllowed, ifAllowed } from './guard.ts';
-import type { SituationFor } from './rules/table.ts';
+import type { PermissionContextFor } from './rules/table.ts';
 
 /** Forcibly disconnects a device from its fenced peer. */
 export function disconnectPeer(
   env: Env,
-  situation: SituationFor<'control-drbd'>,
+  situation: PermissionContextFor<'control-drbd'>,
   { local, remote }: { readonly local: string; readonly remote: string },
 ): Promise<Attempt> {
   return ifAllowed(env, situation, 'control-drbd', () =>
@@ -25,7 +25,7 @@ export function disconnectPeer(
  */
 export function takeDeviceDown(
   env: Env,
-  situation: SituationFor<'go-down'>,
+  situation: PermissionContextFor<'go-down'>,
   minor: number,
   timeoutMs: number,
 ): Promise<Attempt> {
@@ -46,7 +46,7 @@ export const adjustDevice = alwaysAllowed(
 );
 
 /** Sets the DRBD module parameter that tells the kernel which usermode helper to call. */
-export const setHelperParameter = alwaysAllowed('answer-drbd', writeModuleParameter);
+export const setUsermodeHelperParameter = alwaysAllowed('answer-drbd', writeModuleParameter);
 
 /** Closes a socket of a migration whose mirror is broken, so that the disk does not get two writers. */
 export const closeMigrationSocket = alwaysAllowed('answer-drbd', closeSocket);

@@ -2,16 +2,16 @@
 
 import type { Failure } from '../env/attempt.ts';
 import type { CommandOutcome, Env } from '../env/env.ts';
-import { type CloseResult, closeConnections } from '../ganeti/changes/connections.ts';
+import { type CloseConnectionsResult, closeConnections } from '../ganeti/changes/connections.ts';
 import { ifAllowed } from './guard.ts';
-import type { SituationFor } from './rules/table.ts';
+import type { PermissionContextFor } from './rules/table.ts';
 
 const NFT_TIMEOUT_MS = 5_000;
 
 /** Loads a ruleset with `nft -f`, as one transaction. */
 export function loadRuleset<Action extends 'block-dead-node' | 'block-hung-noded' | 'shun'>(
   env: Env,
-  situation: NoInfer<SituationFor<Action>>,
+  situation: NoInfer<PermissionContextFor<Action>>,
   action: Action,
   input: string,
 ): Promise<CommandOutcome | Failure> {
@@ -23,8 +23,8 @@ export function loadRuleset<Action extends 'block-dead-node' | 'block-hung-noded
 /** Closes this host's connections to noded on the fenced nodes with the given addresses. */
 export function dropNodedConnections(
   env: Env,
-  situation: SituationFor<'block-dead-node'>,
+  situation: PermissionContextFor<'block-dead-node'>,
   addresses: readonly string[],
-): Promise<CloseResult> {
+): Promise<CloseConnectionsResult> {
   return ifAllowed(env, situation, 'block-dead-node', () => closeConnections(env, addresses));
 }

@@ -3,24 +3,24 @@
 import { type Failure, failure } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { readClusterTags } from '../ganeti/ssconf.ts';
-import { assessSituation, type TagCondition } from './rules/situation.ts';
+import { buildPermissionContext, type ClusterTagCondition } from './rules/context.ts';
 import {
-  findRefusalAt,
-  type GuardedAction,
-  type Purpose,
-  type Situation,
-  type SituationFor,
+  type ActionInitiator,
+  findPermissionRefusalAtTime,
+  type PermissionContext,
+  type PermissionContextFor,
+  type PermissionTableAction,
   type UnconditionalAction,
 } from './rules/table.ts';
 
 /** Calls `perform` if the permissions table allows the action now, and otherwise fails with the reason. */
-export async function ifAllowed<Action extends GuardedAction, Result>(
+export async function ifAllowed<Action extends PermissionTableAction, Result>(
   { clock }: Pick<Env, 'clock'>,
-  situation: NoInfer<SituationFor<Action>>,
+  situation: NoInfer<PermissionContextFor<Action>>,
   action: Action,
   perform: () => Promise<Result>,
 ): Promise<Result | Failure> {
-  const refusal = findRefusalAt(clock.monotonic(), situation, action);
+  const refusal = findPermissionRefusalAtTime(clock.monotonic(), situation, action);
   return refusal === undefined ? await perform() : failure(refusal.text);
 }
 
@@ -36,11 +36,11 @@ export function alwaysAllowed<Call>(_row: UnconditionalAction, call: Call): Call
  * Returns a permission context that knows only what the cluster tags show: observe mode, and whether repairs
  * are switched off. Reads one file, and starts no process.
  */
-export function assessSituationFromTags(
+export function readPermissionContextFromTags(
   { files, clock }: Pick<Env, 'files' | 'clock'>,
-  purpose: Purpose = 'automatic',
-): Situation<TagCondition> {
-  return assessSituation(purpose, {
+  purpose: ActionInitiator = 'automatic',
+): PermissionContext<ClusterTagCondition> {
+  return buildPermissionContext(purpose, {
     clusterTags: readClusterTags(files),
     nowMs: clock.now(),
     observedMs: clock.monotonic(),

@@ -3,12 +3,12 @@
 import { type Attempt, DONE, type Failure } from '../env/attempt.ts';
 import type { CommandOutcome, Env } from '../env/env.ts';
 import {
-  addPausingFilter,
+  addPausingJobFilter,
   cancelJob,
-  killIfWaiting,
   killJob,
-  type PausingFilter,
-  runTrialJob,
+  killJobIfWaitingForLock,
+  type PausingJobFilter,
+  runNoOpTestJob,
   sendJob,
   sendJobs,
 } from '../ganeti/changes/jobs.ts';
@@ -16,7 +16,12 @@ import type { JobOutcome, JobSubmissionResult } from '../ganeti/jobs.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import { type Opcode, withoutDependencies } from '../ganeti/opcodes.ts';
 import { ifAllowed } from './guard.ts';
-import { findRefusalAt, type Refusal, type Situation, type SituationFor } from './rules/table.ts';
+import {
+  findPermissionRefusalAtTime,
+  type PermissionContext,
+  type PermissionContextFor,
+  type PermissionRefusal,
+} from './rules/table.ts';
 
 const ACTIONS_BY_OPCODE = new Map(
   Object.entries({
@@ -38,32 +43,36 @@ const ACTIONS_BY_OPCODE = new Map(
   } as const),
 );
 
-function findOpcodeRefusal(nowMs: number, situation: Situation, op: Opcode): Refusal | undefined {
+function findOpcodeRefusal(
+  nowMs: number,
+  situation: PermissionContext,
+  op: Opcode,
+): PermissionRefusal | undefined {
   if (op.OP_ID === 'OP_NODE_SET_PARAMS') {
-    if (op.offline === undefined) return findRefusalAt(nowMs, situation, 'drain');
-    return findRefusalAt(nowMs, situation, op.offline ? 'mark-offline' : 'readmit');
+    if (op.offline === undefined) return findPermissionRefusalAtTime(nowMs, situation, 'drain');
+    return findPermissionRefusalAtTime(nowMs, situation, op.offline ? 'mark-offline' : 'readmit');
   }
 
   if (op.OP_ID === 'OP_INSTANCE_SHUTDOWN') {
     const isOnlyRecorded = op.admin_state_source === 'user';
-    return findRefusalAt(nowMs, situation, isOnlyRecorded ? 'housekeeping' : 'stop-instance');
+    return findPermissionRefusalAtTime(nowMs, situation, isOnlyRecorded ? 'housekeeping' : 'stop-instance');
   }
 
   const action = ACTIONS_BY_OPCODE.get(op.OP_ID);
   return action === undefined
     ? { kind: 'purpose', text: `the table of permissions has no row for ${op.OP_ID}` }
-    : findRefusalAt(nowMs, situation, action);
+    : findPermissionRefusalAtTime(nowMs, situation, action);
 }
 
 /** A Ganeti job to submit, with the permission context that decides whether its opcodes are allowed. */
-export interface GuardedJob {
-  readonly situation: Situation;
+export interface JobWithPermissionContext {
+  readonly situation: PermissionContext;
   readonly ops: readonly Opcode[];
 }
 
 function refuseJob(
   { clock }: Pick<Env, 'clock'>,
-  { situation, ops }: GuardedJob,
+  { situation, ops }: JobWithPermissionContext,
 ): JobSubmissionResult | undefined {
   const refusal = ops.map((op) => findOpcodeRefusal(clock.monotonic(), situation, op)).find(Boolean);
   return refusal && { kind: 'refused', text: refusal.text };
@@ -79,7 +88,7 @@ function refuseJob(
 export async function submitJob(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
-  situation: Situation,
+  situation: PermissionContext,
   ops: readonly Opcode[],
 ): Promise<JobSubmissionResult> {
   const refusal = refuseJob(env, { situation, ops });
@@ -102,7 +111,7 @@ export async function submitJob(
 export async function submitJobs(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
-  jobs: readonly GuardedJob[],
+  jobs: readonly JobWithPermissionContext[],
 ): Promise<readonly JobSubmissionResult[]> {
   const refusals = jobs.map((job) => refuseJob(env, job));
   const allowed = jobs.filter((_, index) => refusals[index] === undefined).map(({ ops }) => ops);
@@ -121,7 +130,7 @@ export async function submitJobs(
 /** Runs `hbal`, which submits its moves itself. */
 export function runHbal(
   env: Env,
-  situation: SituationFor<'balance'>,
+  situation: PermissionContextFor<'balance'>,
   args: readonly string[],
   timeoutMs: number,
 ): Promise<CommandOutcome | Failure> {
@@ -141,18 +150,18 @@ type JobHost = Pick<Env, 'files' | 'host' | 'clock'>;
 export async function endJob(
   call: LuxiCall,
   env: JobHost,
-  situation: Situation,
+  situation: PermissionContext,
   id: number,
   how: 'cancel' | 'unblock' | 'kill',
 ): ReturnType<typeof cancelJob> {
-  const refusal = findRefusalAt(env.clock.monotonic(), situation, 'end-job');
+  const refusal = findPermissionRefusalAtTime(env.clock.monotonic(), situation, 'end-job');
   if (refusal !== undefined) return { done: false, message: refusal.text };
 
   switch (how) {
     case 'cancel':
       return await cancelJob(call, env, id);
     case 'unblock':
-      return { done: await killIfWaiting(call, env, id), message: 'it does not wait for a lock' };
+      return { done: await killJobIfWaitingForLock(call, env, id), message: 'it does not wait for a lock' };
     case 'kill':
       await killJob(call, id);
       return { done: true, message: '' };
@@ -168,7 +177,7 @@ export async function endJob(
 export async function postponeJob(
   call: LuxiCall,
   env: JobHost,
-  situation: Situation,
+  situation: PermissionContext,
   { id, ops }: { readonly id: number; readonly ops: readonly Opcode[] },
 ): Promise<number | undefined> {
   const ended = await endJob(call, env, situation, id, 'unblock');
@@ -178,14 +187,14 @@ export async function postponeJob(
 }
 
 /** Adds a job filter that keeps matching new jobs waiting in the queue. Throws LuxiError. */
-export function holdJobs(
+export function pauseMatchingJobs(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
-  situation: SituationFor<'end-job'>,
-  filter: PausingFilter,
+  situation: PermissionContextFor<'end-job'>,
+  filter: PausingJobFilter,
 ): Promise<Attempt> {
   return ifAllowed(env, situation, 'end-job', async () => {
-    await addPausingFilter(call, filter);
+    await addPausingJobFilter(call, filter);
     return DONE;
   });
 }
@@ -199,10 +208,10 @@ export function holdJobs(
 export async function failDeadJob(
   call: LuxiCall,
   env: Pick<Env, 'clock'>,
-  situation: Situation,
+  situation: PermissionContext,
   id: number,
 ): Promise<boolean> {
-  const refusal = findRefusalAt(env.clock.monotonic(), situation, 'fail-dead-job');
+  const refusal = findPermissionRefusalAtTime(env.clock.monotonic(), situation, 'fail-dead-job');
   if (refusal !== undefined) return false;
 
   await killJob(call, id);
@@ -213,9 +222,9 @@ export async function failDeadJob(
 export async function submitTrialJob(
   call: LuxiCall,
   env: Env,
-  situation: SituationFor<'try-queue'>,
+  situation: PermissionContextFor<'try-queue'>,
   timeoutMs: number,
 ): Promise<JobOutcome | undefined> {
-  const refusal = findRefusalAt(env.clock.monotonic(), situation, 'try-queue');
-  return refusal === undefined ? await runTrialJob(call, env, timeoutMs) : undefined;
+  const refusal = findPermissionRefusalAtTime(env.clock.monotonic(), situation, 'try-queue');
+  return refusal === undefined ? await runNoOpTestJob(call, env, timeoutMs) : undefined;
 }

@@ -2,28 +2,32 @@
 
 import { type Attempt, DONE, type Failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
-import { stopMasterDaemons, stopStartingDaemons } from '../ganeti/changes/master-daemons.ts';
+import {
+  demoteSelfToRegularNode,
+  type MasterNameAndCertificates,
+  writeMasterName,
+} from '../ganeti/changes/accept-master.ts';
+import { abortMasterDaemonStartups, stopMasterDaemons } from '../ganeti/changes/master-daemons.ts';
 import {
   type FailoverOptions,
-  type FailoverRun,
+  type MasterFailoverOutcome,
   masterFailover,
   startMasterDaemons,
   startMissingMasterDaemons,
 } from '../ganeti/changes/master-start.ts';
 import { removeMasterIpOn, stopMasterDaemonsOn, writeMasterNameOn } from '../ganeti/changes/noded.ts';
-import { demoteSelf, type MasterCredentials, writeMasterName } from '../ganeti/changes/own-master.ts';
-import type { DaemonResult } from '../ganeti/daemons.ts';
-import type { MasterNetwork, Noded } from '../ganeti/noded.ts';
-import { setAttributeOf } from '../pacemaker/changes/attributes.ts';
+import type { DaemonStartStopResult } from '../ganeti/daemons.ts';
+import type { MasterNetwork, NodedEndpoint } from '../ganeti/noded.ts';
+import { setAttributeOnNode } from '../pacemaker/changes/attributes.ts';
 import { ifAllowed } from './guard.ts';
-import type { SituationFor } from './rules/table.ts';
+import type { PermissionContextFor } from './rules/table.ts';
 
 /** Runs Ganeti's master failover on this node. */
 export function runMasterFailover(
   env: Env,
-  situation: SituationFor<'take-master-role'>,
+  situation: PermissionContextFor<'take-master-role'>,
   options: FailoverOptions,
-): Promise<FailoverRun | Failure> {
+): Promise<MasterFailoverOutcome | Failure> {
   return ifAllowed(env, situation, 'take-master-role', () => masterFailover(env, options));
 }
 
@@ -34,10 +38,10 @@ export function runMasterFailover(
  */
 export function startMasterHere(
   env: Env,
-  situation: SituationFor<'control-master-daemons'>,
+  situation: PermissionContextFor<'control-master-daemons'>,
   which: 'all' | 'missing',
   options: { readonly noVoting: boolean; readonly budgetMs: number },
-): Promise<DaemonResult> {
+): Promise<DaemonStartStopResult> {
   const start = which === 'all' ? startMasterDaemons : startMissingMasterDaemons;
   return ifAllowed(env, situation, 'control-master-daemons', () => start(env, options));
 }
@@ -50,8 +54,8 @@ export interface MasterIp {
 
 /** Stops the master daemons on another node. With `ip`, the node also gives up the master IP. */
 export function stopMasterOn(
-  noded: Noded,
-  situation: SituationFor<'assert-master'>,
+  noded: NodedEndpoint,
+  situation: PermissionContextFor<'assert-master'>,
   ip?: MasterIp,
 ): Promise<Attempt> {
   return ifAllowed(noded.env, situation, 'assert-master', async () => {
@@ -67,9 +71,9 @@ export function stopMasterOn(
  *
  * @returns Whether the daemons were stopped. A failure to remove the IP is ignored.
  */
-export function stopPredecessor(
-  noded: Noded,
-  situation: SituationFor<'take-master-role'>,
+export function stopPreviousMaster(
+  noded: NodedEndpoint,
+  situation: PermissionContextFor<'take-master-role'>,
   ip?: MasterIp,
 ): Promise<Attempt> {
   return ifAllowed(noded.env, situation, 'take-master-role', async () => {
@@ -82,9 +86,9 @@ export function stopPredecessor(
 }
 
 /** Makes another node name this one as master, so that it no longer votes for an earlier master. */
-export function claimVoteOf(
-  noded: Noded,
-  situation: SituationFor<'take-master-role'>,
+export function claimMasterVoteOf(
+  noded: NodedEndpoint,
+  situation: PermissionContextFor<'take-master-role'>,
   me: string,
 ): Promise<Attempt> {
   return ifAllowed(noded.env, situation, 'take-master-role', () => writeMasterNameOn(noded, me));
@@ -100,9 +104,9 @@ const FOLLOW_BUDGET_MS = { starting: 6_000, running: 12_000 } as const;
  * Records another node as the master in this node's ssconf. If this node was the master, its master daemons
  * are stopped and its master IP is removed.
  */
-export function followMaster(
+export function acceptOtherNodeAsMaster(
   env: Env,
-  situation: SituationFor<'follow-master'>,
+  situation: PermissionContextFor<'follow-master'>,
   { master, wasMaster }: { readonly master: string; readonly wasMaster: boolean },
 ): Promise<Attempt> {
   return ifAllowed(env, situation, 'follow-master', async () => {
@@ -114,26 +118,28 @@ export function followMaster(
 
     // Ignore a failure to stop the starting daemons. Ganeti's init script may just be slow, and it starts no
     // more master daemons now that ssconf names another master.
-    await stopStartingDaemons(env, FOLLOW_BUDGET_MS.starting);
+    await abortMasterDaemonStartups(env, FOLLOW_BUDGET_MS.starting);
     const stopped = await stopMasterDaemons(env, FOLLOW_BUDGET_MS.running);
     return stopped.kind === 'failed' ? stopped : written;
   });
 }
 
 /** Moves this node's Ganeti configuration aside and accepts the given master. Returns the file's new path. */
-export function giveUpConfiguration(
+export function setOwnGanetiConfigAside(
   env: Env,
-  situation: SituationFor<'give-up-configuration'>,
-  credentials: MasterCredentials,
+  situation: PermissionContextFor<'give-up-configuration'>,
+  credentials: MasterNameAndCertificates,
 ): Promise<Result<string | undefined>> {
-  return ifAllowed(env, situation, 'give-up-configuration', async () => demoteSelf(env, credentials));
+  return ifAllowed(env, situation, 'give-up-configuration', async () =>
+    demoteSelfToRegularNode(env, credentials),
+  );
 }
 
 /** Sets the attribute that makes Pacemaker move the master role to `node`, which is a name in Pacemaker. */
-export function preferSuccessor(
+export function setPreferredNextMaster(
   env: Env,
-  situation: SituationFor<'move-master-role'>,
+  situation: PermissionContextFor<'move-master-role'>,
   { node, name, value }: Readonly<Record<'node' | 'name' | 'value', string>>,
 ): Promise<Attempt> {
-  return ifAllowed(env, situation, 'move-master-role', () => setAttributeOf(env, node, name, value));
+  return ifAllowed(env, situation, 'move-master-role', () => setAttributeOnNode(env, node, name, value));
 }

@@ -9,11 +9,15 @@ import {
   removeExportOn,
   removeVolumeOn,
 } from '../ganeti/changes/noded.ts';
-import type { Daemon, DaemonResult } from '../ganeti/daemons.ts';
-import type { GuestInstance } from '../ganeti/guest-config.ts';
-import { type GuestsChangeRequest, type GuestsHookResult, runGuestsHook } from '../ganeti/guests-hook.ts';
-import { runHookOn, toHookVars } from '../ganeti/hooks.ts';
-import type { Noded } from '../ganeti/noded.ts';
+import type { Daemon, DaemonStartStopResult } from '../ganeti/daemons.ts';
+import type { InstanceForNodedRpc } from '../ganeti/guest-config.ts';
+import {
+  type GuestsHookResult,
+  type MutatingGuestsHookRequest,
+  runGuestsHook,
+} from '../ganeti/guests-hook.ts';
+import { encodeHookRequestAsEnv, runHookOn } from '../ganeti/hooks.ts';
+import type { NodedEndpoint } from '../ganeti/noded.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
 import { runOnNode } from '../ganeti/ssh.ts';
 import {
@@ -22,7 +26,7 @@ import {
   setTransientStandby,
 } from '../pacemaker/changes/attributes.ts';
 import { ifAllowed } from './guard.ts';
-import type { GuardedAction, Situation, SituationFor } from './rules/table.ts';
+import type { PermissionContext, PermissionContextFor, PermissionTableAction } from './rules/table.ts';
 
 /**
  * Puts a node into or out of standby, or connects or disconnects a Pacemaker Remote node. `name` is the
@@ -30,7 +34,7 @@ import type { GuardedAction, Situation, SituationFor } from './rules/table.ts';
  */
 export function changeStandby(
   env: Env,
-  situation: SituationFor<'standby'>,
+  situation: PermissionContextFor<'standby'>,
   name: string,
   change: 'standby' | 'unstandby' | 'connect' | 'disconnect',
 ): Promise<Attempt> {
@@ -44,16 +48,16 @@ export function changeStandby(
 /** Puts this node into a standby that ends when it leaves the cluster. `name` is its name in Pacemaker. */
 export function standByForShutdown(
   env: Env,
-  situation: SituationFor<'go-down'>,
+  situation: PermissionContextFor<'go-down'>,
   name: string,
 ): Promise<Attempt> {
   return ifAllowed(env, situation, 'go-down', () => setTransientStandby(env, name));
 }
 
 /** Runs the administrator's command on a node that a rolling maintenance has emptied. */
-export function runRollingCommand(
+export function runRollingMaintenanceCommand(
   env: Env,
-  situation: SituationFor<'run-on-node'>,
+  situation: PermissionContextFor<'run-on-node'>,
   ssconf: Ssconf,
   command: Parameters<typeof runOnNode>[2],
 ): Promise<CommandOutcome | Failure> {
@@ -63,29 +67,29 @@ export function runRollingCommand(
 /** Restarts one of Ganeti's daemons on this node. */
 export function restartOwnDaemon(
   env: Env,
-  situation: SituationFor<'restart-daemon'>,
+  situation: PermissionContextFor<'restart-daemon'>,
   daemon: Daemon,
   budgetMs: number,
-): Promise<DaemonResult> {
+): Promise<DaemonStartStopResult> {
   return ifAllowed(env, situation, 'restart-daemon', () => restartDaemon(env, daemon, budgetMs));
 }
 
 /** Kills the QEMU of an instance on a node. */
-export function endGuest(
-  noded: Noded,
-  situation: Situation,
+export function killGuestProcess(
+  noded: NodedEndpoint,
+  situation: PermissionContext,
   action: 'end-guest' | 'end-second-copy',
-  instance: GuestInstance,
+  instance: InstanceForNodedRpc,
 ): Promise<Attempt> {
   return ifAllowed(noded.env, situation, action, () => killGuestOn(noded, instance));
 }
 
 /** Copies Ganeti's KVM runtime file from the source node to the target node of a finished migration. */
 export function completeMigration(
-  source: Noded,
-  target: Noded,
-  situation: SituationFor<'end-guest'>,
-  instance: GuestInstance,
+  source: NodedEndpoint,
+  target: NodedEndpoint,
+  situation: PermissionContextFor<'end-guest'>,
+  instance: InstanceForNodedRpc,
 ): Promise<Attempt> {
   return ifAllowed(target.env, situation, 'end-guest', () =>
     finalizeMigrationTarget(source, target, instance),
@@ -94,8 +98,8 @@ export function completeMigration(
 
 /** Removes what an aborted backup of an instance has left on a node. The last complete backup stays. */
 export function removeIncompleteBackup(
-  noded: Noded,
-  situation: SituationFor<'end-job'>,
+  noded: NodedEndpoint,
+  situation: PermissionContextFor<'end-job'>,
   instance: string,
 ): Promise<Attempt> {
   return ifAllowed(noded.env, situation, 'end-job', () => removeExportOn(noded, `${instance}.new`));
@@ -103,8 +107,8 @@ export function removeIncompleteBackup(
 
 /** Removes a logical volume, given as `GROUP/NAME`, from a node. */
 export function removeVolume(
-  noded: Noded,
-  situation: SituationFor<'remove-volume'>,
+  noded: NodedEndpoint,
+  situation: PermissionContextFor<'remove-volume'>,
   volume: string,
 ): Promise<Attempt> {
   return ifAllowed(noded.env, situation, 'remove-volume', () => removeVolumeOn(noded, volume));
@@ -116,24 +120,25 @@ const ACTIONS_BY_ORDER = {
   'close-transfers': 'end-guest',
   'wake-guest': 'wake-guest',
   'end-backup': 'end-job',
-} as const satisfies Record<GuestsChangeRequest['kind'], GuardedAction>;
+} as const satisfies Record<MutatingGuestsHookRequest['kind'], PermissionTableAction>;
 
 /** Asks our hook on a node to change a guest or a DRBD copy there, if the permissions table allows that. */
-export function sendGuestsHookOrder<Order extends GuestsChangeRequest>(
-  noded: Noded,
-  situation: Situation,
+export function sendGuestsHookChangeRequest<Order extends MutatingGuestsHookRequest>(
+  noded: NodedEndpoint,
+  situation: PermissionContext,
   order: Order,
 ): Promise<GuestsHookResult<Order['kind']>> {
-  const kind: GuestsChangeRequest['kind'] = order.kind;
+  const kind: MutatingGuestsHookRequest['kind'] = order.kind;
   return ifAllowed(noded.env, situation, ACTIONS_BY_ORDER[kind], () => runGuestsHook(noded, order));
 }
 
 /** Sends a request to the hook that runs the administrator's repair commands. A query needs no permission. */
 export function callRepairHook(
-  noded: Noded,
-  situation: SituationFor<'react-to-fault'>,
+  noded: NodedEndpoint,
+  situation: PermissionContextFor<'react-to-fault'>,
   request: { readonly kind: 'query-command' | 'run-command' },
 ): ReturnType<typeof runHookOn> {
-  const send = (): ReturnType<typeof runHookOn> => runHookOn(noded, 'maintd-repair', toHookVars(request));
+  const send = (): ReturnType<typeof runHookOn> =>
+    runHookOn(noded, 'maintd-repair', encodeHookRequestAsEnv(request));
   return request.kind === 'query-command' ? send() : ifAllowed(noded.env, situation, 'react-to-fault', send);
 }

@@ -7,9 +7,9 @@ import { alwaysAllowed } from './guard.ts';
 
 /**
  * The changes that our hook on a node may make when the master requests them. They are not checked here:
- * `sendGuestsHookOrder` has checked the permissions on the master, and the node may have no Pacemaker to ask.
+ * `sendGuestsHookChangeRequest` has checked the permissions on the master, and the node may have no Pacemaker to ask.
  */
-export const orderedByMaster = alwaysAllowed('obey-master', {
+export const actionsOrderedByMaster = alwaysAllowed('obey-master', {
   closeConnections,
   continueQemu: resumePausedQemu,
   endBackup: abortBackupTransfers,

@@ -13,19 +13,19 @@ import {
 } from '../pacemaker/changes/cleanup.ts';
 import { buildCibDeleteCommand } from '../pacemaker/xml.ts';
 import { alwaysAllowed, ifAllowed } from './guard.ts';
-import type { SituationFor } from './rules/table.ts';
+import type { PermissionContextFor } from './rules/table.ts';
 
 /** Runs a Pacemaker command that an administrator has requested with `gnt-ha pause` or `gnt-ha resume`. */
 export function configurePacemaker(
   env: Env,
-  situation: SituationFor<'configure-pacemaker'>,
+  situation: PermissionContextFor<'configure-pacemaker'>,
   change: CommandLine,
 ): Promise<Attempt> {
   return ifAllowed(env, situation, 'configure-pacemaker', () => runCibChangeCommand(env, change));
 }
 
 /** Makes Pacemaker probe failed resources again, unless it is busy. Returns whether the cleanup was done. */
-export const clearResources = alwaysAllowed('clear-failures', cleanUpResources);
+export const clearFailedResources = alwaysAllowed('clear-failures', cleanUpResources);
 
 /** Lets a resource start again on the nodes where its start has failed. */
 export const clearFailedStarts = alwaysAllowed('clear-failures', forgetFailedStarts);
@@ -39,10 +39,10 @@ export const clearFailedCibWrite = alwaysAllowed('clear-failures', resumeCibWrit
 /**
  * Enables the fencing-delay device, the pseudo fence device `fence_ganeti_wait`. Returns whether that worked.
  */
-export const enableWaitDevice = alwaysAllowed('free-wait-device', enableResource);
+export const enableFenceDelayDevice = alwaysAllowed('free-wait-device', enableResource);
 
 /** Deletes a location constraint that bans the fencing-delay device (`fence_ganeti_wait`) from a node. */
-export const unbanWaitDevice = alwaysAllowed(
+export const unbanFenceDelayDevice = alwaysAllowed(
   'free-wait-device',
   (env: Env, constraint: string): Promise<Attempt> =>
     runCibChangeCommand(env, buildCibDeleteCommand('rsc_location', constraint)),

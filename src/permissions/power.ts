@@ -3,12 +3,12 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { powerCycleHost } from '../ganeti/changes/noded.ts';
-import type { Hypervisors } from '../ganeti/guest-config.ts';
-import type { Noded } from '../ganeti/noded.ts';
-import { confirmPowerOff, stopWaitingForSecondNode, switchPower } from '../pacemaker/changes/power.ts';
+import type { HypervisorSettings } from '../ganeti/guest-config.ts';
+import type { NodedEndpoint } from '../ganeti/noded.ts';
+import { cancelCorosyncWaitForAll, confirmPowerOff, switchPower } from '../pacemaker/changes/power.ts';
 import { ifAllowed } from './guard.ts';
-import { type FencingTarget, type SituationFrom, withFencingTarget } from './rules/situation.ts';
-import type { SituationFor } from './rules/table.ts';
+import { type FencingTarget, type PermissionContextFrom, withFencingTarget } from './rules/context.ts';
+import type { PermissionContextFor } from './rules/table.ts';
 
 /**
  * Asks Pacemaker to power a node off, and waits for the result. The caller must have built the permission
@@ -18,7 +18,7 @@ import type { SituationFor } from './rules/table.ts';
  */
 export function cutPower(
   env: Env,
-  situation: SituationFrom<'cluster' | 'overrides'>,
+  situation: PermissionContextFrom<'cluster' | 'overrides'>,
   action: 'fence' | 'fence-missing',
   target: FencingTarget,
   timeoutMs?: number,
@@ -32,7 +32,11 @@ export function cutPower(
 }
 
 /** Asks Pacemaker to power a node on. `name` is the node's name in Pacemaker. */
-export function restorePower(env: Env, situation: SituationFor<'power-on'>, name: string): Promise<Attempt> {
+export function restorePower(
+  env: Env,
+  situation: PermissionContextFor<'power-on'>,
+  name: string,
+): Promise<Attempt> {
   return ifAllowed(env, situation, 'power-on', () => switchPower(env, name, 'on', 'rehearsal'));
 }
 
@@ -40,16 +44,20 @@ export function restorePower(env: Env, situation: SituationFor<'power-on'>, name
  * Tells Pacemaker that an administrator has confirmed a node to be off. If the node is in fact on, its guests
  * will run twice. `name` is the node's name in Pacemaker.
  */
-export function confirmOff(env: Env, situation: SituationFor<'confirm-off'>, name: string): Promise<Attempt> {
+export function confirmNodeIsOff(
+  env: Env,
+  situation: PermissionContextFor<'confirm-off'>,
+  name: string,
+): Promise<Attempt> {
   return ifAllowed(env, situation, 'confirm-off', () => confirmPowerOff(env, name, 'recover'));
 }
 
 /** Asks noded on a lost node to reboot its host. The host may reboot even if the call fails. */
 export function powerCycle(
-  noded: Noded,
-  situation: SituationFrom<'cluster' | 'overrides'>,
+  noded: NodedEndpoint,
+  situation: PermissionContextFrom<'cluster' | 'overrides'>,
   target: FencingTarget,
-  hypervisors: Hypervisors,
+  hypervisors: HypervisorSettings,
 ): Promise<Attempt> {
   return ifAllowed(noded.env, withFencingTarget(situation, target), 'power-cycle', () =>
     powerCycleHost(noded, hypervisors),
@@ -59,7 +67,7 @@ export function powerCycle(
 /** Tells Pacemaker to count a node as fenced, because it has a new boot ID after `powerCycle`. */
 export function confirmPowerCycle(
   env: Env,
-  situation: SituationFrom<'cluster' | 'overrides'>,
+  situation: PermissionContextFrom<'cluster' | 'overrides'>,
   target: FencingTarget,
 ): Promise<Attempt> {
   return ifAllowed(env, withFencingTarget(situation, target), 'power-cycle', () =>
@@ -71,6 +79,9 @@ export function confirmPowerCycle(
  * Gives quorum to a node of a two-node cluster that has booted without its peer. The peer must have been
  * fenced, or confirmed to be off.
  */
-export function continueAlone(env: Env, situation: SituationFor<'continue-alone'>): Promise<Attempt> {
-  return ifAllowed(env, situation, 'continue-alone', () => stopWaitingForSecondNode(env));
+export function grantQuorumToLoneNode(
+  env: Env,
+  situation: PermissionContextFor<'continue-alone'>,
+): Promise<Attempt> {
+  return ifAllowed(env, situation, 'continue-alone', () => cancelCorosyncWaitForAll(env));
 }

@@ -6,13 +6,13 @@ import { cancelJob, deleteFilter, setQueueDrained } from '../ganeti/changes/jobs
 import { undrainQueueOn } from '../ganeti/changes/noded.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { alwaysAllowed, ifAllowed } from './guard.ts';
-import type { SituationFor } from './rules/table.ts';
+import type { PermissionContextFor } from './rules/table.ts';
 
 /** Drains the queue before the master role moves. Throws LuxiError. */
 export function drainForSwitchover(
   call: LuxiCall,
   env: Env,
-  situation: SituationFor<'drain-queue'>,
+  situation: PermissionContextFor<'drain-queue'>,
 ): Promise<Attempt> {
   return ifAllowed(env, situation, 'drain-queue', async () => {
     await setQueueDrained(call, true);
@@ -26,8 +26,8 @@ export const restoreDrainFlag = alwaysAllowed('restore-queue', setQueueDrained);
 /** Undrains the job queue on another node, where a failed switchover has left it drained. */
 export const undoSwitchoverDrainOn = alwaysAllowed('restore-queue', undrainQueueOn);
 
-/** Deletes the job filter that `holdJobs` has added. Throws LuxiError. */
-export const releaseHeldJobs = alwaysAllowed('restore-queue', deleteFilter);
+/** Deletes the job filter that `pauseMatchingJobs` has added. Throws LuxiError. */
+export const deleteJobPauseFilter = alwaysAllowed('restore-queue', deleteFilter);
 
 /** Cancels a ganeti-ha job that has not begun. Throws LuxiError. */
 export const cancelOwnJob = alwaysAllowed('restore-queue', cancelJob);

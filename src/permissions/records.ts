@@ -2,14 +2,14 @@
 // Permission checks are based on these values, such as a pause, so no check may prevent updating them.
 
 export {
-  deleteAttributeOf,
-  setAttributeOf,
+  deleteAttributeOnNode,
+  setAttributeOnNode,
   setMemberOrRemoteAttribute,
   setNodeAttribute,
   setPromotionScore,
   setTimestampedAttribute,
 } from '../pacemaker/changes/attributes.ts';
-export { deleteDistrust, storeDistrust } from '../pacemaker/changes/distrust.ts';
+export { deleteFenceDeviceBan, storeFenceDeviceBan } from '../pacemaker/changes/fence-device-bans.ts';
 export {
   deleteProperties,
   deleteProperty,

@@ -6,14 +6,14 @@ import type { Env } from '../env/env.ts';
 import { deleteProperty, setProperty } from '../pacemaker/changes/properties.ts';
 import { readProperties } from '../pacemaker/cib.ts';
 import {
+  type AdminOverrides,
   formatOverride,
-  LIFTED_LIMIT_MS,
-  type Override,
-  type Overrides,
+  OFFLINE_LIMIT_LIFT_DURATION_MS,
   type Pause,
-  parseLiftedLimit,
+  parseLiftedOfflineLimit,
   parsePause,
-  toLiftedLimitPropertyName,
+  type StoredAdminOverride,
+  toOfflineLimitLiftPropertyName,
   toPausePropertyName,
 } from './rules/overrides.ts';
 
@@ -23,7 +23,7 @@ const READ_TIMEOUT_MS = 5_000;
  * Reads all pauses, and all permissions to exceed the limit on offline nodes, with one CIB query. Never
  * throws. If the query fails, the result is `unknown` instead of empty, because a pause may be active.
  */
-export async function readOverrides(env: Env): Promise<Overrides> {
+export async function readOverrides(env: Env): Promise<AdminOverrides> {
   const read = await readProperties(env, READ_TIMEOUT_MS);
   return read.kind === 'failed' ? { kind: 'unknown', message: read.message } : toOverrides(read.value);
 }
@@ -31,10 +31,10 @@ export async function readOverrides(env: Env): Promise<Overrides> {
 /**
  * Extracts the pauses, and the permissions to exceed the limit on offline nodes, from the cluster properties.
  */
-export function toOverrides(properties: Readonly<Record<string, string>>): Overrides {
+export function toOverrides(properties: Readonly<Record<string, string>>): AdminOverrides {
   const entries = Object.entries(properties);
   const pauses = entries.map(([name, value]) => parsePause(name, value));
-  const limits = entries.map(([name, value]) => parseLiftedLimit(name, value));
+  const limits = entries.map(([name, value]) => parseLiftedOfflineLimit(name, value));
 
   return {
     kind: 'ok',
@@ -51,7 +51,7 @@ export const WRITE_TIMEOUT_MS = 10_000;
 /**
  * Stores a pause. Its times must come from the master's clock, because the master decides when it expires.
  */
-export async function writePause(env: Env, pause: Override & Pick<Pause, 'id'>): Promise<Attempt> {
+export async function writePause(env: Env, pause: StoredAdminOverride & Pick<Pause, 'id'>): Promise<Attempt> {
   return await setProperty(env, toPausePropertyName(pause.id), formatOverride(pause), WRITE_TIMEOUT_MS);
 }
 
@@ -61,10 +61,10 @@ export async function endPause(env: Env, id: string): Promise<Attempt> {
 
 /**
  * Allows one node to be marked offline beyond the limit on offline nodes. The permission lasts for
- * `LIFTED_LIMIT_MS`, and names the administrator `who`.
+ * `OFFLINE_LIMIT_LIFT_DURATION_MS`, and names the administrator `who`.
  */
-export async function writeLiftedLimit(env: Env, node: string, who: string): Promise<Attempt> {
+export async function writeLiftedOfflineLimit(env: Env, node: string, who: string): Promise<Attempt> {
   const sinceMs = env.clock.now();
-  const value = formatOverride({ untilMs: sinceMs + LIFTED_LIMIT_MS, sinceMs, who, why: '' });
-  return await setProperty(env, toLiftedLimitPropertyName(node), value, WRITE_TIMEOUT_MS);
+  const value = formatOverride({ untilMs: sinceMs + OFFLINE_LIMIT_LIFT_DURATION_MS, sinceMs, who, why: '' });
+  return await setProperty(env, toOfflineLimitLiftPropertyName(node), value, WRITE_TIMEOUT_MS);
 }

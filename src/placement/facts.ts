@@ -3,7 +3,7 @@
 
 import type { NodeResources } from '../ganeti/capacity.ts';
 import type { ConfiguredInstance } from '../ganeti/instances.ts';
-import type { RequirementsSurvey } from '../ganeti/requirements.ts';
+import type { UnmetRequirementsByNode } from '../ganeti/node-requirements.ts';
 
 /**
  * The placement rules that may be broken if nothing else fits, the most important first. A live migration
@@ -116,7 +116,7 @@ export interface PlacementFacts {
    * The bridges, files and storage that the instances need and the nodes have. If this field is missing,
    * every node is assumed to be able to run every instance.
    */
-  readonly survey?: RequirementsSurvey | undefined;
+  readonly survey?: UnmetRequirementsByNode | undefined;
 }
 
 /** The free resources that an instance needs on one node, in MiB. Ganeti refuses its job without them. */

@@ -1,7 +1,7 @@
 // Asks luxid what is on the nodes, and `hail` where instances should go.
 
 import type { CommandOutcome, Env } from '../env/env.ts';
-import { describeOutcome } from '../env/tools.ts';
+import { describeCommandFailure } from '../env/tools.ts';
 import {
   type NodeResources,
   queryInstancePolicies,
@@ -13,7 +13,7 @@ import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import type { ClusterLayout, HailAdvice, PlacementFacts, PlacementRequest } from './facts.ts';
 import { formatHailInput, parseHailAdvice } from './rules/hail.ts';
-import { buildLayout, type LayoutSources } from './rules/layout.ts';
+import { buildClusterLayout, type ClusterLayoutInputs } from './rules/layout.ts';
 
 /**
  * Queries luxid for the free resources of nodes, and builds the layout of the cluster.
@@ -23,9 +23,9 @@ import { buildLayout, type LayoutSources } from './rules/layout.ts';
  *
  * @throws LuxiError
  */
-export async function observeLayout(
+export async function observeInstanceDistribution(
   call: LuxiCall,
-  { cluster, jobs }: Pick<LayoutSources, 'cluster' | 'jobs'>,
+  { cluster, jobs }: Pick<ClusterLayoutInputs, 'cluster' | 'jobs'>,
   { nodes, moving }: { readonly nodes: readonly string[]; readonly moving: readonly string[] },
 ): Promise<{ readonly reports: ReadonlyMap<string, NodeResources>; readonly layout: ClusterLayout }> {
   const [reports, policies, specs] = await Promise.all([
@@ -33,7 +33,7 @@ export async function observeLayout(
     queryInstancePolicies(call),
     queryInstanceSpecs(call, moving),
   ]);
-  return { reports, layout: buildLayout({ cluster, jobs, reports, policies, specs }) };
+  return { reports, layout: buildClusterLayout({ cluster, jobs, reports, policies, specs }) };
 }
 
 /** The directories in which Ganeti's Debian and RPM packages install `hail`. Only root can write there. */
@@ -78,7 +78,7 @@ export async function askHail(
   if (advice !== undefined) return { advice };
 
   const output = outcome.kind === 'exited' ? outcome.stdout.trim().replaceAll(/\s+/g, ' ').slice(-200) : '';
-  const why = output || describeOutcome(outcome);
+  const why = output || describeCommandFailure(outcome);
   const text = `hail gave no advice: ${why}. The nodes are chosen by the same rules without it.`;
   return { problem: { code: Reason.hailFailed, text } };
 }

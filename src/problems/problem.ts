@@ -2,7 +2,7 @@
 
 import { Reason, type ReasonCode } from './codes.ts';
 import { DEFAULT_REMEDIES } from './remedies.ts';
-import { formatRemedy, formatWithRemedy, mapRemedy, type Remedy } from './remedy.ts';
+import { formatRemedy, formatWithRemedy, type Remedy, transformRemedyTexts } from './remedy.ts';
 
 /**
  * Something that is wrong in the cluster. The program must recognize a problem by its `code`, its `cause` and
@@ -65,15 +65,15 @@ export function getRemedy({
   if (remedy !== undefined) return remedy;
   if (isSimulated === true) return DEFAULT_REMEDIES[Reason.simulated];
 
-  return fillPlaceholders(DEFAULT_REMEDIES[code], { NODE: node, INSTANCE: instances?.[0], JOB: job });
+  return fillRemedyPlaceholders(DEFAULT_REMEDIES[code], { NODE: node, INSTANCE: instances?.[0], JOB: job });
 }
 
 /** Replaces the placeholders NODE, INSTANCE and JOB in a remedy. A placeholder without a value stays. */
-export function fillPlaceholders(
+export function fillRemedyPlaceholders(
   remedy: Remedy,
   values: Readonly<Record<string, string | number | undefined>>,
 ): Remedy {
-  return mapRemedy(remedy, (text) =>
+  return transformRemedyTexts(remedy, (text) =>
     text.replaceAll(/NODE|INSTANCE|JOB/g, (word) => String(values[word] ?? word)),
   );
 }
@@ -90,11 +90,11 @@ export function formatProblem(problem: Problem): string {
   const clause = text.trim().replace(/\.$/, '');
   const remedy = formatRemedy(getRemedy(problem));
 
-  return toOneLine(`${label} ${clause}${formatFurtherCodes(furtherCodes)}. ${remedy}`);
+  return toOneLine(`${label} ${clause}${formatAdditionalReasonCodes(furtherCodes)}. ${remedy}`);
 }
 
 /** Returns a suffix such as ` (also: GNH204, GNH312)`, or an empty string if there are no codes. */
-export function formatFurtherCodes(codes: readonly ReasonCode[]): string {
+export function formatAdditionalReasonCodes(codes: readonly ReasonCode[]): string {
   return codes.length === 0 ? '' : ` (also: ${codes.join(', ')})`;
 }
 

@@ -2,7 +2,12 @@
 
 import type { ReasonCode } from './codes.ts';
 import { AGENT_REASONS } from './meanings/agents.ts';
-import type { ReasonMeaning, ReasonOrigin, ReasonTrait, Severity } from './meanings/meaning.ts';
+import type {
+  ProblemReportingSource,
+  ReasonCodeCategory,
+  ReasonCodeDefinition,
+  Severity,
+} from './meanings/meaning.ts';
 import { NODE_REASONS } from './meanings/nodes.ts';
 import { REPAIR_REASONS } from './meanings/repairs.ts';
 
@@ -10,7 +15,7 @@ import { REPAIR_REASONS } from './meanings/repairs.ts';
  * The meaning of every reason code. A meaning must never change, because administrators' alerts rely on it.
  * Each code also has a page, `docs/reference/reasons/CODE.md`, which a test compares with this table.
  */
-export const REASONS: Readonly<Record<ReasonCode, ReasonMeaning>> = {
+export const REASON_CODE_DEFINITIONS: Readonly<Record<ReasonCode, ReasonCodeDefinition>> = {
   ...AGENT_REASONS,
   ...NODE_REASONS,
   ...REPAIR_REASONS,
@@ -18,15 +23,15 @@ export const REASONS: Readonly<Record<ReasonCode, ReasonMeaning>> = {
 
 /** Whether the text is a reason code that this version knows. */
 export function isReasonCode(text: string): text is ReasonCode {
-  return Object.hasOwn(REASONS, text);
+  return Object.hasOwn(REASON_CODE_DEFINITIONS, text);
 }
 
 /** Returns a predicate for problems whose code has any of the given traits, origins or severities. */
-export function matchReason(
-  ...wanted: readonly (ReasonTrait | ReasonOrigin | Severity)[]
+export function createReasonCodeFilter(
+  ...wanted: readonly (ReasonCodeCategory | ProblemReportingSource | Severity)[]
 ): (problem: { readonly code: ReasonCode }) => boolean {
   return ({ code }) => {
-    const meaning = REASONS[code];
+    const meaning = REASON_CODE_DEFINITIONS[code];
     const properties = [meaning.severity, meaning.origin, ...(meaning.is ?? [])];
 
     return properties.some((property) => wanted.includes(property));

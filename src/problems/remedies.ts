@@ -1,7 +1,7 @@
 // What to do about each reason code, unless the problem has a more specific remedy.
 
 import type { ReasonCode } from './codes.ts';
-import { advise, type Remedy, THE_MASTER } from './remedy.ts';
+import { advise, type Remedy, RUN_ON_MASTER } from './remedy.ts';
 
 /**
  * The default advice for each reason code. `getRemedy` replaces the placeholders NODE, INSTANCE and JOB with
@@ -13,14 +13,14 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH003: advise('Run the agent as root.'),
   GNH004: advise('Install Ganeti, or keep the resource off this node.'),
   GNH005: advise('Mount /var/lib/ganeti, or add the node with', 'gnt-node add NODE'),
-  GNH006: advise('Check the disk, then run', 'gnt-cluster redist-conf', THE_MASTER),
-  GNH007: advise('Run', 'gnt-ha setup', THE_MASTER),
+  GNH006: advise('Check the disk, then run', 'gnt-cluster redist-conf', RUN_ON_MASTER),
+  GNH007: advise('Run', 'gnt-ha setup', RUN_ON_MASTER),
   GNH008: advise('Free some space in /run, then run', 'gnt-ha resume'),
   GNH009: advise('Remove the file to end it.'),
   GNH010: advise('Remove the file, or correct its name, owner and mode.'),
   GNH011: advise('Please report this bug, with', 'gnt-ha report --bug FILE'),
 
-  GNH101: advise('To make it a candidate, run', 'gnt-node modify -C yes NODE', THE_MASTER),
+  GNH101: advise('To make it a candidate, run', 'gnt-node modify -C yes NODE', RUN_ON_MASTER),
   GNH102: advise('Boot the missing nodes, or fix the network between the nodes.'),
   GNH103: advise('Bring back the node that has the newest configuration.'),
   GNH104: advise('Start ganeti-confd on that node, then run', 'gnt-ha resume'),
@@ -48,7 +48,7 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH302: advise('If this lasts, check luxid with', 'gnt-cluster master-ping'),
   GNH303: advise('Bring it back. Only if it is powered off, run', 'gnt-ha recover NODE'),
   GNH304: advise('Find the common cause. To fail over, run', 'gnt-ha recover --ignore-limit NODE'),
-  GNH306: advise('Run', 'gnt-ha setup', THE_MASTER),
+  GNH306: advise('Run', 'gnt-ha setup', RUN_ON_MASTER),
   GNH307: advise('Find the cause with', 'gnt-job info JOB'),
   GNH308: advise('Find the cause with', 'gnt-job info JOB'),
   GNH309: advise('Bring NODE back, or power it off with', 'gnt-ha fence NODE'),
@@ -56,11 +56,11 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH311: advise('Remove the tag with', 'gnt-cluster remove-tags TAG'),
   GNH312: advise('Check that nftables is installed and works.'),
   GNH313: advise('Free some space in /var/lib/ganeti-ha.'),
-  GNH314: advise('If this lasts, run', 'gnt-cluster redist-conf', THE_MASTER),
+  GNH314: advise('If this lasts, run', 'gnt-cluster redist-conf', RUN_ON_MASTER),
   GNH320: advise('When the work is done, run', 'gnt-ha resume'),
   GNH321: advise('Check', 'systemctl status pacemaker'),
   GNH324: advise('Wait for the previous job, or run', 'gnt-ha recover --ignore-limit NODE'),
-  GNH330: advise('When it is healthy, run', 'gnt-ha readmit --bring-back NODE', THE_MASTER),
+  GNH330: advise('When it is healthy, run', 'gnt-ha readmit --bring-back NODE', RUN_ON_MASTER),
   GNH333: advise('List what to fix with', 'gnt-ha readmit --dry-run NODE'),
   GNH334: [...advise('Read', 'gnt-job info JOB'), ...advise('Then run', 'gnt-ha readmit NODE')],
   GNH335: advise('When the work is done, run', 'gnt-ha readmit NODE'),
@@ -72,16 +72,16 @@ export const DEFAULT_REMEDIES: Readonly<Record<ReasonCode, Remedy>> = {
   GNH355: advise('Look for failed jobs with gnt-job list and repeat them.'),
   GNH358: advise('If this happens again, read', 'journalctl -u pacemaker'),
   GNH365: advise('Check that /etc/default/ganeti is writable and well-formed.'),
-  GNH366: advise('Run', 'gnt-cluster redist-conf', THE_MASTER),
+  GNH366: advise('Run', 'gnt-cluster redist-conf', RUN_ON_MASTER),
   GNH368: advise('Run', '/usr/lib/ganeti/daemon-util start ganeti-kvmd'),
   GNH370: advise('If this happens again, reduce the load on the node.'),
   GNH371: advise('Free some space, or remount the file system read-write.'),
   GNH375: advise('Return all nodes to service, or add a quorum device.'),
-  GNH376: advise('Boot NODE, then run', 'gnt-ha readmit --bring-back NODE', THE_MASTER),
+  GNH376: advise('Boot NODE, then run', 'gnt-ha readmit --bring-back NODE', RUN_ON_MASTER),
   GNH377: advise('To begin, run', 'gnt-ha setup --mode observe', 'the Ganeti master'),
   GNH378: advise('If this lasts, fix the other problems, then run', 'gnt-ha resume'),
   GNH379: advise('Fix its network, address or password, and test it with', 'gnt-ha check'),
-  GNH380: advise('Run', 'gnt-ha status', THE_MASTER),
+  GNH380: advise('Run', 'gnt-ha status', RUN_ON_MASTER),
   GNH381: advise('If this lasts for two minutes, run', 'gnt-ha resume'),
   GNH382: advise('List what to fix with', 'gnt-ha check'),
   GNH385: advise('Boot it, or start Pacemaker there. To power it off now', 'gnt-ha fence NODE'),

@@ -17,7 +17,7 @@ export interface RemedyStep {
 export type Remedy = readonly RemedyStep[];
 
 /** The host of a command that must run on the Ganeti master, whichever node that is. */
-export const THE_MASTER = 'the master';
+export const RUN_ON_MASTER = 'the master';
 
 /**
  * Returns a remedy with one step. Spread several into an array to combine them.
@@ -32,7 +32,7 @@ export function advise(text: string, command?: string, host?: string): Remedy {
 }
 
 /** Returns a copy of the remedy in which `change` has been applied to every text, command and host. */
-export function mapRemedy(remedy: Remedy, change: (text: string) => string): Remedy {
+export function transformRemedyTexts(remedy: Remedy, change: (text: string) => string): Remedy {
   return remedy.flatMap(({ text, command, host }) =>
     advise(change(text), command && change(command), host && change(host)),
   );

@@ -1,40 +1,40 @@
 // The task of the maintenance daemon that ends or postpones the jobs which block a recovery of guests.
 
 import type { Env } from '../env/env.ts';
-import { findOpcodeSource, queryJobs, UNFINISHED_JOBS } from '../ganeti/job.ts';
-import { findJobProcess, isAgentSource, listRunningOpcodes, queryJobOutcomes } from '../ganeti/jobs.ts';
+import { findOpcodeSource, queryJobs, UNFINISHED_JOBS_SELECTOR } from '../ganeti/job.ts';
+import { findJobProcess, isOcfAgentJobSource, listRunningOpcodes, queryJobOutcomes } from '../ganeti/jobs.ts';
 import { type LuxiCall, withLuxi } from '../ganeti/luxi.ts';
 import { resolveName } from '../ganeti/names.ts';
 import type { OpenJob } from '../ganeti/open-jobs.ts';
 import { queryLocks } from '../ganeti/queries.ts';
 import { findHookOfOpcode, listRunningHooks } from '../ganeti/running-hooks.ts';
 import { readSsconf } from '../ganeti/ssconf.ts';
-import { endJob, holdJobs, postponeJob } from '../permissions/jobs.ts';
-import { removeIncompleteBackup, sendGuestsHookOrder } from '../permissions/nodes.ts';
-import { releaseHeldJobs } from '../permissions/queue.ts';
-import { type Situation, withAnyFencedNode } from '../permissions/rules/table.ts';
+import { endJob, pauseMatchingJobs, postponeJob } from '../permissions/jobs.ts';
+import { removeIncompleteBackup, sendGuestsHookChangeRequest } from '../permissions/nodes.ts';
+import { deleteJobPauseFilter } from '../permissions/queue.ts';
+import { type PermissionContext, withFencedNodesAsCause } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
 import { publishOneTimeProblem } from '../state/problems.ts';
-import type { LastRun, PassOutcome, Task } from '../state/task.ts';
+import type { LastRunTiming, PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import { logEvents } from './log.ts';
 import type { RepairPassReport } from './pass.ts';
 import {
-  canUseOtherTarget,
+  canFailOverToOtherNode,
+  collectRecoveryJobs,
   describeBlockingJob,
   describeSlowHook,
   EXPORT_OPCODE,
-  findOfflinedNode,
-  findRecovery,
-  hasOnlyHooksLeft,
+  findNodeSetOfflineByJob,
+  isFailoverInPostHooks,
   isRecoveryStalled,
+  type JobQueueFacts,
   listBlockingJobs,
-  NO_RECOVERY,
+  NO_RECOVERY_JOBS,
   planUnblocking,
-  type QueueFacts,
 } from './rules/blocking-jobs.ts';
-import { isRecoveryProgressing } from './rules/order.ts';
+import { isRecoveryProgressing } from './rules/failover-order.ts';
 import { killOfflineJobInPostHooks } from './slow-hooks.ts';
 
 const INTERVAL_MS = 2_000;
@@ -73,8 +73,8 @@ const BOOT_MS = 60_000;
 /** The input of one run of the task: the current job queue, and the report of the last repair pass. */
 interface RunContext extends RepairPassReport {
   readonly call: LuxiCall;
-  readonly situation: Situation;
-  readonly queue: QueueFacts;
+  readonly situation: PermissionContext;
+  readonly queue: JobQueueFacts;
   /** The unfinished jobs of the recovery. */
   readonly recovery: readonly OpenJob[];
 }
@@ -90,13 +90,13 @@ interface BlockedJob {
  * The daemon's task that ends, postpones or reports the Ganeti jobs and hooks which block the recovery of
  * guests. Its timestamps come from the monotonic clock.
  */
-export class BlockingJobTask implements Task<RepairPassReport> {
+export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   readonly name = 'blocking-jobs';
   /** A problem for each job that blocks a recovery and cannot be removed. */
   problems: readonly Problem[] = [];
   readonly #env: Env;
   #pass: RepairPassReport | undefined;
-  #recovery = NO_RECOVERY;
+  #recovery = NO_RECOVERY_JOBS;
   /** The time since which the job filter has held backups, or undefined if there is no filter. */
   #heldSinceMs: number | undefined;
   /** The backups that this task is ending, by job ID. */
@@ -138,7 +138,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     return isRecoveryProgressing(this.#pass?.facts.jobs ?? [], this.#env.clock.now());
   }
 
-  follow(outcome: PassOutcome<RepairPassReport>): void {
+  follow(outcome: RepairPassOutcomeForTask<RepairPassReport>): void {
     if (outcome.kind !== 'ok') return;
     const pass = outcome.value;
 
@@ -147,7 +147,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     if (hasFilter) this.#heldSinceMs ??= this.#env.clock.monotonic();
 
     const { facts, plan, submitted } = pass;
-    this.#recovery = findRecovery(facts, plan, submitted);
+    this.#recovery = collectRecoveryJobs(facts, plan, submitted);
     this.#pass = pass;
     if (!this.hasRecoveryJobs) {
       this.#replanned.clear();
@@ -165,7 +165,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
    * Whether the task should run now. It runs if unrelated jobs, a slow hook or a stalled queue may delay a
    * recovery, or if it has to follow up on an earlier run, for example to remove its job filter.
    */
-  isDue({ sinceEndMs }: LastRun): boolean {
+  isDue({ sinceEndMs }: LastRunTiming): boolean {
     const pass = this.#pass;
     if (pass === undefined || sinceEndMs < INTERVAL_MS) return false;
 
@@ -202,15 +202,21 @@ export class BlockingJobTask implements Task<RepairPassReport> {
    * the failed nodes offline.
    */
   #isUnrelated(id: number, source: string | undefined): boolean {
-    return !this.#recovery.jobs.has(id) && !isAgentSource(source);
+    return !this.#recovery.jobs.has(id) && !isOcfAgentJobSource(source);
   }
 
   async #unblockRecovery(call: LuxiCall, pass: RepairPassReport): Promise<void> {
-    const [jobs, locks] = await Promise.all([queryJobs(call, UNFINISHED_JOBS), queryLocks(call)]);
+    const [jobs, locks] = await Promise.all([queryJobs(call, UNFINISHED_JOBS_SELECTOR), queryLocks(call)]);
     const { maxRunningJobs: slots, tags: clusterTags } = pass.instancesSnapshot.cluster;
     const queue = { jobs, locks, slots, clusterTags, stranded: this.#recovery.stranded };
     const recovery = jobs.filter(({ id }) => this.#recovery.jobs.has(id));
-    const context = { ...pass, call, queue, recovery, situation: withAnyFencedNode(pass.facts.situation) };
+    const context = {
+      ...pass,
+      call,
+      queue,
+      recovery,
+      situation: withFencedNodesAsCause(pass.facts.situation),
+    };
 
     // Add the job filter that pauses new backups before ending any backup, because a backup script submits
     // its next job as soon as one has ended.
@@ -240,7 +246,11 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     const nowNs = Math.round(clock.now()) * 1_000_000;
     const reason = [['gnt-ha', 'backups wait for the end of a recovery', nowNs]];
 
-    const result = await holdJobs(call, this.#env, situation, { id: FILTER_ID, opId: EXPORT_OPCODE, reason });
+    const result = await pauseMatchingJobs(call, this.#env, situation, {
+      id: FILTER_ID,
+      opId: EXPORT_OPCODE,
+      reason,
+    });
     if (result.kind !== 'done') return false;
 
     this.#heldSinceMs ??= clock.monotonic();
@@ -260,7 +270,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     // Forgetting the job filter first is safe: if its removal fails, the next repair pass finds the filter in
     // the configuration, and this task tries again.
     this.#heldSinceMs = undefined;
-    await releaseHeldJobs(call, FILTER_ID);
+    await deleteJobPauseFilter(call, FILTER_ID);
   }
 
   /**
@@ -318,7 +328,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     this.#endingBackups.set(job.id, job);
 
     if (target !== undefined) {
-      await sendGuestsHookOrder(target, context.situation, { kind: 'end-backup', instance });
+      await sendGuestsHookChangeRequest(target, context.situation, { kind: 'end-backup', instance });
     }
     if (isSourceDead) await this.#endJob(job.id, 'kill', context);
   }
@@ -383,7 +393,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     this.#blockingSinceMs = new Map(blocked.map(({ obstacle }) => [obstacle.id, getSinceMs(obstacle)]));
 
     for (const { obstacle } of listBlockedFor(HOOKS_MS)) {
-      if (hasOnlyHooksLeft(obstacle, facts, this.#sourceNodes)) {
+      if (isFailoverInPostHooks(obstacle, facts, this.#sourceNodes)) {
         await this.#killFinishedFailover(obstacle, context);
       }
     }
@@ -405,7 +415,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
     // Taking the first instance is enough: only a job with Ganeti's own failover opcode can get another
     // target node, and such a job has a single instance.
     const [instance = ''] = instances;
-    if (this.#replanned.has(instance) || !canUseOtherTarget(job, obstacle, context.queue)) return;
+    if (this.#replanned.has(instance) || !canFailOverToOtherNode(job, obstacle, context.queue)) return;
 
     const isEnded = await this.#endJob(job.id, 'unblock', context);
     if (!isEnded) return;
@@ -434,7 +444,7 @@ export class BlockingJobTask implements Task<RepairPassReport> {
       if (hook === undefined || hook.ageMs < HOOKS_MS || this.#killedJobs.has(id)) continue;
 
       const instances = waiting.flatMap(({ job }) => this.#recovery.jobs.get(job.id) ?? []);
-      const node = findOfflinedNode(cause, hook, facts);
+      const node = findNodeSetOfflineByJob(cause, hook, facts);
       if (node) {
         const isKilled = await killOfflineJobInPostHooks(
           call,

@@ -5,7 +5,7 @@ import type { LuxiCall } from '../ganeti/luxi.ts';
 import { cancelOwnJob } from '../permissions/queue.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import type { RepairFacts } from './facts.ts';
-import { findWhyObsolete, isOpenRepairJob } from './rules/jobs.ts';
+import { explainObsoleteRepairJob, isUnfinishedRepairJob } from './rules/jobs.ts';
 
 type CancelEvent = Extract<LogEvent, { event: 'repair-cancelled' }>;
 
@@ -26,13 +26,13 @@ export async function cancelObsoleteJobs(
   const canceled: CancelEvent[] = [];
 
   for (const job of jobs) {
-    const isWaitingRepair = isOpenRepairJob(job) && job.untouched === true;
+    const isWaitingRepair = isUnfinishedRepairJob(job) && job.untouched === true;
     if (!isWaitingRepair) continue;
 
     const instance = instances.find(({ name }) => job.instances.includes(name));
     if (instance === undefined) continue;
 
-    const text = findWhyObsolete(job, instance, facts);
+    const text = explainObsoleteRepairJob(job, instance, facts);
     if (text === undefined) continue;
 
     const { name } = instance;

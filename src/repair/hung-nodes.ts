@@ -1,12 +1,12 @@
 // Keeps a noded that hangs from slowing down a recovery on other nodes.
 
-import { hasVanished } from '../cluster/rules/node-state.ts';
+import { isLostOrFenced } from '../cluster/rules/node-state.ts';
 import type { Env } from '../env/env.ts';
-import { callNoded, isFromNoded, recordFirewalledAddresses } from '../ganeti/noded.ts';
+import { callNoded, isAuthenticNodedResponse, recordFirewalledAddresses } from '../ganeti/noded.ts';
 import { HUNG_NODED_BLOCK_SECONDS, refuseNodedCalls } from '../nodes/firewall.ts';
 import { hasRingChangedWithin } from '../pacemaker/membership.ts';
-import { isAllowed, type Situation } from '../permissions/rules/table.ts';
-import type { PassOutcome, Task } from '../state/task.ts';
+import { isAllowed, type PermissionContext } from '../permissions/rules/table.ts';
+import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import type { RepairSnapshot } from './load.ts';
 
 /** The time after which Ganeti abandons a call without a TLS handshake (Constants.hs, rpcConnectTimeout). */
@@ -26,7 +26,7 @@ const LOAD_MS = 1_000;
  * would not have received the files anyway.
  * Scenario: `a-noded-that-hangs-on-one-node-holds-up-no-failover-to-another`.
  */
-export class HungNodeTask implements Task<RepairSnapshot> {
+export class BlockHungNodedTask implements PeriodicTask<RepairSnapshot> {
   readonly name = 'hung-noded';
   readonly #env: Env;
   readonly #queue: { readonly hasRecoveryJobs: boolean };
@@ -47,7 +47,7 @@ export class HungNodeTask implements Task<RepairSnapshot> {
     this.#queue = queue;
   }
 
-  follow(outcome: PassOutcome<RepairSnapshot>): void {
+  follow(outcome: RepairPassOutcomeForTask<RepairSnapshot>): void {
     if (outcome.kind !== 'ok') return;
     const pass = outcome.value;
 
@@ -107,7 +107,7 @@ export class HungNodeTask implements Task<RepairSnapshot> {
 
     const { facts, membership } = this.#pass;
     const hasFailedNode = [...facts.nodes.values()].some(
-      ({ name, state }) => state === 'unknown' && hasVanished(membership.states.get(name)?.state),
+      ({ name, state }) => state === 'unknown' && isLostOrFenced(membership.states.get(name)?.state),
     );
     return hasFailedNode && hasRingChangedWithin(this.#env, HUNG_NODED_BLOCK_SECONDS * 1_000);
   }
@@ -117,7 +117,7 @@ export class HungNodeTask implements Task<RepairSnapshot> {
 async function findHung(env: Env, addresses: readonly string[]): Promise<readonly string[]> {
   const probes = addresses.map(async (address) => {
     const answer = await callNoded({ env, address, timeoutMs: CONNECT_MS }, 'version');
-    return answer.kind === 'failed' && answer.code === 'ETIMEDOUT' && !isFromNoded(answer);
+    return answer.kind === 'failed' && answer.code === 'ETIMEDOUT' && !isAuthenticNodedResponse(answer);
   });
 
   const isHung = await Promise.all(probes);
@@ -125,7 +125,11 @@ async function findHung(env: Env, addresses: readonly string[]): Promise<readonl
 }
 
 /** Makes the firewall refuse calls to noded at these addresses, and returns whether that has worked. */
-async function refuseCalls(env: Env, situation: Situation, addresses: readonly string[]): Promise<boolean> {
+async function refuseCalls(
+  env: Env,
+  situation: PermissionContext,
+  addresses: readonly string[],
+): Promise<boolean> {
   const result = await refuseNodedCalls(env, situation, addresses);
   const isBlocked = result.kind === 'blocked';
   if (isBlocked) recordFirewalledAddresses(env, addresses, HUNG_NODED_BLOCK_SECONDS * 1_000);

@@ -9,14 +9,18 @@ import {
   REPAIR_STEP_OPCODES,
 } from '../ganeti/instances.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
-import { isJobPartStalled } from '../ganeti/shared-jobs.ts';
-import { createNameExpander, type InstancesSnapshot } from '../instances/observe.ts';
+import { isJobPartStalled } from '../ganeti/multi-instance-jobs.ts';
+import { createJobShortNameExpander, type InstancesSnapshot } from '../instances/observe.ts';
 import { groupByInstance, isUnrelatedWaitingJob } from '../instances/rules/jobs.ts';
-import { isReconcileSource } from '../instances/rules/reconnect.ts';
-import type { RepairJob, StepKind } from './facts.ts';
-import { type DeferredTags, findDeferredTags, wereDeferredTagsWritten } from './rules/deferred.ts';
-import { readChosenNode, readRepairId } from './rules/jobs.ts';
-import { findRecentStartRepairId } from './rules/restart.ts';
+import { isReconcileReasonSource } from '../instances/rules/reconnect.ts';
+import type { RepairJob, RepairStepKind } from './facts.ts';
+import {
+  type DeferredTagChange,
+  findUnwrittenTagChange,
+  wereDeferredTagsWritten,
+} from './rules/deferred-tag-writes.ts';
+import { readRepairId, readTargetNodeFromReasons } from './rules/jobs.ts';
+import { findRepairIdOfRecentRestart } from './rules/restart.ts';
 import { applyTagChange, readRepairTagState } from './tags.ts';
 
 /** Adds to a job what its reason trail and its opcodes say about a repair. */
@@ -25,14 +29,14 @@ export function toRepairJob(job: InstanceJob): RepairJob {
   return {
     ...job,
     repair: readRepairId(source),
-    node: readChosenNode(job.reasons),
-    isReconciling: isReconcileSource(source),
+    node: readTargetNodeFromReasons(job.reasons),
+    isReconciling: isReconcileReasonSource(source),
     step: opcodes.map((id) => STEP_BY_OPCODE[id]).find((step) => step !== undefined),
     isStandingBy: isUnrelatedWaitingJob(job),
   };
 }
 
-const STEP_BY_OPCODE: Readonly<Record<string, StepKind>> = {
+const STEP_BY_OPCODE: Readonly<Record<string, RepairStepKind>> = {
   OP_INSTANCE_REPLACE_DISKS: 'replace-secondary',
   OP_INSTANCE_MIGRATE: 'migrate',
   OP_INSTANCE_FAILOVER: 'failover',
@@ -94,7 +98,8 @@ export async function loadJobs(
     const records = readRepairTagState(dueTags.get(name) ?? tags);
     const { active, later } = records;
     const isDownAgain =
-      instances.get(name)?.state.kind === 'down' && findRecentStartRepairId(records, askedMs) !== undefined;
+      instances.get(name)?.state.kind === 'down' &&
+      findRepairIdOfRecentRestart(records, askedMs) !== undefined;
     if (active !== undefined || isDownAgain) repairJobs.push(...(stepsByInstance.get(name) ?? []));
 
     for (const pending of [active, ...later]) {
@@ -122,7 +127,7 @@ function createJobLoader(
   { clock }: Pick<Env, 'clock'>,
   { cluster, askedMs }: InstancesSnapshot,
 ): JobLoader {
-  const expandNames = createNameExpander(cluster);
+  const expandNames = createJobShortNameExpander(cluster);
 
   return async (ids) => {
     const answer = await queryInstanceJobsById(call, ids);
@@ -145,9 +150,9 @@ async function loadDueTags(
   stepsByInstance: ReadonlyMap<string, readonly RepairJob[]>,
   tagJobIds: readonly number[],
 ): Promise<LoadedJobs['dueTags']> {
-  const deferrals: (DeferredTags & { name: string; tags: readonly string[] })[] = [];
+  const deferrals: (DeferredTagChange & { name: string; tags: readonly string[] })[] = [];
   for (const { name, tags } of cluster.instances) {
-    const deferral = findDeferredTags(tags, stepsByInstance.get(name) ?? []);
+    const deferral = findUnwrittenTagChange(tags, stepsByInstance.get(name) ?? []);
     if (deferral !== undefined) deferrals.push({ ...deferral, name, tags });
   }
 
@@ -170,7 +175,7 @@ const MAX_CLOCK_SKEW_MS = 1_000;
  * The time that luxid needs to show a changed configuration. It rereads the file after at most a quarter of a
  * second, and then parses it (ConfigReader.hs).
  */
-export const CONFIG_RELOAD_MS = 500;
+export const LUXID_CONFIG_RELOAD_MS = 500;
 
 /**
  * Treats a job as unfinished if the loaded configuration may not show its result yet. This applies to a job
@@ -178,7 +183,7 @@ export const CONFIG_RELOAD_MS = 500;
  */
 function hideRecentEnd(job: InstanceJob, askedMs: number, nowMs: number): InstanceJob {
   const { endedMs = 0, tagsOnly } = job;
-  const isResultVisible = endedMs < (tagsOnly ? askedMs - CONFIG_RELOAD_MS : askedMs);
+  const isResultVisible = endedMs < (tagsOnly ? askedMs - LUXID_CONFIG_RELOAD_MS : askedMs);
   const isFromOtherClock = endedMs > nowMs + MAX_CLOCK_SKEW_MS;
   if (isResultVisible || isFromOtherClock) return job;
 

@@ -1,16 +1,16 @@
 // Loads the placement facts for a repair plan: free resources, locked nodes, and the advice of `hail`.
 
 import type { Env } from '../env/env.ts';
-import { isAgentSource } from '../ganeti/jobs.ts';
+import { isOcfAgentJobSource } from '../ganeti/jobs.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
+import { checkRequirementsOnNodes, computeRequirementsTimeoutMs } from '../ganeti/node-requirements.ts';
 import { queryLocks, queryNodes } from '../ganeti/queries.ts';
-import { computeSurveyTimeoutMs, surveyNodes } from '../ganeti/requirements.ts';
-import { askHail, type HailAnswer, observeLayout } from '../placement/observe.ts';
+import { askHail, type HailAnswer, observeInstanceDistribution } from '../placement/observe.ts';
 import type { RepairFacts, RepairPlan } from './facts.ts';
 import type { RepairInputs, RepairSnapshot } from './load.ts';
-import { isOwnUrgentJob } from './rules/jobs.ts';
+import { isOwnStartOrFailoverJob } from './rules/jobs.ts';
 import { toPlacementFacts } from './rules/placement-requests.ts';
-import { listPlacementRequests, needsFreeResources, planTagsAndSteps } from './rules/plan.ts';
+import { listPlacementRequests, needsNodeCapacityQuery, planRepairsWithTagChanges } from './rules/plan.ts';
 
 /** The timeout for the query of Ganeti's locks. Without an answer, no node counts as locked. */
 const LOCKS_TIMEOUT_MS = 3_000;
@@ -21,13 +21,13 @@ type PlanningInput = Pick<RepairInputs, 'facts' | 'instancesSnapshot' | 'living'
  * Makes the repair plan. The nodes' free resources and the advice of `hail` are loaded only if a first draft
  * of the plan shows that they are needed.
  */
-export async function planWithPlacement(
+export async function planRepairsWithPlacement(
   env: Env,
   input: PlanningInput,
 ): Promise<Pick<RepairSnapshot, 'facts' | 'plan' | 'hailProblem'>> {
   const newId = (): string => env.host.uuid();
-  const draft = planTagsAndSteps(input.facts, newId);
-  if (!needsFreeResources(draft)) return { facts: input.facts, plan: draft };
+  const draft = planRepairsWithTagChanges(input.facts, newId);
+  if (!needsNodeCapacityQuery(draft)) return { facts: input.facts, plan: draft };
 
   const [withResources, nodes] = await Promise.all([
     loadForPlan(env, input, draft),
@@ -36,7 +36,7 @@ export async function planWithPlacement(
   const { advice, problem } = await askHailAboutRepairs(env, { ...withResources, nodes });
 
   const facts = { ...withResources, nodes, advice };
-  return { facts, plan: planTagsAndSteps(facts, newId), hailProblem: problem };
+  return { facts, plan: planRepairsWithTagChanges(facts, newId), hailProblem: problem };
 }
 
 /**
@@ -46,9 +46,9 @@ export async function planWithPlacement(
  */
 async function markLockedNodes(env: Env, input: PlanningInput): Promise<RepairFacts['nodes']> {
   const { facts } = input;
-  const urgentIds = facts.jobs.filter(isOwnUrgentJob).map(({ id }) => id);
+  const urgentIds = facts.jobs.filter(isOwnStartOrFailoverJob).map(({ id }) => id);
   const otherJobs = input.instancesSnapshot.jobs.filter(
-    ({ id, source, tagsOnly }) => !tagsOnly && !isAgentSource(source) && !urgentIds.includes(id),
+    ({ id, source, tagsOnly }) => !tagsOnly && !isOcfAgentJobSource(source) && !urgentIds.includes(id),
   );
   if (otherJobs.length === 0) return facts.nodes;
 
@@ -93,10 +93,10 @@ export async function loadPlacementFacts(
   // Leave out silent nodes. luxid would wait for a hung noded, and we would get no report at all.
   const nodes = living.filter((name) => snapshot.answers.get(name)?.kind !== 'no-reply');
   const [answer, survey] = await Promise.all([
-    withLuxi(env, computeSurveyTimeoutMs(moving.length), (call) =>
-      observeLayout(call, snapshot, { nodes, moving }),
+    withLuxi(env, computeRequirementsTimeoutMs(moving.length), (call) =>
+      observeInstanceDistribution(call, snapshot, { nodes, moving }),
     ),
-    surveyNodes(env, snapshot.access?.config, nodes, moving),
+    checkRequirementsOnNodes(env, snapshot.access?.config, nodes, moving),
   ]);
 
   return { ...facts, freeResources: answer.value?.reports, layout: answer.value?.layout, survey };

@@ -1,7 +1,7 @@
 // Writes to the event log what a repair pass has done, and which repairs are blocked.
 
 import type { Env } from '../env/env.ts';
-import { describeBrokenRules } from '../placement/rules/broken.ts';
+import { describeBrokenRules } from '../placement/rules/broken-rules.ts';
 import { Reason } from '../problems/codes.ts';
 import {
   appendEvents,
@@ -11,9 +11,20 @@ import {
   readEntriesSince,
 } from '../state/event-log.ts';
 import { publishOneTimeProblem } from '../state/problems.ts';
-import type { BlockReason, InstancePlan, RepairPlan, RepairType, WaitReason } from './facts.ts';
-import { isBlockedByGuestState } from './rules/observed.ts';
-import { describeCause, findHoldup, isRepairRequested, isWaitingForSlowRetry } from './rules/problems.ts';
+import type {
+  InstanceRepairPlan,
+  RepairBlockReason,
+  RepairPlan,
+  RepairType,
+  RepairWaitReason,
+} from './facts.ts';
+import { isBlockedByGuestState } from './rules/guest-diagnosis.ts';
+import {
+  describeInstanceProblemCause,
+  findRepairObstacle,
+  isInLongRetryBackoff,
+  isRepairRequested,
+} from './rules/problems.ts';
 import type { SubmissionResult } from './submit.ts';
 import { parseRepairTag } from './tags.ts';
 
@@ -35,7 +46,7 @@ const MAX_NAMED_INSTANCES = 20;
  *
  * @param canceled The events for the jobs that the pass has ended or canceled.
  */
-export function logPass(
+export function logRepairPass(
   env: Env,
   trigger: string,
   plan: RepairPlan,
@@ -69,7 +80,7 @@ export function logEvents(env: Env, trigger: string, events: readonly LogEvent[]
 }
 
 /** The plan for an instance whose job was submitted, or may have been. */
-interface SubmittedPlan extends InstancePlan {
+interface SubmittedPlan extends InstanceRepairPlan {
   /** A clause to append to the event if luxid has not confirmed the job, and otherwise an empty string. */
   readonly caveat: string;
   /** The ID of the job, or undefined if luxid has not confirmed it or it only changes tags. */
@@ -128,18 +139,20 @@ function toJobEvent({ instance, action, ended, because, caveat, job }: Submitted
 type BlockedEvent = Extract<LogEvent, { event: 'repair-blocked' }>;
 
 function listBlockedEvents({ instances }: RepairPlan): readonly BlockedEvent[] {
-  const messages: InstanceMessage<BlockReason | WaitReason | 'unclear'>[] = [];
+  const messages: InstanceMessage<RepairBlockReason | RepairWaitReason | 'unclear'>[] = [];
 
   for (const plan of instances) {
-    const rule = plan.state === 'unclear' ? plan.state : findHoldup(plan);
+    const rule = plan.state === 'unclear' ? plan.state : findRepairObstacle(plan);
     if (rule === undefined || !isRepairRequested(plan)) continue;
 
     // Two causes are not logged. A node in an unknown state is soon fenced or answers again, and a lasting
     // fault of the guest or its mirror is reported as a separate problem.
     if (rule === 'node-unknown' || isBlockedByGuestState(plan.diagnosis)) continue;
 
-    const isShort = SHORT_WAITS.includes(rule) && !isWaitingForSlowRetry(plan);
-    if (!isShort) messages.push({ instance: plan.instance, category: rule, text: describeCause(plan) });
+    const isShort = SHORT_WAITS.includes(rule) && !isInLongRetryBackoff(plan);
+    if (!isShort) {
+      messages.push({ instance: plan.instance, category: rule, text: describeInstanceProblemCause(plan) });
+    }
   }
 
   return groupByText(messages, (rule, named, text) => ({ event: 'repair-blocked', rule, ...named, text }));

@@ -2,13 +2,13 @@
 
 import type { Env } from '../env/env.ts';
 import { findOpcodeSource } from '../ganeti/job.ts';
-import { isAgentSource } from '../ganeti/jobs.ts';
+import { isOcfAgentJobSource } from '../ganeti/jobs.ts';
 import type { LuxiCall } from '../ganeti/luxi.ts';
 import { withoutDependencies } from '../ganeti/opcodes.ts';
 import { listDependencies, type OpenJob } from '../ganeti/open-jobs.ts';
 import type { RunningHook } from '../ganeti/running-hooks.ts';
 import { endJob, submitJob } from '../permissions/jobs.ts';
-import { type Situation, withFailedNodes } from '../permissions/rules/table.ts';
+import { type PermissionContext, withFailedNodesAsCause } from '../permissions/rules/table.ts';
 import { Reason } from '../problems/codes.ts';
 import { advise } from '../problems/remedy.ts';
 import type { LogEvent } from '../state/event-log.ts';
@@ -34,11 +34,11 @@ interface JobInHooks {
 export async function killOfflineJobInPostHooks(
   call: LuxiCall,
   env: Env,
-  situation: Situation,
+  situation: PermissionContext,
   { id, node, hook }: JobInHooks,
   unfinishedJobs: readonly OpenJob[],
 ): Promise<boolean> {
-  const nodeSituation = withFailedNodes(situation, node);
+  const nodeSituation = withFailedNodesAsCause(situation, node);
   const { done } = await endJob(call, env, nodeSituation, id, 'kill');
   if (!done) return false;
 
@@ -52,7 +52,7 @@ export async function killOfflineJobInPostHooks(
 
   const dependentAgentJobs = unfinishedJobs
     .filter((job) => listDependencies(job).includes(id))
-    .filter((job) => job.ops.every((op) => isAgentSource(findOpcodeSource(op))));
+    .filter((job) => job.ops.every((op) => isOcfAgentJobSource(findOpcodeSource(op))));
   for (const job of dependentAgentJobs) {
     const resubmitted = await submitJob(call, env, nodeSituation, withoutDependencies(job.ops));
     const isPowerOff = job.ops[0]?.OP_ID === 'OP_OOB_COMMAND';

@@ -1,14 +1,15 @@
 // The opcodes of each step of a repair.
 
 import {
-  failOverIfUnmoved,
-  failOverInSteps,
-  PAUSED_REASON,
-  reassignIfUnmoved,
-  startIfUp,
-} from '../ganeti/conditions.ts';
+  changePrimaryIfStillOnNode,
+  failOverByChangingPrimary,
+  failOverIfPrimaryUnchanged,
+  GUEST_WAS_PAUSED_REASON,
+  startInstanceIfAdminUp,
+} from '../ganeti/job-preconditions.ts';
 import {
   failover,
+  InvalidNameInOpcodeError,
   ignoringInstancePolicy,
   type JobReason,
   limitMemory,
@@ -16,15 +17,14 @@ import {
   migrate,
   move,
   type Opcode,
-  OpcodeRefusedError,
   reinstall,
   replaceSecondary,
-  withReasonElement,
+  withReasonTrailEntry,
 } from '../ganeti/opcodes.ts';
-import { breaksInstancePolicy } from '../placement/rules/broken.ts';
-import type { RepairAction, RepairFacts, RepairInstance, RepairLimits } from './facts.ts';
+import { breaksInstancePolicy } from '../placement/rules/broken-rules.ts';
+import type { RepairAction, RepairConcurrencyLimits, RepairFacts, RepairInstance } from './facts.ts';
 import { getStorageKind } from './rules/diagnose.ts';
-import { isUrgentStep } from './rules/jobs.ts';
+import { isStartOrFailover } from './rules/jobs.ts';
 import { permitsRepairType } from './rules/policy.ts';
 
 interface StepContext extends Pick<RepairFacts, 'iallocator' | 'limits'> {
@@ -51,12 +51,14 @@ export function buildStepOpcodes(
 
   // All failovers and starts are submitted at once, so they carry rate limits with which Ganeti caps how many
   // run in parallel.
-  if (isUrgentStep(step)) why.limits = buildRateLimits(findChosenNode(action, instance), context.limits);
+  if (isStartOrFailover(step)) {
+    why.limits = buildRateLimits(findRepairTargetNode(action, instance), context.limits);
+  }
 
   const target = action.target ?? instance.secondary;
   let ops =
     context.isInSteps === true && target !== undefined
-      ? failOverInSteps(instance.name, target, why)
+      ? failOverByChangingPrimary(instance.name, target, why)
       : buildPlainOpcodes(action, instance, context.iallocator, why);
 
   if (breaksInstancePolicy(action.broken)) ops = ignoringInstancePolicy(ops);
@@ -67,7 +69,7 @@ export function buildStepOpcodes(
 /**
  * Returns the node on which a step puts the guest or its new disks, or undefined if the allocator chooses.
  */
-export function findChosenNode(
+export function findRepairTargetNode(
   { step, target }: RepairAction,
   { template, primary, secondary }: RepairInstance,
 ): string | undefined {
@@ -76,7 +78,10 @@ export function findChosenNode(
 }
 
 /** Returns Ganeti's rate limits for a failover or start: one for the cluster, and one for the target node. */
-function buildRateLimits(target: string | undefined, limits: RepairLimits): Readonly<Record<string, number>> {
+function buildRateLimits(
+  target: string | undefined,
+  limits: RepairConcurrencyLimits,
+): Readonly<Record<string, number>> {
   const rateLimits: Record<string, number> = { 'gnt-ha failovers': limits.cluster };
   if (target !== undefined) rateLimits[`gnt-ha failovers to ${target}`] = limits.node;
   return rateLimits;
@@ -97,7 +102,7 @@ function buildPlainOpcodes(
 
   switch (step) {
     case 'start':
-      return [startIfUp(name, why)];
+      return [startInstanceIfAdminUp(name, why)];
     case 'replace-secondary':
       return [replaceSecondary(name, otherNode, why)];
     case 'migrate':
@@ -107,11 +112,11 @@ function buildPlainOpcodes(
       // failing over. That does not stop the guest, so it is allowed only if the nodes report that the guest
       // has no process.
       const mayReassign = retry?.isStuck === true && instance.observed.state.kind === 'down';
-      if (mayReassign && target !== undefined) return reassignIfUnmoved(name, primary, target, why);
-      return failOverIfUnmoved(name, primary, destination, why);
+      if (mayReassign && target !== undefined) return changePrimaryIfStillOnNode(name, primary, target, why);
+      return failOverIfPrimaryUnchanged(name, primary, destination, why);
     }
     case 'move':
-      if (target === undefined) throw new OpcodeRefusedError('OP_INSTANCE_MOVE', '');
+      if (target === undefined) throw new InvalidNameInOpcodeError('OP_INSTANCE_MOVE', '');
       return [move(name, target, why)];
     case 'reinstall': {
       const on = target === undefined ? iallocator : [target, mirror].filter((node) => node !== undefined);
@@ -133,5 +138,5 @@ function buildMigration(
   const ops = [
     migrate(name, destination, { allowFailover: permitsRepairType(pending.type, 'failover') }, why),
   ];
-  return observed.state.kind === 'paused' ? withReasonElement(ops, PAUSED_REASON) : ops;
+  return observed.state.kind === 'paused' ? withReasonTrailEntry(ops, GUEST_WAS_PAUSED_REASON) : ops;
 }

@@ -4,18 +4,18 @@ import type { Env } from '../env/env.ts';
 import { type LuxiCall, LuxiError } from '../ganeti/luxi.ts';
 import {
   changeTags,
+  InvalidNameInOpcodeError,
   type JobReason,
   type Opcode,
-  OpcodeRefusedError,
   type TagTarget,
   withDependencies,
-  withReasonElement,
+  withReasonTrailEntry,
 } from '../ganeti/opcodes.ts';
-import { type GuardedJob, submitJobs } from '../permissions/jobs.ts';
-import type { Situation } from '../permissions/rules/table.ts';
+import { type JobWithPermissionContext, submitJobs } from '../permissions/jobs.ts';
+import type { PermissionContext } from '../permissions/rules/table.ts';
 import { listOpenEvacuations } from '../state/incident-tags.ts';
 import type {
-  FailedSubmission,
+  FailedJobSubmission,
   PolicySource,
   RepairAction,
   RepairFacts,
@@ -25,18 +25,27 @@ import type {
   TagChange,
 } from './facts.ts';
 import type { RepairSnapshot } from './load.ts';
-import { canDeferTags, formatDeferredTags, includeDeferredTags } from './rules/deferred.ts';
-import { addDepartureTags } from './rules/departure.ts';
-import { formatChosenNode, formatJobSource, isUrgentStep } from './rules/jobs.ts';
-import { groupIntoSharedJobs, isRecovering, orderUrgentSteps, type PriorityClass } from './rules/order.ts';
-import { narrowSituationToStep } from './rules/permission.ts';
-import { buildStepOpcodes, findChosenNode } from './step-opcodes.ts';
+import {
+  canDeferTagWrite,
+  encodeTagChangeForReasonTrail,
+  mergeDeferredTagChange,
+} from './rules/deferred-tag-writes.ts';
+import {
+  batchFailoversIntoJobs,
+  type FailoverPriorityGroup,
+  hasOngoingStartsOrFailovers,
+  orderStartsAndFailovers,
+} from './rules/failover-order.ts';
+import { formatRepairReasonSource, formatTargetNodeReason, isStartOrFailover } from './rules/jobs.ts';
+import { getRepairStepPermissionContext } from './rules/permission.ts';
+import { addTagsForNodeReadmission } from './rules/readmission-tags.ts';
+import { buildStepOpcodes, findRepairTargetNode } from './step-opcodes.ts';
 
 /** A job that is to be submitted, or one instance's part of a job that fails over several instances. */
 export interface JobRequest {
   /** The object that the job changes, and its repair step. */
   readonly of: Omit<SubmittedRepairJob, 'job'>;
-  readonly situation: Situation;
+  readonly situation: PermissionContext;
   /**
    * A token that merges requests: all requests with the same object here become one job. They must have equal
    * permission contexts.
@@ -52,7 +61,7 @@ export interface JobRequest {
 }
 
 /** The result of one `JobRequest`: the ID of its job, or why there is none. */
-export type SubmissionResult = SubmittedRepairJob | FailedSubmission;
+export type SubmissionResult = SubmittedRepairJob | FailedJobSubmission;
 
 interface SubmitOptions {
   /** The administrator's text for the reason trail. */
@@ -101,7 +110,7 @@ export async function submitPlan(
   const results: SubmissionResult[] = [];
   const submission = { ...options, call, env, facts, results };
   const steps = listPlannedSteps(facts, plan, isUnattended);
-  const urgentSteps = steps.filter(({ action }) => isUrgentStep(action.step));
+  const urgentSteps = steps.filter(({ action }) => isStartOrFailover(action.step));
 
   const stepsOfUpInstances = urgentSteps.filter(({ instance }) => instance.adminState === 'up');
   const hasSubmittedUp = await submitUrgent(submission, stepsOfUpInstances);
@@ -110,13 +119,15 @@ export async function submitPlan(
   // While guests still wait for their starts or failovers, the daemon leaves all other jobs to a later repair
   // pass.
   // Scenario: `until-the-last-guest-runs-only-its-jobs-are-submitted`.
-  if (isUnattended && (listJobIds(results).length > 0 || isRecovering(facts))) return results;
+  if (isUnattended && (listJobIds(results).length > 0 || hasOngoingStartsOrFailovers(facts))) return results;
 
   const stepsOfStoppedInstances = urgentSteps.filter(({ instance }) => instance.adminState !== 'up');
   const hasSubmittedStopped = await submitUrgent(submission, stepsOfStoppedInstances);
   if (!hasSubmittedStopped) return results;
 
-  const earlierJobs = facts.jobs.filter(({ status, step }) => status === 'unfinished' && isUrgentStep(step));
+  const earlierJobs = facts.jobs.filter(
+    ({ status, step }) => status === 'unfinished' && isStartOrFailover(step),
+  );
   const urgentJobIds = [...earlierJobs.map(({ id }) => id), ...listJobIds(results)];
 
   const tagRequests = requestTagJobs(submission, plan, tagging).slice(0, MAX_TAG_JOBS);
@@ -124,7 +135,7 @@ export async function submitPlan(
   if (!hasLuxidAnswered) return results;
 
   const otherRequests = steps
-    .filter(({ action }) => !isUrgentStep(action.step))
+    .filter(({ action }) => !isStartOrFailover(action.step))
     .map((step) => requestStepJob(submission, step, urgentJobIds));
   await submitInBatches(submission, otherRequests);
   return results;
@@ -136,7 +147,7 @@ export async function submitPlan(
  * @returns Whether all of them were sent to luxid and answered. If not, a later pass has to continue.
  */
 async function submitUrgent(submission: PlanSubmission, steps: readonly PlannedStep[]): Promise<boolean> {
-  for (const priorityClass of orderUrgentSteps(steps, submission.facts)) {
+  for (const priorityClass of orderStartsAndFailovers(steps, submission.facts)) {
     const isComplete = await submitPriorityClass(submission, priorityClass);
 
     // Stop if some jobs of this priority are left for the next repair pass, so that lower priorities do not
@@ -149,7 +160,7 @@ async function submitUrgent(submission: PlanSubmission, steps: readonly PlannedS
 /** Submits the starts and failovers of one priority, and returns whether none is left for a later pass. */
 async function submitPriorityClass(
   submission: PlanSubmission,
-  { after, plain, inSteps, held }: PriorityClass<PlannedStep>,
+  { after, plain, inSteps, held }: FailoverPriorityGroup<PlannedStep>,
 ): Promise<boolean> {
   const higherJobIds = [...after, ...listJobIds(submission.results)];
 
@@ -173,12 +184,12 @@ async function submitPriorityClass(
 }
 
 /**
- * Submits the parallel failovers (see `failOverInSteps`) of one priority, and returns whether none is left
+ * Submits the parallel failovers (see `failOverByChangingPrimary`) of one priority, and returns whether none is left
  * for a later repair pass.
  */
 async function submitFollowers(
   submission: PlanSubmission,
-  followers: PriorityClass<PlannedStep>['inSteps'],
+  followers: FailoverPriorityGroup<PlannedStep>['inSteps'],
   higherJobIds: readonly number[],
 ): Promise<boolean> {
   const { facts, results, isUnattended } = submission;
@@ -191,7 +202,7 @@ async function submitFollowers(
   };
 
   // Instances can share a job if they write no tags, leave the same node and need the same permission.
-  const jobs = groupIntoSharedJobs([...leaders.keys()], facts.limits, (step) => {
+  const jobs = batchFailoversIntoJobs([...leaders.keys()], facts.limits, (step) => {
     const { writesTags, situation } = requestFollower(step);
     return writesTags ? undefined : JSON.stringify([step.instance.primary, situation]);
   });
@@ -238,7 +249,7 @@ function identifyJob(request: JobRequest): object {
   return request.shares ?? request.of;
 }
 
-interface BuiltJob extends GuardedJob {
+interface BuiltJob extends JobWithPermissionContext {
   readonly subjects: readonly JobRequest['of'][];
 }
 
@@ -270,7 +281,7 @@ export async function submitJobRequests(
       const ops = [...earlier.ops, ...request.ops()];
       jobs.set(key, { subjects: [...earlier.subjects, subject], situation: request.situation, ops });
     } catch (error) {
-      if (!(error instanceof OpcodeRefusedError)) throw error;
+      if (!(error instanceof InvalidNameInOpcodeError)) throw error;
       refused.push({ ...subject, text: error.message, known: true });
     }
   }
@@ -299,7 +310,7 @@ async function submitBuiltJobs(
     if (!isRejected || jobs.length === 1) {
       const subjects = jobs.flatMap((job) => job.subjects);
       return subjects.map(
-        (subject): FailedSubmission => ({ ...subject, text: error.message, known: isRejected }),
+        (subject): FailedJobSubmission => ({ ...subject, text: error.message, known: isRejected }),
       );
     }
   }
@@ -374,9 +385,9 @@ function listPlannedSteps(
   for (const { subject: instance, action, because, tags } of plan.instances) {
     if (action.kind !== 'repair') continue;
 
-    const changeWithRecords = addDepartureTags(tags ?? NO_CHANGE, action.step, instance, nodes);
-    const change = includeDeferredTags(changeWithRecords, instance);
-    if (mayDefer && isUrgentStep(action.step) && canDeferTags(change, instance)) {
+    const changeWithRecords = addTagsForNodeReadmission(tags ?? NO_CHANGE, action.step, instance, nodes);
+    const change = mergeDeferredTagChange(changeWithRecords, instance);
+    if (mayDefer && isStartOrFailover(action.step) && canDeferTagWrite(change, instance)) {
       steps.push({ instance, action, because, tags: NO_CHANGE, deferred: change });
     } else {
       steps.push({ instance, action, because, tags: change, deferred: NO_CHANGE });
@@ -413,16 +424,16 @@ function requestStepJob(submission: PlanSubmission, step: PlannedStep, after: re
       ...buildStepOpcodes(action, instance, { ...facts, why, isInSteps }),
     ];
 
-    const reasons = [...incidentIds, ...formatDeferredTags(deferred)];
-    const chosenNode = findChosenNode(action, instance);
-    if (chosenNode !== undefined) reasons.push(formatChosenNode(chosenNode));
+    const reasons = [...incidentIds, ...encodeTagChangeForReasonTrail(deferred)];
+    const chosenNode = findRepairTargetNode(action, instance);
+    if (chosenNode !== undefined) reasons.push(formatTargetNodeReason(chosenNode));
 
-    return withDependencies(reasons.reduce(withReasonElement, ops), { needs: offlineJobIds, after });
+    return withDependencies(reasons.reduce(withReasonTrailEntry, ops), { needs: offlineJobIds, after });
   };
 
   return {
     of: { on, step: action.step },
-    situation: narrowSituationToStep(instance, action.step, action.pending, facts),
+    situation: getRepairStepPermissionContext(instance, action.step, action.pending, facts),
     writesTags: tags.set.length + tags.remove.length > 0,
     ops: buildOpcodes,
   };
@@ -441,7 +452,7 @@ function requestTagJobs(
 
   for (const { instance: name, subject, action, because } of plan.instances) {
     if (action.kind !== 'tag') continue;
-    const change = includeDeferredTags(action, subject);
+    const change = mergeDeferredTagChange(action, subject);
     requests.push(requestTagJob(submission, { object: 'instance', name }, change, because));
   }
 
@@ -489,7 +500,7 @@ function requestTagJob(
 
 function toJobReason({ facts, reason }: PlanSubmission, repairId: string, because: string): JobReason {
   const text = reason === undefined ? because : `${reason}: ${because}`;
-  return { source: formatJobSource(repairId), text, nowMs: facts.nowMs };
+  return { source: formatRepairReasonSource(repairId), text, nowMs: facts.nowMs };
 }
 
 /**

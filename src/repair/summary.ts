@@ -5,28 +5,34 @@ import type { Result } from '../env/attempt.ts';
 import { isGuestAbsent } from '../instances/rules/health.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
-import { matchReason } from '../problems/reasons.ts';
+import { createReasonCodeFilter } from '../problems/reasons.ts';
 import { addFirstSeenTimes } from '../state/problems.ts';
 import {
-  findWaitDeadlineMs,
-  isOverdue,
+  findRecoveryDeadlineMs,
+  type InstanceAwaitingRecovery,
+  isRecoveryOverdue,
   type RepairCounts,
   type RepairState,
-  type WaitingInstance,
 } from '../state/repair-state.ts';
-import type { FailedSubmission, InstancePlan, RepairFacts, RepairInstance, RepairPlan } from './facts.ts';
-import type { PassRefusal, RepairPassReport } from './pass.ts';
-import { isOpenRepairJob, isUrgentStep } from './rules/jobs.ts';
-import { isBlockedByGuestState } from './rules/observed.ts';
+import type {
+  FailedJobSubmission,
+  InstanceRepairPlan,
+  RepairFacts,
+  RepairInstance,
+  RepairPlan,
+} from './facts.ts';
+import type { RepairPassFailure, RepairPassReport } from './pass.ts';
+import { isBlockedByGuestState } from './rules/guest-diagnosis.ts';
+import { isStartOrFailover, isUnfinishedRepairJob } from './rules/jobs.ts';
 import {
-  CODE_BY_HOLDUP,
   findGuestFaultCode,
-  findHoldup,
-  groupByCause,
+  findRepairObstacle,
+  isInLongRetryBackoff,
   isRepairRequested,
-  isWaitingForSlowRetry,
   listInstanceProblems,
-  MAX_LISTED_ENTRIES,
+  MAX_REPAIR_STATE_LIST_LENGTH,
+  mergeProblemsWithSameCause,
+  REASON_CODE_BY_REPAIR_OBSTACLE,
 } from './rules/problems.ts';
 
 function countProblems({ instances }: RepairPlan): RepairCounts {
@@ -45,7 +51,7 @@ function countProblems({ instances }: RepairPlan): RepairCounts {
 }
 
 /** Whether a repair is due or under way. A blocked repair does not count, even if its tag says `pending`. */
-function isPending({ state, diagnosis }: InstancePlan): boolean {
+function isPending({ state, diagnosis }: InstanceRepairPlan): boolean {
   return (state === 'pending' || state === 'needs-repair') && diagnosis.kind !== 'blocked';
 }
 
@@ -57,7 +63,9 @@ function listOldCopies({ instances }: RepairFacts): RepairState['behind'] {
     if (sinceMs !== undefined) behind.push({ instance: name, sinceMs });
   }
 
-  return behind.toSorted((left, right) => left.sinceMs - right.sinceMs).slice(0, MAX_LISTED_ENTRIES);
+  return behind
+    .toSorted((left, right) => left.sinceMs - right.sinceMs)
+    .slice(0, MAX_REPAIR_STATE_LIST_LENGTH);
 }
 
 /** The reason codes that a repair pass reports, the most urgent first. */
@@ -82,7 +90,7 @@ const CODES_BY_URGENCY = [
 /** Returns one problem for each cause, the most urgent first. */
 function collectReasons(
   { facts, plan, failures }: RepairPassReport,
-  waits: readonly WaitingInstance[],
+  waits: readonly InstanceAwaitingRecovery[],
   nowMs: number,
 ): readonly Problem[] {
   const ofInstances = plan.instances.flatMap((instancePlan) => {
@@ -92,7 +100,9 @@ function collectReasons(
     // running. The rejection is reported separately, and explains the outage.
     const hasRejectedJob = failures.some(({ on, known }) => known && on.name === instance);
     if (hasRejectedJob) {
-      return listInstanceProblems(instancePlan, facts).filter((problem) => !matchReason('absence')(problem));
+      return listInstanceProblems(instancePlan, facts).filter(
+        (problem) => !createReasonCodeFilter('absence')(problem),
+      );
     }
 
     // An instance is normally reported only once its repair is overdue. If its repair is forbidden or
@@ -100,18 +110,18 @@ function collectReasons(
     const wait = waits.find((waiting) => waiting.instance === instance);
     const isLeftAlone =
       ['not-allowed', 'suspended'].includes(state) && findGuestFaultCode(instancePlan) === undefined;
-    const isLate = wait !== undefined && (isLeftAlone || isOverdue(wait, nowMs));
+    const isLate = wait !== undefined && (isLeftAlone || isRecoveryOverdue(wait, nowMs));
     return listInstanceProblems(instancePlan, facts, isLate ? wait.sinceMs : undefined);
   });
 
-  const problems = groupByCause([
+  const problems = mergeProblemsWithSameCause([
     ...failures.map(describeFailedSubmission),
     ...ofInstances.toSorted((left, right) => (left.sinceMs ?? nowMs) - (right.sinceMs ?? nowMs)),
     ...plan.warnings.slice(0, MAX_WARNINGS),
     ...facts.instances.filter(isRuntimeFileMissing).map(describeMissingRuntime),
   ]);
   const byCode = Map.groupBy(problems, ({ code }) => code);
-  return CODES_BY_URGENCY.flatMap((code) => byCode.get(code)?.slice(0, MAX_LISTED_ENTRIES) ?? []);
+  return CODES_BY_URGENCY.flatMap((code) => byCode.get(code)?.slice(0, MAX_REPAIR_STATE_LIST_LENGTH) ?? []);
 }
 
 /**
@@ -121,7 +131,7 @@ function collectReasons(
 const MAX_WARNINGS = 3;
 
 /** Returns the problem for a job that luxid has rejected or not confirmed. */
-export function describeFailedSubmission({ on: { name }, text, known }: FailedSubmission): Problem {
+export function describeFailedSubmission({ on: { name }, text, known }: FailedJobSubmission): Problem {
   const what = known ? `its job was not submitted (${text})` : 'luxid did not confirm its job in time';
   const cause = known ? 'refused' : 'unconfirmed';
   return { code: Reason.repairNotSubmitted, cause, instances: [name], text: `${name}: ${what}` };
@@ -146,13 +156,13 @@ function describeMissingRuntime({ name }: RepairInstance): Problem {
  */
 function listWaits(
   { facts, plan }: RepairPassReport,
-  before: readonly WaitingInstance[],
+  before: readonly InstanceAwaitingRecovery[],
   nowMs: number,
-): readonly WaitingInstance[] {
+): readonly InstanceAwaitingRecovery[] {
   const pending = new Set(plan.instances.filter(isPending).map(({ instance }) => instance));
   const previousWaits = new Map(before.map((wait) => [wait.instance, wait]));
 
-  const waits: WaitingInstance[] = [];
+  const waits: InstanceAwaitingRecovery[] = [];
   for (const { name: instance, adminState, observed } of facts.instances) {
     const wait = { instance, sinceMs: nowMs, isAbsent: adminState === 'up' && isGuestAbsent(observed.state) };
     if (!wait.isAbsent && !pending.has(instance)) continue;
@@ -164,9 +174,9 @@ function listWaits(
     waits.push(isSameWait ? previous : wait);
   }
 
-  const byUrgency = (left: WaitingInstance, right: WaitingInstance): number =>
+  const byUrgency = (left: InstanceAwaitingRecovery, right: InstanceAwaitingRecovery): number =>
     Number(right.isAbsent) - Number(left.isAbsent) || left.sinceMs - right.sinceMs;
-  return waits.toSorted(byUrgency).slice(0, MAX_LISTED_ENTRIES);
+  return waits.toSorted(byUrgency).slice(0, MAX_REPAIR_STATE_LIST_LENGTH);
 }
 
 /**
@@ -198,20 +208,20 @@ export function computeNextPassDelayMs(
   pass: RepairPassReport | undefined,
 ): number {
   if (state.open) {
-    return pass !== undefined && hasWaitingFailovers(pass) ? BUSY_INTERVAL_MS : OPEN_INTERVAL_MS;
+    return pass !== undefined && hasFailoverBacklog(pass) ? BUSY_INTERVAL_MS : OPEN_INTERVAL_MS;
   }
 
   // Schedule a repair pass for the moment at which an instance has waited too long, because only a pass can
   // report that as a problem.
   const untilOverdueMs = state.waits
-    .map((wait) => findWaitDeadlineMs(wait) - state.atMs)
+    .map((wait) => findRecoveryDeadlineMs(wait) - state.atMs)
     .filter((ms) => ms > 0);
   const intervalsMs = new Set(pass?.plan.instances.map(chooseIntervalMs));
   return Math.min(MAX_INTERVAL_MS, ...intervalsMs, ...untilOverdueMs);
 }
 
 /** Returns the milliseconds after which a repair pass should look at this instance again. */
-function chooseIntervalMs({ action, diagnosis }: InstancePlan): number {
+function chooseIntervalMs({ action, diagnosis }: InstanceRepairPlan): number {
   const wait = action.kind === 'wait' ? action.wait : undefined;
   if (isBlockedByGuestState(diagnosis) || wait === 'stopped' || wait === 'retry-later') {
     return PAUSED_INTERVAL_MS;
@@ -220,20 +230,23 @@ function chooseIntervalMs({ action, diagnosis }: InstancePlan): number {
 }
 
 /** Whether all due starts and failovers are submitted, and they are more than Ganeti may run at a time. */
-export function hasWaitingFailovers({ facts, plan, submitted }: RepairPassReport): boolean {
+export function hasFailoverBacklog({ facts, plan, submitted }: RepairPassReport): boolean {
   const submittedNames = new Set(submitted.map(({ on }) => on.name));
   const hasUnsubmittedStep = plan.instances.some(
     ({ instance, action }) =>
-      action.kind === 'repair' && isUrgentStep(action.step) && action.start && !submittedNames.has(instance),
+      action.kind === 'repair' &&
+      isStartOrFailover(action.step) &&
+      action.start &&
+      !submittedNames.has(instance),
   );
   if (hasUnsubmittedStep) return false;
 
-  const openJobs = [...facts.jobs.filter(isOpenRepairJob), ...submitted];
-  return openJobs.filter(({ step }) => isUrgentStep(step)).length > facts.limits.cluster;
+  const openJobs = [...facts.jobs.filter(isUnfinishedRepairJob), ...submitted];
+  return openJobs.filter(({ step }) => isStartOrFailover(step)).length > facts.limits.cluster;
 }
 
 /** The incidents and problems that follow from the faults which nodes report, as of the last repair pass. */
-export interface FaultSummary extends Pick<RepairState, 'incidents'> {
+export interface NodeFaultSummary extends Pick<RepairState, 'incidents'> {
   readonly reasons: readonly Problem[];
   /**
    * Whether the handling of a node's fault waits for something of which the daemon is not notified, so that
@@ -246,11 +259,11 @@ export interface FaultSummary extends Pick<RepairState, 'incidents'> {
  * Returns the repair state to store after a repair pass. If the pass could not run, the results of the
  * previous one are kept.
  */
-export function summarizePass(
+export function summarizeRepairPass(
   last: RepairState,
-  pass: Result<RepairPassReport, PassRefusal>,
+  pass: Result<RepairPassReport, RepairPassFailure>,
   atMs: number,
-  faults: FaultSummary = { incidents: last.incidents, reasons: [] },
+  faults: NodeFaultSummary = { incidents: last.incidents, reasons: [] },
 ): RepairState {
   const { incidents } = faults;
   const { open, reasons, ...results } =
@@ -286,27 +299,33 @@ function readResults(last: RepairState, pass: RepairPassReport, nowMs: number): 
  * Returns the previous results for a repair pass that could not run. The reason why it could not run is added
  * as a problem, and replaces any such problem of an earlier pass.
  */
-function keepResults(last: RepairState, { kind: _, ...refusal }: PassRefusal): PassResults {
+function keepResults(last: RepairState, { kind: _, ...refusal }: RepairPassFailure): PassResults {
   const text = 'luxid does not serve this master, so no instance is repaired';
   const problem: Problem =
     refusal.code === Reason.notMaster ? { code: Reason.repairsUnknown, text } : refusal;
 
   const { counts, behind, waits } = last;
-  const kept = last.reasons.filter((reason) => !matchReason('of-passes')(reason));
+  const kept = last.reasons.filter((reason) => !createReasonCodeFilter('of-passes')(reason));
   return { open: true, counts, ...(behind && { behind }), waits, reasons: [problem, ...kept] };
 }
 
 /** Whether the repair of this instance continues without an administrator. */
-export function isRepairProgressing(plan: InstancePlan): boolean {
-  return findHoldup(plan) === 'busy' || isWaitShort(plan) || (isPending(plan) && plan.action.kind !== 'wait');
+export function isRepairProgressing(plan: InstanceRepairPlan): boolean {
+  return (
+    findRepairObstacle(plan) === 'busy' ||
+    isWaitShort(plan) ||
+    (isPending(plan) && plan.action.kind !== 'wait')
+  );
 }
 
 /** Whether the instance waits for a job, or for something else that ends soon. */
-function isWaitShort(plan: InstancePlan): boolean {
-  if (isWaitingForSlowRetry(plan)) return false;
-  if (plan.action.kind === 'wait' && CODE_BY_HOLDUP[plan.action.wait] === undefined) return true;
+function isWaitShort(plan: InstanceRepairPlan): boolean {
+  if (isInLongRetryBackoff(plan)) return false;
+  if (plan.action.kind === 'wait' && REASON_CODE_BY_REPAIR_OBSTACLE[plan.action.wait] === undefined) {
+    return true;
+  }
 
   // A node in an unknown state is soon fenced, or answers again.
-  const holdup = findHoldup(plan);
+  const holdup = findRepairObstacle(plan);
   return holdup === 'migration' || (isRepairRequested(plan) && holdup === 'node-unknown');
 }

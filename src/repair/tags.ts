@@ -5,14 +5,14 @@ import { readSetting } from '../cluster/rules/setting-tags.ts';
 import { SETTINGS } from '../cluster/rules/settings.ts';
 import { MAX_TAG_LENGTH } from '../ganeti/names.ts';
 import {
+  type ExplainedRepairWait,
   type PendingRepair,
   type PolicySource,
   REPAIR_TYPES,
+  type RepairConcurrencyLimits,
   type RepairFacts,
-  type RepairLimits,
   type RepairType,
-  type RepairWait,
-  type StorageDeclaration,
+  type SharedStorageDeclaration,
   type TagChange,
 } from './facts.ts';
 
@@ -23,7 +23,7 @@ import {
 export const PREFER_AVAILABILITY_TAG = SETTINGS['repairs.prefer-availability'].tag;
 
 /** Reads how many repairs may run at once. 0 is a valid limit. */
-export function readRepairLimits(clusterTags: readonly string[]): RepairLimits {
+export function readRepairLimits(clusterTags: readonly string[]): RepairConcurrencyLimits {
   return {
     cluster: readSetting(clusterTags, 'repairs.max-parallel'),
     node: readSetting(clusterTags, 'repairs.max-parallel-per-node'),
@@ -41,7 +41,10 @@ const FREE_SLOTS = 2;
  * applies once to starts and failovers and once to all other repairs, so it may be at most half of the usable
  * slots.
  */
-export function capLimitsToJobSlots({ cluster, node }: RepairLimits, maxRunningJobs: number): RepairLimits {
+export function capLimitsToJobSlots(
+  { cluster, node }: RepairConcurrencyLimits,
+  maxRunningJobs: number,
+): RepairConcurrencyLimits {
   const slotsPerGroup = Math.max(1, Math.floor((maxRunningJobs - FREE_SLOTS) / 2));
   return { cluster: Math.min(cluster, slotsPerGroup), node };
 }
@@ -80,7 +83,7 @@ type UnclearTag = { readonly tag: string; readonly because: string };
  * The maximum length of a repair ID. It is enough for a UUID (36 characters), and leaves room for job IDs
  * within Ganeti's 128 characters for a tag.
  */
-export const MAX_ID_LENGTH = 40;
+export const MAX_REPAIR_ID_LENGTH = 40;
 
 /**
  * The pattern of a valid repair ID. It is stricter than Ganeti's pattern for tags (VALID_TAG_RE), because the
@@ -141,7 +144,9 @@ function readRecord(tag: string, kind: keyof typeof RECORD_FORMS, fields: readon
   if (type === undefined) return unclear(`its type is none of ${REPAIR_TYPES.join(', ')}`);
   if (id === '') return unclear('its id is empty');
   if (!ID.test(id)) return unclear('its id has characters other than letters, digits and .+*/@_-');
-  if (id.length > MAX_ID_LENGTH) return unclear(`its id has more than ${MAX_ID_LENGTH} characters`);
+  if (id.length > MAX_REPAIR_ID_LENGTH) {
+    return unclear(`its id has more than ${MAX_REPAIR_ID_LENGTH} characters`);
+  }
   if (!SECONDS.test(seconds)) return unclear('its time is not in seconds since 1970');
   if (!JOBS.test(jobs)) return unclear('its jobs are not job numbers joined by +');
 
@@ -167,12 +172,12 @@ export function formatResultTag({ type, id, at, outcome, jobs }: Omit<ResultTag,
  * Returns the tag which records that the instance must be started after this repair, even if a reinstallation
  * has set its admin state to down. The tag is our own addition to those of harep.
  */
-export function formatStartTag(id: string): string {
+export function formatStartAfterRepairTag(id: string): string {
   return START_TAG_PREFIX + id;
 }
 
 /** Returns the repair ID in a start tag, or undefined for any other tag. */
-export function readStartTag(tag: string): string | undefined {
+export function parseStartAfterRepairTag(tag: string): string | undefined {
   return tag.startsWith(START_TAG_PREFIX) ? tag.slice(START_TAG_PREFIX.length) : undefined;
 }
 
@@ -244,7 +249,7 @@ function planTagCleanup(
   const set = [...kept].filter((tag) => !existing.has(tag));
   const remove = [
     ...[...existing].filter((tag) => !kept.has(tag)),
-    ...starts.filter((id) => !ids.has(id)).map(formatStartTag),
+    ...starts.filter((id) => !ids.has(id)).map(formatStartAfterRepairTag),
   ];
   return set.length + remove.length === 0 ? undefined : { set, remove };
 }
@@ -310,7 +315,7 @@ export function readRepairTagState(tags: readonly string[]): RepairTagState {
     .filter(({ about }) => about === 'record');
   const copies = parsed.filter((tag) => tag?.kind === 'pending').map(({ pending }) => pending);
   const results = parsed.filter((tag) => tag?.kind === 'result').map(({ result }) => result);
-  const starts = tags.map(readStartTag).filter((id) => id !== undefined);
+  const starts = tags.map(parseStartAfterRepairTag).filter((id) => id !== undefined);
   starts.sort();
   const hasRepairTags = unclear.length + copies.length + results.length + starts.length > 0;
 
@@ -354,13 +359,13 @@ function newestFirst(left: ResultTag, right: ResultTag): number {
 }
 
 /** Counts the repairs that run at the same time, including those that this pass starts. */
-export class RunningRepairs {
-  readonly #limits: RepairLimits;
+export class RunningRepairCounter {
+  readonly #limits: RepairConcurrencyLimits;
   #count = 0;
   /** The nodes that running repairs use. A node is listed once for each repair that uses it. */
   readonly #nodes: string[] = [];
 
-  constructor(limits: RepairLimits) {
+  constructor(limits: RepairConcurrencyLimits) {
     this.#limits = limits;
   }
 
@@ -371,7 +376,7 @@ export class RunningRepairs {
   }
 
   /** Returns the reason to wait if a limit on parallel repairs is set to 0, which forbids even a failover. */
-  findZeroLimit(): RepairWait | undefined {
+  findZeroLimit(): ExplainedRepairWait | undefined {
     const { cluster, node } = this.#limits;
     if (cluster > 0 && node > 0) return undefined;
     return { wait: cluster > 0 ? 'limit-node' : 'limit-cluster', because: 'a tag sets the limit to 0' };
@@ -380,7 +385,7 @@ export class RunningRepairs {
   /**
    * Returns the reason to wait if one more repair on these nodes would exceed a limit on parallel repairs.
    */
-  findExceededLimit(nodes: readonly string[]): RepairWait | undefined {
+  findExceededLimit(nodes: readonly string[]): ExplainedRepairWait | undefined {
     const { cluster, node } = this.#limits;
     if (this.#count >= cluster) {
       return { wait: 'limit-cluster', because: `repairs.max-parallel allows ${cluster} at a time` };
@@ -398,7 +403,7 @@ export class RunningRepairs {
 export const CLUSTER_POLICY_SOURCE: PolicySource = { object: 'cluster', name: 'cluster' };
 
 /** The objects whose tags affect repairs. */
-export type TagFacts = Pick<RepairFacts, 'clusterTags' | 'groups' | 'instances'>;
+export type TaggedClusterObjects = Pick<RepairFacts, 'clusterTags' | 'groups' | 'instances'>;
 
 interface TaggedObject {
   readonly on: PolicySource;
@@ -409,7 +414,11 @@ interface TaggedObject {
  * Returns the Ganeti objects that have at least one tag: first the cluster, then the node groups, then the
  * instances.
  */
-export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts): readonly TaggedObject[] {
+export function listTaggedObjects({
+  clusterTags,
+  groups,
+  instances,
+}: TaggedClusterObjects): readonly TaggedObject[] {
   const objects: readonly TaggedObject[] = [
     { on: CLUSTER_POLICY_SOURCE, tags: clusterTags },
     ...[...groups.values()].map(({ name, tags }) => ({ on: { object: 'group', name }, tags }) as const),
@@ -422,21 +431,21 @@ export function listTaggedObjects({ clusterTags, groups, instances }: TagFacts):
 export const PRIORITY_TAG_PREFIX = SETTINGS['repairs.priority'].tag;
 
 /** Returns the number in a priority tag, or undefined unless that is a whole number from 0 to 100. */
-export function readPriority(tag: string): number | undefined {
+export function parseRepairPriorityTag(tag: string): number | undefined {
   return readSetting([tag], 'repairs.priority');
 }
 
 /** The tag with which an administrator accepts that an instance would not survive the failure of its node. */
-export const UNPROTECTED_TAG = 'ocf:repair:unprotected';
+export const UNPROTECTED_INSTANCE_TAG = 'ocf:repair:unprotected';
 
 /** The prefix of the cluster tags that end in `PROVIDER:shared` or `PROVIDER:local`. */
 const STORAGE_TAG = SETTINGS['repairs.storage'].tag;
 
 /** Reads whether these storage providers are declared as shared. If two tags contradict, `local` wins. */
-export function readStorageDeclaration(
+export function readSharedStorageDeclaration(
   clusterTags: readonly string[],
   providers: readonly string[],
-): StorageDeclaration {
+): SharedStorageDeclaration {
   const isDeclared = (provider: string, scope: string): boolean =>
     clusterTags.includes(`${STORAGE_TAG}${provider}:${scope}`);
   if (providers.some((provider) => isDeclared(provider, 'local'))) return { isDeclaredLocal: true };

@@ -4,20 +4,20 @@ import type { Env } from '../env/env.ts';
 import { RUNNING_GUESTS_FILE } from '../env/paths.ts';
 import { queryInstanceJobs } from '../ganeti/instances.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
-import { createNameExpander } from '../instances/observe.ts';
+import { createJobShortNameExpander } from '../instances/observe.ts';
 import type { Problem } from '../problems/problem.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { logEvents } from '../repair/log.ts';
 import type { LogEvent } from '../state/event-log.ts';
 import { readStateFile } from '../state/state-file.ts';
-import type { PassOutcome, Task } from '../state/task.ts';
+import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import type { LocalLogbook } from './logbook.ts';
 import {
-  type Crash,
-  type EndedGuest,
-  findCrash,
+  detectGuestCrash,
+  type ExitedGuestProcess,
   findRepeatedCrashes,
-  type LastSeenGuest,
+  type GuestCrash,
+  type LastSeenGuestProcess,
   trackGuestProcesses,
   updateCrashRecords,
 } from './rules/crashes.ts';
@@ -33,7 +33,7 @@ const LUXI_TIMEOUT_MS = 30_000;
 const SEEN_VALID_MS = 600_000;
 
 /** Detects guest crashes by comparing consecutive repair passes, and reports instances that keep crashing. */
-export class CrashTask implements Task<RepairSnapshot> {
+export class GuestCrashRecordingTask implements PeriodicTask<RepairSnapshot> {
   readonly name = 'crashes';
   problems: readonly Problem[] = [];
   readonly #env: Env;
@@ -43,7 +43,7 @@ export class CrashTask implements Task<RepairSnapshot> {
    * before its restart.
    */
   readonly #passes: RepairSnapshot[] = [];
-  #seen: ReadonlyMap<string, LastSeenGuest>;
+  #seen: ReadonlyMap<string, LastSeenGuestProcess>;
 
   constructor(env: Env, logbook: LocalLogbook) {
     this.#env = env;
@@ -51,13 +51,13 @@ export class CrashTask implements Task<RepairSnapshot> {
 
     // Load the guests that were running before the daemon restarted, to detect crashes during the restart.
     // Scenario: `a-crash-while-the-daemon-restarts-is-told`.
-    const stored = readStateFile<{ guests: [string, LastSeenGuest][] }>(env, RUNNING_GUESTS_FILE, {
+    const stored = readStateFile<{ guests: [string, LastSeenGuestProcess][] }>(env, RUNNING_GUESTS_FILE, {
       guests: Array.isArray,
     });
     this.#seen = new Map(stored?.guests.filter(([, { seenMs }]) => env.clock.now() - seenMs < SEEN_VALID_MS));
   }
 
-  follow(outcome: PassOutcome<RepairSnapshot>): void {
+  follow(outcome: RepairPassOutcomeForTask<RepairSnapshot>): void {
     if (outcome.kind !== 'ok') return;
     const pass = outcome.value;
 
@@ -93,20 +93,22 @@ export class CrashTask implements Task<RepairSnapshot> {
   }
 
   async #selectCrashes(
-    ended: readonly EndedGuest[],
+    ended: readonly ExitedGuestProcess[],
     { instancesSnapshot, facts }: RepairSnapshot,
-  ): Promise<readonly Crash[]> {
+  ): Promise<readonly GuestCrash[]> {
     const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, queryInstanceJobs);
     // Record no crash if luxid does not list the jobs, because an administrator's job may have ended the
     // guest.
     if (answer.kind !== 'ok') return [];
 
-    const jobs = answer.value.map(createNameExpander(instancesSnapshot.cluster));
-    return ended.map((guest) => findCrash(guest, jobs, facts.nowMs)).filter((crash) => crash !== undefined);
+    const jobs = answer.value.map(createJobShortNameExpander(instancesSnapshot.cluster));
+    return ended
+      .map((guest) => detectGuestCrash(guest, jobs, facts.nowMs))
+      .filter((crash) => crash !== undefined);
   }
 }
 
-function toEvent({ instance, node, isReplaced }: Crash): LogEvent {
+function toEvent({ instance, node, isReplaced }: GuestCrash): LogEvent {
   const restart = isReplaced ? '; ganeti-watcher or an administrator has started it again' : '';
   return { event: 'crashed', instance, node, text: `the guest has crashed on ${node}${restart}` };
 }

@@ -2,29 +2,33 @@
 // and copy the logbook to the other master candidates.
 
 import { isDeepStrictEqual } from 'node:util';
-import { predictFencingTime } from '../cluster/hold-fencing.ts';
-import { observeForCommand } from '../cluster/observe.ts';
+import { predictFencingTime } from '../cluster/delay-fencing.ts';
+import { observeClusterForCli } from '../cluster/observe.ts';
 import { findNode } from '../cluster/rules/node.ts';
 import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.ts';
 import type { Env } from '../env/env.ts';
-import { GANETI_RUN_DIR, NODE_STARTED_FILE } from '../env/paths.ts';
+import { GANETI_RUN_DIR, NODE_RESOURCE_STARTED_FILE } from '../env/paths.ts';
 import { queryInstanceJobsById } from '../ganeti/instances.ts';
 import { withLuxi } from '../ganeti/luxi.ts';
 import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
 import type { OwnNodeIdentity } from '../master/rules/role.ts';
 import { readOldMasterStopSchedule } from '../nodes/old-masters.ts';
-import { findFencingRequester } from '../nodes/rules/missing.ts';
+import { chooseNodeThatRequestsFencing } from '../nodes/rules/missing.ts';
 import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
 import { queryDetectionTime } from '../pacemaker/failure-detection.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
-import { isForbiddenByMode } from '../permissions/rules/table.ts';
+import { isForbiddenByObserveMode } from '../permissions/rules/table.ts';
 import type { RepairSnapshot } from '../repair/load.ts';
 import { type LogEntry, readEntriesSince } from '../state/event-log.ts';
-import type { PassOutcome, Task } from '../state/task.ts';
+import type { PeriodicTask, RepairPassOutcomeForTask } from '../state/task.ts';
 import { queryFencingReasons } from './fencing-reason.ts';
 import { LocalLogbook } from './logbook.ts';
-import type { FailedNode, FailureRecord, WithheldFencing } from './records.ts';
-import { type FailureFacts, RECENT_FAILURE_MS, updateFailureRecords } from './rules/track-failures.ts';
+import type { FailedNode, FailureRecord, FencingSkippedInObserveMode } from './records.ts';
+import {
+  type FailureTrackingFacts,
+  RECENT_FAILURE_WINDOW_MS,
+  updateFailureRecords,
+} from './rules/track-failures.ts';
 
 const LUXI_TIMEOUT_MS = 3_000;
 
@@ -36,15 +40,15 @@ const RETRY_MS = 10_000;
  * cron job sends the notification.
  * Scenario: `a-dead-master-is-recovered-from-another-node`.
  */
-export async function recordLostMaster(
+export async function recordMasterNodeFailure(
   env: Env,
   { me, ssconf }: OwnNodeIdentity,
   cluster: ClusterSnapshot,
 ): Promise<void> {
-  if (findFencingRequester(ssconf, cluster) !== me) return;
+  if (chooseNodeThatRequestsFencing(ssconf, cluster) !== me) return;
 
   const logbook = new LocalLogbook(env);
-  await new FailureTask(env, logbook).updateRecords(undefined, env.clock.now());
+  await new NodeFailureRecordingTask(env, logbook).updateRecords(undefined, env.clock.now());
 
   const others = ssconf.masterCandidates.filter(
     (node) => node !== me && findNodeState(cluster, node) === 'member',
@@ -56,7 +60,7 @@ export async function recordLostMaster(
 }
 
 /** Updates the failure records in the logbook after each repair pass. */
-export class FailureTask implements Task<RepairSnapshot> {
+export class NodeFailureRecordingTask implements PeriodicTask<RepairSnapshot> {
   readonly name = 'failures';
   /** Pacemaker's cluster state when the failure records were last updated. */
   cluster: ClusterSnapshot | undefined;
@@ -76,7 +80,7 @@ export class FailureTask implements Task<RepairSnapshot> {
     this.#logbook = logbook;
   }
 
-  follow(pass: PassOutcome<RepairSnapshot>): void {
+  follow(pass: RepairPassOutcomeForTask<RepairSnapshot>): void {
     const snapshot = pass.value;
     this.#passes.push({ pass: pass.kind === 'off' ? 'off' : snapshot, nowMs: this.#env.clock.now() });
   }
@@ -105,7 +109,7 @@ export class FailureTask implements Task<RepairSnapshot> {
     const ssconf = typeof pass === 'object' ? withNodesOf(pass, read.value) : read.value;
     let cluster = typeof pass === 'object' ? pass.membership.cluster : undefined;
     if (cluster === undefined && isGanetiManagedByPacemaker(env)) {
-      cluster = await observeForCommand(env, ssconf.nodeList);
+      cluster = await observeClusterForCli(env, ssconf.nodeList);
     }
     this.cluster = cluster;
     this.ssconf = ssconf;
@@ -115,7 +119,9 @@ export class FailureTask implements Task<RepairSnapshot> {
     // just died, so its snapshot may show the node as up while the log already shows the failure.
     // Scenario: `a-pass-from-before-a-death-does-not-end-its-report`.
     const observedMs = env.clock.now() - (env.clock.monotonic() - cluster.observedMs);
-    const entries = readEntriesSince(env, nowMs - RECENT_FAILURE_MS).filter(({ at }) => at <= observedMs);
+    const entries = readEntriesSince(env, nowMs - RECENT_FAILURE_WINDOW_MS).filter(
+      ({ at }) => at <= observedMs,
+    );
     const ringMs = readRingTime(env);
     await this.#loadJobEnds(entries, ssconf);
     const taken = readTakenRole(env, ssconf);
@@ -172,7 +178,7 @@ export class FailureTask implements Task<RepairSnapshot> {
 type CopyVersion = readonly [changes: number, ring: number | undefined];
 
 /** Sends the logbook to the other master candidates whenever the logbook or the membership changes. */
-export class LogbookSyncTask implements Task {
+export class LogbookSyncTask implements PeriodicTask {
   readonly name = 'logbook';
   /**
    * A counter that the task increments to request a new repair pass. The task does so when another
@@ -182,11 +188,11 @@ export class LogbookSyncTask implements Task {
   changes = 0;
   readonly #env: Env;
   readonly #logbook: LocalLogbook;
-  readonly #failures: FailureTask;
+  readonly #failures: NodeFailureRecordingTask;
   /** For each master candidate, the logbook version that it has received, and when sending may be retried. */
   readonly #copies = new Map<string, { version?: CopyVersion; dueMs: number }>();
 
-  constructor(env: Env, logbook: LocalLogbook, failures: FailureTask) {
+  constructor(env: Env, logbook: LocalLogbook, failures: NodeFailureRecordingTask) {
     this.#env = env;
     this.#logbook = logbook;
     this.#failures = failures;
@@ -245,8 +251,8 @@ async function predictFencings(
   failed: readonly FailedNode[],
   cluster: ClusterSnapshot,
   ssconf: Ssconf,
-): Promise<ReadonlyMap<string, WithheldFencing>> {
-  const isWithheld = isForbiddenByMode(ssconf.clusterTags, 'fence');
+): Promise<ReadonlyMap<string, FencingSkippedInObserveMode>> {
+  const isWithheld = isForbiddenByObserveMode(ssconf.clusterTags, 'fence');
   const lost = failed.filter(({ node }) => isWithheld && findNodeState(cluster, node) === 'lost');
 
   const predictions = lost.map(async ({ node, noticedMs }) => {
@@ -278,7 +284,7 @@ function listChangedNodes(
  */
 function readRingTime(env: Env): number | undefined {
   const ringMs = Math.round(env.clock.now() - readRingAgeMs(env));
-  const started = env.files.stat(NODE_STARTED_FILE);
+  const started = env.files.stat(NODE_RESOURCE_STARTED_FILE);
   return started.kind === 'file' && started.mtimeMs < ringMs ? ringMs : undefined;
 }
 
@@ -287,7 +293,7 @@ function readRingTime(env: Env): number | undefined {
  * because it shows a takeover only once the master role has fully started, possibly after the recovery has
  * ended.
  */
-function readTakenRole(env: Env, { masterNode }: Ssconf): FailureFacts['taken'] {
+function readTakenRole(env: Env, { masterNode }: Ssconf): FailureTrackingFacts['taken'] {
   const from = readOldMasterStopSchedule(env)?.takenFrom;
   const luxid = env.files.stat(`${GANETI_RUN_DIR}/ganeti-luxid.pid`);
   return from !== undefined && luxid.kind === 'file'

@@ -5,7 +5,7 @@ import { type ClusterSnapshot, findNodeState } from '../cluster/rules/snapshot.t
 import type { Env } from '../env/env.ts';
 import { runHookOn } from '../ganeti/hooks.ts';
 import type { Ssconf } from '../ganeti/ssconf.ts';
-import { findRequesterOf } from '../pacemaker/fencing.ts';
+import { parseFencingRequester } from '../pacemaker/fencing.ts';
 import { readRingAgeMs } from '../pacemaker/membership.ts';
 import type { FailedNode } from './records.ts';
 
@@ -42,7 +42,7 @@ export async function queryFencingReasons(
   const maxAgeSeconds = Math.round((FENCING_MS + (Number.isFinite(ringAgeMs) ? ringAgeMs : 0)) / 1_000);
 
   const ask = async ({ node, request }: FailedNode): Promise<void> => {
-    if (request === null || findRequesterOf(request.client) !== 'pacemaker') return;
+    if (request === null || parseFencingRequester(request.client) !== 'pacemaker') return;
 
     const origin = ganetiNameOf(cluster, request.origin);
     if (origin === undefined || findNodeState(cluster, origin) !== 'member') return;

@@ -13,7 +13,7 @@ const TEXTS = v.array(v.string());
 
 /** A fencing request from Pacemaker's fencing history. */
 const FENCING_REQUEST = v.object({
-  /** The program that requested the fencing. See `findRequesterOf`. */
+  /** The program that requested the fencing. See `parseFencingRequester`. */
   client: v.string(),
   /** The Pacemaker name of the node on which the requesting program ran. */
   origin: v.string(),
@@ -163,7 +163,7 @@ const LOGBOOK = v.object({
 export type FailedNode = v.InferOutput<typeof FAILED_NODE>;
 
 /** A fencing that did not happen because the cluster was in observe mode. */
-export type WithheldFencing = v.InferOutput<typeof WITHHELD>;
+export type FencingSkippedInObserveMode = v.InferOutput<typeof WITHHELD>;
 
 /** An instance whose primary node has failed, with the place and time at which it ran again. */
 export type AffectedInstance = v.InferOutput<typeof HIT_INSTANCE>;
@@ -172,7 +172,7 @@ export type AffectedInstance = v.InferOutput<typeof HIT_INSTANCE>;
 export type FailureRecord = v.InferOutput<typeof FAILURE>;
 
 /** The latest series of crashes of an instance. The logbook has at most one record per instance. */
-export type CrashRecord = v.InferOutput<typeof CRASH>;
+export type GuestCrashRecord = v.InferOutput<typeof CRASH>;
 
 /** A notification, with the state of its delivery. */
 export type NotificationRecord = v.InferOutput<typeof MESSAGE>;

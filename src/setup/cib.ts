@@ -1,14 +1,14 @@
 // Builds the XML that `gnt-ha setup` adds to Pacemaker's configuration, and compares it with the current CIB.
 
 import {
-  FENCE_WAIT_AGENT,
-  formatWaitDeviceId,
-  isWaitDevice,
+  FENCE_DELAY_AGENT_NAME,
+  formatFenceDelayDeviceId,
+  isFenceDelayDevice,
   listFenceResources,
 } from '../fencing/devices.ts';
 import type { FenceDevice } from '../fencing/rules.ts';
 import { escapeXml } from '../ocf/metadata.ts';
-import { isTrue, listConfiguredAgents, readNvpairs, SETUP_CONNECTION_DESCRIPTION } from '../pacemaker/cib.ts';
+import { isTrue, listConfiguredAgents, REMOTE_RESOURCE_DESCRIPTION, readNvpairs } from '../pacemaker/cib.ts';
 import { readClusterProperties } from '../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../pacemaker/xml.ts';
 
@@ -144,7 +144,7 @@ export function buildRemoteNodesXml(
     const options = formatAttributesXml(name, { server: address, reconnect_interval: '120s' });
     const meta = formatAttributesXml(name, { 'resource-stickiness': '1' }, 'meta');
 
-    return `    <primitive id="${name}" class="ocf" provider="pacemaker" type="remote" description="${SETUP_CONNECTION_DESCRIPTION}">
+    return `    <primitive id="${name}" class="ocf" provider="pacemaker" type="remote" description="${REMOTE_RESOURCE_DESCRIPTION}">
 ${options}${meta}      <operations>
         <op id="${name}-monitor-interval-10s" name="monitor" interval="10s" timeout="20s"/>
         <op id="${name}-start-interval-0s" name="start" interval="0s" timeout="15s" on-fail="stop"/>
@@ -159,7 +159,7 @@ ${options}${meta}      <operations>
 /**
  * Returns the ids of resources that run our agents under a custom id. Setup must not add duplicates of them.
  */
-export function listCustomAgentIds(configuration: XmlElement | undefined): readonly string[] {
+export function listCustomAgentResourceIds(configuration: XmlElement | undefined): readonly string[] {
   return listConfiguredAgents(configuration)
     .map(({ id }) => id)
     .filter((id) => !/^ganeti-(?:node|master)$/.test(id));
@@ -251,7 +251,7 @@ function formatParametersXml(id: string, parameters: FenceDevice['options']): st
 }
 
 /** Returns the XML that sets parameters of an existing resource. */
-export function buildParametersXml(id: string, parameters: FenceDevice['options']): string {
+export function buildResourceParametersXml(id: string, parameters: FenceDevice['options']): string {
   return formatResourcesXml(formatParametersXml(id, parameters));
 }
 
@@ -292,7 +292,7 @@ export interface PlannedFencingLevel {
 }
 
 /** Options to add to an existing fence device. */
-export interface ExtraDeviceOptions {
+export interface ExtraFenceDeviceOptions {
   readonly id: string;
   readonly options: FenceDevice['options'];
 }
@@ -308,7 +308,7 @@ export function toFencingLevelId({ node, index }: Pick<PlannedFencingLevel, 'nod
  * The device has no monitor, and its start cannot fail.
  */
 function formatWaitDeviceXml(index: number): string {
-  const id = formatWaitDeviceId(index);
+  const id = formatFenceDelayDeviceId(index);
   const options = {
     level: String(index),
     pcmk_host_check: 'none',
@@ -317,7 +317,7 @@ function formatWaitDeviceXml(index: number): string {
     pcmk_off_timeout: '60s',
   };
 
-  return `    <primitive id="${id}" class="stonith" type="${FENCE_WAIT_AGENT}">\n${formatAttributesXml(id, options)}${formatRetryXml(id)}    </primitive>\n`;
+  return `    <primitive id="${id}" class="stonith" type="${FENCE_DELAY_AGENT_NAME}">\n${formatAttributesXml(id, options)}${formatRetryXml(id)}    </primitive>\n`;
 }
 
 function formatLevelXml(level: PlannedFencingLevel): string {
@@ -331,13 +331,15 @@ function formatLevelXml(level: PlannedFencingLevel): string {
  */
 export function buildFencingLevelsXml(
   levels: readonly PlannedFencingLevel[],
-  added: readonly ExtraDeviceOptions[],
+  added: readonly ExtraFenceDeviceOptions[],
   properties: Readonly<Record<string, string>>,
 ): string {
   const changedDevices = added
     .filter(({ options }) => Object.keys(options).length > 0)
     .map(({ id, options }) => formatParametersXml(id, options));
-  const waitIndexes = levels.filter((level) => level.devices.some(isWaitDevice)).map(({ index }) => index);
+  const waitIndexes = levels
+    .filter((level) => level.devices.some(isFenceDelayDevice))
+    .map(({ index }) => index);
   const waitDevices = [...new Set(waitIndexes)].map(formatWaitDeviceXml);
 
   const resources = `  <resources>\n${changedDevices.join('')}${waitDevices.join('')}  </resources>\n`;
@@ -351,7 +353,10 @@ export function buildFencingLevelsXml(
  * Returns the ids of the elements of `wanted` that are missing from `present` or have another value there.
  * The children of such an element are not listed.
  */
-export function findDifferences(wanted: XmlElement, present: XmlElement | undefined): readonly string[] {
+export function listDifferingCibElementIds(
+  wanted: XmlElement,
+  present: XmlElement | undefined,
+): readonly string[] {
   const { id = wanted.name } = wanted.attributes;
   const isEqual =
     present !== undefined &&
@@ -361,6 +366,6 @@ export function findDifferences(wanted: XmlElement, present: XmlElement | undefi
   return wanted.children.flatMap((child) => {
     const candidates = childrenOf(present, child.name);
     const same = candidates.find(({ attributes }) => attributes.id === child.attributes.id);
-    return findDifferences(child, same);
+    return listDifferingCibElementIds(child, same);
   });
 }

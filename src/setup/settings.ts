@@ -5,35 +5,35 @@ import { type Failure, failure, type Result } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';
 import { hashText, hashTrimmedText } from '../env/hash.ts';
 import { SETUP_EXAMPLE_FILE, SETUP_FILE, WEBHOOK_FILE_PREFIX } from '../env/paths.ts';
-import { COPIED_FILE_PATTERN, isSetupFileEdited, type SetupRecord } from '../state/setup-record.ts';
-import { readSharedFilesFrom } from './observe.ts';
-import { DEVICE_SECRET_FILES, listBmcPasswordFiles, parseOptionsFile } from './rules/devices.ts';
-import { planRemovedNodeEdits } from './rules/differences.ts';
+import { DISTRIBUTED_FILE_PATH_PATTERN, isSetupFileEdited, type SetupRecord } from '../state/setup-record.ts';
+import { readConfigAndSecretsFrom } from './observe.ts';
+import { planConfigEditsForRemovedNodes } from './rules/config-differences.ts';
+import { toFenceDeviceConfigKey } from './rules/config-schema.ts';
 import {
-  type ConfigEdits,
-  type ConfigEntries,
+  type ConfigFileEdits,
+  type ConfigFileValues,
   type ConfigMistake,
-  findDeviceMistake,
-  findKeyForNode,
+  findFenceDeviceConfigMistake,
+  findMapKeyMatchingNodeName,
   normalizeNodeNameInKey,
   toConfigMistake,
-} from './rules/entries.ts';
+} from './rules/config-values.ts';
 import type { SetupFacts } from './rules/facts.ts';
+import { DEVICE_SECRET_FILES, listBmcPasswordFiles, parseOptionsFile } from './rules/fence-devices.ts';
 import { isNotificationTarget } from './rules/receivers.ts';
-import { toDeviceKey } from './rules/schema.ts';
 import {
+  buildSetupRunRecord,
   chooseNodeWithNewestFiles,
-  planSetupRecord,
   type SharedFile,
   type SharedFiles,
 } from './rules/shared-files.ts';
-import { listWantedTags, planImportFromTags } from './rules/tags.ts';
+import { listWantedTags, planSettingsImportFromTags } from './rules/tags.ts';
 
 /** The settings that one run of setup applies. */
 export interface SetupSettings {
   readonly kind: 'settings';
   /** The values of the configuration file, after the command-line options have been applied. */
-  readonly entries: ConfigEntries;
+  readonly entries: ConfigFileValues;
   /** The files to distribute to the nodes: the configuration file and the secrets. */
   readonly copies: SharedFiles;
   /**
@@ -73,14 +73,14 @@ const NEW_FILE = `# The configuration file of ganeti-ha. All settings: ${SETUP_E
 export async function loadSettings(
   env: Env,
   facts: SetupFacts,
-  options: ConfigEdits,
+  options: ConfigFileEdits,
   isForHook: boolean,
 ): Promise<SetupSettings | (Failure & { readonly isUsageError?: boolean })> {
   const result = await readStored(env, facts, isForHook);
   if (result.kind === 'failed') return result;
   const stored = result.value;
 
-  const { parseConfigFile, editConfigFile } = await import('./file.ts');
+  const { parseConfigFile, editConfigFile } = await import('./config-file.ts');
   const text = stored.texts.get(SETUP_FILE) ?? NEW_FILE;
   const previous = stored.record;
   const before = parseConfigFile(text);
@@ -90,13 +90,14 @@ export async function loadSettings(
 
   const nodes = facts.nodes.map(({ name }) => name);
   const { given, urls } = prepareEdits(options, before.entries, nodes);
-  const adoption = isForHook || previous !== undefined ? {} : planImportFromTags(before.entries, facts.tags);
-  const implicitEdits = isForHook ? planRemovedNodeEdits(before.entries, facts) : adoption;
+  const adoption =
+    isForHook || previous !== undefined ? {} : planSettingsImportFromTags(before.entries, facts.tags);
+  const implicitEdits = isForHook ? planConfigEditsForRemovedNodes(before.entries, facts) : adoption;
   const edited = editConfigFile(text, { ...implicitEdits, ...given });
 
   const { entries, mistakes } = parseConfigFile(edited);
   const explain = explainWith(before.lines, given);
-  const error = mistakes[0] ?? findDeviceMistake(entries, nodes);
+  const error = mistakes[0] ?? findFenceDeviceConfigMistake(entries, nodes);
   if (error !== undefined) return { ...failure(explain(error)), isUsageError: isGiven(given, error.key) };
 
   const adopted = Object.keys(adoption).filter((key) => !(key in given));
@@ -110,7 +111,7 @@ export async function loadSettings(
   const copies = new Map([[SETUP_FILE, toCopy(SETUP_FILE, edited)], ...secrets.value]);
   const optionNames = listOptionNames(copies, [before.entries, entries]);
   const tags = listWantedTags(entries, facts.tags);
-  const record = planSetupRecord(previous, copies, { optionNames, tags }, run);
+  const record = buildSetupRunRecord(previous, copies, { optionNames, tags }, run);
   return { ...common, copies, record, changed: listChanged(stored, copies) };
 }
 
@@ -119,7 +120,7 @@ async function readStored(env: Env, facts: SetupFacts, isForHook: boolean): Prom
   const newest = chooseNodeWithNewestFiles(facts);
   if (newest.kind === 'failed') return newest;
 
-  const read = await readSharedFilesFrom(env, facts, newest.value);
+  const read = await readConfigAndSecretsFrom(env, facts, newest.value);
   if (read.kind === 'failed') return read;
 
   const texts = new Map(read.value);
@@ -130,13 +131,13 @@ async function readStored(env: Env, facts: SetupFacts, isForHook: boolean): Prom
 }
 
 /** Whether the command line sets this key, or the list that the key is an item of. */
-function isGiven(given: ConfigEdits, key = ''): boolean {
+function isGiven(given: ConfigFileEdits, key = ''): boolean {
   const listKey = key.replace(/\.\d+$/, '');
   const givenKeys = Object.keys(given).map((edited) => edited.replace('+', ''));
   return givenKeys.includes(key) || givenKeys.includes(listKey);
 }
 
-function explainWith(lines: ReadonlyMap<string, number>, given: ConfigEdits): SetupSettings['explain'] {
+function explainWith(lines: ReadonlyMap<string, number>, given: ConfigFileEdits): SetupSettings['explain'] {
   return ({ message, key }) => {
     const line = key === undefined || isGiven(given, key) ? undefined : lines.get(key);
     return [line && `${SETUP_FILE}, line ${line}`, key, message].filter(Boolean).join(': ');
@@ -149,7 +150,7 @@ const RECEIVERS = 'notifications.receivers';
 const IN_FILE = 'file:';
 
 interface PreparedEdits {
-  readonly given: ConfigEdits;
+  readonly given: ConfigFileEdits;
   /** The webhook URLs from the command line, by the path of the file that will store each. */
   readonly urls: ReadonlyMap<string, string>;
 }
@@ -158,7 +159,11 @@ interface PreparedEdits {
  * Prepares the command-line options for the configuration file. Node names get the spelling that the file
  * already uses. Each webhook URL, being secret, is replaced with the path of a file that will hold it.
  */
-function prepareEdits(options: ConfigEdits, entries: ConfigEntries, nodes: readonly string[]): PreparedEdits {
+function prepareEdits(
+  options: ConfigFileEdits,
+  entries: ConfigFileValues,
+  nodes: readonly string[],
+): PreparedEdits {
   const urls = new Map<string, string>();
   const hide = (target: string): string => {
     if (!isNotificationTarget(target) || target.startsWith('mailto:')) return target;
@@ -169,7 +174,7 @@ function prepareEdits(options: ConfigEdits, entries: ConfigEntries, nodes: reado
     return `${IN_FILE}${path}`;
   };
 
-  const given: ConfigEdits = Object.fromEntries(
+  const given: ConfigFileEdits = Object.fromEntries(
     Object.entries(options).map(([key, value]) => [
       normalizeNodeNameInKey(key, entries, nodes),
       key.startsWith(RECEIVERS) && typeof value === 'object' ? value.map(hide) : value,
@@ -180,7 +185,7 @@ function prepareEdits(options: ConfigEdits, entries: ConfigEntries, nodes: reado
 
 /** Returns the path at which the nodes store their copy of a file with a webhook URL. */
 function findWebhookCopy(source: string): string {
-  const isOwn = source.startsWith(WEBHOOK_FILE_PREFIX) && COPIED_FILE_PATTERN.test(source);
+  const isOwn = source.startsWith(WEBHOOK_FILE_PREFIX) && DISTRIBUTED_FILE_PATH_PATTERN.test(source);
   return isOwn ? source : `${WEBHOOK_FILE_PREFIX}${hashText(source).slice(0, 8)}`;
 }
 
@@ -204,7 +209,7 @@ function toCopy(source: string, content: string): SharedFile {
 function keepCopies(
   { texts, record }: StoredSetup,
   edited: string | undefined,
-  run: Parameters<typeof planSetupRecord>[3],
+  run: Parameters<typeof buildSetupRunRecord>[3],
 ): Pick<SetupSettings, 'copies' | 'record' | 'changed'> {
   const kept = [...texts].filter(([path]) => record === undefined || path in record.copies);
   const copies = new Map(kept.map(([path, text]) => [path, toCopy(path, text)]));
@@ -214,14 +219,14 @@ function keepCopies(
   const described = Object.entries({ ...record.copies, [SETUP_FILE]: file });
   return {
     copies: copies.set(SETUP_FILE, file),
-    record: planSetupRecord(record, described, record, run),
+    record: buildSetupRunRecord(record, described, record, run),
     changed: [],
   };
 }
 
 interface SetupInput {
-  readonly entries: ConfigEntries;
-  readonly given: ConfigEdits;
+  readonly entries: ConfigFileValues;
+  readonly given: ConfigFileEdits;
   /** The names of all nodes in Ganeti. */
   readonly nodes: readonly string[];
 }
@@ -244,14 +249,14 @@ function listSources({ entries, nodes }: SetupInput): readonly SecretSource[] {
   };
 
   for (const [index, { password, options }] of DEVICE_SECRET_FILES.entries()) {
-    add(toDeviceKey(index, 'password-file'), devices[index]?.['password-file'], password);
-    add(toDeviceKey(index, 'options-file'), devices[index]?.['options-file'], options);
+    add(toFenceDeviceConfigKey(index, 'password-file'), devices[index]?.['password-file'], password);
+    add(toFenceDeviceConfigKey(index, 'options-file'), devices[index]?.['options-file'], options);
   }
 
   const addresses = devices[0]?.nodes ?? {};
   for (const [node, source] of Object.entries(devices[0]?.['node-password-files'] ?? {})) {
-    const [path] = listBmcPasswordFiles(addresses[findKeyForNode(addresses, node, nodes) ?? '']);
-    add(toDeviceKey(0, 'node-password-files', node), source, path);
+    const [path] = listBmcPasswordFiles(addresses[findMapKeyMatchingNodeName(addresses, node, nodes) ?? '']);
+    add(toFenceDeviceConfigKey(0, 'node-password-files', node), source, path);
   }
 
   for (const [index, target] of (entries[RECEIVERS] ?? []).entries()) {
@@ -295,7 +300,7 @@ const OUTDATED = 'differs from the secret in use, and predates the last setup. I
 function readSecret(
   { files }: Env,
   source: string,
-  given: ConfigEdits,
+  given: ConfigFileEdits,
   { texts, record, urls }: KnownSecrets,
 ): Result<string> {
   const knownText = urls.get(source) ?? texts.get(source);
@@ -328,7 +333,7 @@ function readSecret(
  * Returns the stored password files that a fence device may read although the configuration file does not
  * mention them. Such a file is older than the configuration file, or was installed by hand.
  */
-function keepUnnamedPasswords({ devices }: ConfigEntries, { texts, record }: StoredSetup): SharedFiles {
+function keepUnnamedPasswords({ devices }: ConfigFileValues, { texts, record }: StoredSetup): SharedFiles {
   const sharedPaths = DEVICE_SECRET_FILES.map(({ password }) => password);
   const nodePaths = Object.values(devices[0]?.nodes ?? {}).flatMap(listBmcPasswordFiles);
   const isOwnSource = (path: string): boolean => (record?.copies[path]?.source ?? path) === path;
@@ -341,8 +346,9 @@ function keepUnnamedPasswords({ devices }: ConfigEntries, { texts, record }: Sto
 }
 
 function findContentMistake(key: string, text: string): string | undefined {
-  if (key.startsWith(RECEIVERS))
+  if (key.startsWith(RECEIVERS)) {
     return isNotificationTarget(text) ? undefined : 'must have one URL, without quotes';
+  }
   if (key.endsWith('.options-file')) {
     return parseOptionsFile(text) === undefined ? 'must have lines of the form NAME=VALUE' : undefined;
   }
@@ -355,7 +361,7 @@ function findContentMistake(key: string, text: string): string | undefined {
  *
  * @param versions The values of the configuration file before and after this run.
  */
-function listOptionNames(copies: SharedFiles, versions: readonly ConfigEntries[]): readonly string[] {
+function listOptionNames(copies: SharedFiles, versions: readonly ConfigFileValues[]): readonly string[] {
   const options = [
     ...versions.flatMap(({ devices }) => devices.map((device) => device.options)),
     ...DEVICE_SECRET_FILES.map(({ options: path }) => parseOptionsFile(copies.get(path)?.content)),

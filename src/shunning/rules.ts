@@ -4,7 +4,7 @@ import { addressFamily } from '../ganeti/addresses.ts';
 import { resolveName } from '../ganeti/names.ts';
 import { listNodeAddresses, type Ssconf } from '../ganeti/ssconf.ts';
 import type { CorosyncNode } from '../pacemaker/corosync-conf.ts';
-import type { VotesAnswer } from '../pacemaker/quorum.ts';
+import type { QuorumVotesResult } from '../pacemaker/quorum.ts';
 import type { ShunEntry } from '../state/shunned-nodes.ts';
 
 /** The nftables table of `ganeti-shun`, which no other program uses. */
@@ -43,7 +43,10 @@ export function listAddressesToShun(
  * Corosync. A master without quorum stops, and a watchdog resets it with its guests. Of two members, either
  * may win and fence the other. Returns true if Corosync's vote counts are unknown.
  */
-export function endangersMaster(answer: VotesAnswer, corosyncEntries: readonly CorosyncNode[]): boolean {
+export function wouldShunningEndangerMaster(
+  answer: QuorumVotesResult,
+  corosyncEntries: readonly CorosyncNode[],
+): boolean {
   if (answer.kind === 'unknown') return true;
   const votes = answer.value;
 
@@ -58,7 +61,7 @@ export function endangersMaster(answer: VotesAnswer, corosyncEntries: readonly C
 }
 
 /** Returns the newest entry of each node, sorted by name. The order of the lists does not matter. */
-export function mergeEntries(...lists: readonly (readonly ShunEntry[])[]): readonly ShunEntry[] {
+export function mergeShunLists(...lists: readonly (readonly ShunEntry[])[]): readonly ShunEntry[] {
   const oldestFirst = lists
     .flat()
     .toSorted((left, right) => left.serial - right.serial || left.state.localeCompare(right.state));
@@ -71,11 +74,11 @@ export function mergeEntries(...lists: readonly (readonly ShunEntry[])[]): reado
  * wrong. The serial is at least the current time, so that it normally also exceeds entries that exist only on
  * other nodes.
  */
-export function computeNextSerial(entries: readonly ShunEntry[], nowMs: number): number {
+export function computeNextShunEntrySerial(entries: readonly ShunEntry[], nowMs: number): number {
   return Math.max(nowMs, ...entries.map(({ serial }) => serial + 1));
 }
 
-export function listShunned(entries: readonly ShunEntry[]): readonly ShunEntry[] {
+export function filterActiveShunEntries(entries: readonly ShunEntry[]): readonly ShunEntry[] {
   return entries.filter(({ state }) => state !== 'free');
 }
 
@@ -84,7 +87,7 @@ export function listDroppedAddresses(
   entries: readonly ShunEntry[],
   localAddresses: readonly string[],
 ): readonly string[] {
-  const addresses = listShunned(entries)
+  const addresses = filterActiveShunEntries(entries)
     .filter((entry) => !entry.addresses.some((address) => localAddresses.includes(address)))
     .flatMap((entry) => entry.addresses);
   return [...new Set(addresses.filter((address) => addressFamily(address) !== undefined))];
@@ -97,7 +100,7 @@ export function listDroppedAddresses(
 const ROUTE_METRIC = 1816;
 
 /** Returns the arguments with which `ip` removes our routes of one address family. */
-export function buildRouteFlush(family: '-4' | '-6'): readonly string[] {
+export function buildBlackholeRouteFlushArgs(family: '-4' | '-6'): readonly string[] {
   return [family, 'route', 'flush', 'type', 'blackhole', 'metric', String(ROUTE_METRIC)];
 }
 

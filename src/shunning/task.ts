@@ -10,14 +10,14 @@ import { readRingFingerprint } from '../pacemaker/membership.ts';
 import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { readShunEntries } from '../state/shunned-nodes.ts';
-import type { LastRun, Task } from '../state/task.ts';
-import { describeUnconfirmedNodes, exchangeShunLists, type UnconfirmedNode } from './lists.ts';
-import { listShunned } from './rules.ts';
+import type { LastRunTiming, PeriodicTask } from '../state/task.ts';
+import { describeFailedShunListExchanges, exchangeShunLists, type FailedShunListExchange } from './lists.ts';
+import { filterActiveShunEntries } from './rules.ts';
 
 const INTERVAL_MS = 30_000;
 
 /** The daemon task that keeps the list of shunned nodes the same on all nodes. */
-export class ShunTask implements Task {
+export class ShunListSyncTask implements PeriodicTask {
   readonly name = 'shunning';
   readonly waitsFirst = true;
   problems: readonly Problem[] = [];
@@ -32,7 +32,7 @@ export class ShunTask implements Task {
     this.#env = env;
   }
 
-  isDue({ sinceEndMs }: LastRun): boolean {
+  isDue({ sinceEndMs }: LastRunTiming): boolean {
     return sinceEndMs >= INTERVAL_MS;
   }
 
@@ -66,13 +66,13 @@ function isConfigured(env: Env): boolean {
   return config.kind === 'ok' && [...listOobPrograms(config.value).values()].includes(SHUN_PROGRAM_PATH);
 }
 
-function listProblems(env: Env, unconfirmed: readonly UnconfirmedNode[]): readonly Problem[] {
-  const nodes = listShunned(readShunEntries(env)).map(({ node }) => node);
+function listProblems(env: Env, unconfirmed: readonly FailedShunListExchange[]): readonly Problem[] {
+  const nodes = filterActiveShunEntries(readShunEntries(env)).map(({ node }) => node);
   if (nodes.length === 0) return [];
 
   const problems: Problem[] = [];
   if (unconfirmed.length > 0) {
-    const text = `The shunning may not hold on ${describeUnconfirmedNodes(unconfirmed)}; it is sent again`;
+    const text = `The shunning may not hold on ${describeFailedShunListExchanges(unconfirmed)}; it is sent again`;
     problems.push({ code: Reason.shunningIncomplete, text });
   }
 

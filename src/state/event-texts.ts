@@ -1,6 +1,6 @@
 // The entries of the event log as text, for commands and for the status page.
 
-import { isReasonCode, REASONS } from '../problems/reasons.ts';
+import { isReasonCode, REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import type { EventFields, LogEvent } from './event-log.ts';
 
 /** The wording for each step of a repair. */
@@ -125,7 +125,7 @@ export function describeRedactedEntry(entry: LogEvent): string {
 function findNeutralText(entry: LogEvent): string {
   switch (entry.event) {
     case 'problem':
-      return isReasonCode(entry.code) ? REASONS[entry.code].title : '';
+      return isReasonCode(entry.code) ? REASON_CODE_DEFINITIONS[entry.code].title : '';
     case 'master-handed-over':
       return `the master role moves to ${entry.to}`;
     case 'instance':

@@ -6,24 +6,24 @@ import { Reason } from '../problems/codes.ts';
 import type { Problem } from '../problems/problem.ts';
 import { advise } from '../problems/remedy.ts';
 import { findRepeatedRestarts } from './daemon-progress.ts';
-import { readRunState } from './run-state.ts';
+import { readMasterRoleRunState } from './run-state.ts';
 
 /**
  * The file systems and the daemon whose failure makes a host unfit as master. `/var/lib` comes first because
  * its failure is the worst: it also disturbs Ganeti's master vote.
  */
-export const HOST_FAULT_PARTS = ['/var/lib', '/run', '/var/log', 'ganeti-maintd'] as const;
+export const HOST_FAULT_LOCATIONS = ['/var/lib', '/run', '/var/log', 'ganeti-maintd'] as const;
 
-export type HostFaultPart = (typeof HOST_FAULT_PARTS)[number];
+export type HostFaultLocation = (typeof HOST_FAULT_LOCATIONS)[number];
 
 /** A fault that makes this host unfit to be the master. */
 export interface HostFault {
-  readonly part: HostFaultPart;
+  readonly part: HostFaultLocation;
   readonly problem: Problem;
 }
 
 /** The folders that must be writable, each of which may be a separate file system. */
-const FOLDERS: readonly (readonly [HostFaultPart, string])[] = [
+const FOLDERS: readonly (readonly [HostFaultLocation, string])[] = [
   ['/var/lib', GANETI_DATA_DIR],
   ['/var/lib', OWN_STATE_DIR],
   ['/run', '/run'],
@@ -60,7 +60,8 @@ export function findHostFault(env: Env): HostFault | undefined {
   const diskFault = findUnwritableFolder(env);
   if (diskFault !== undefined) return diskFault;
 
-  const isDaemonRestarting = readRunState(env) === 'started' && findRepeatedRestarts(env) !== undefined;
+  const isDaemonRestarting =
+    readMasterRoleRunState(env) === 'started' && findRepeatedRestarts(env) !== undefined;
   if (!isDaemonRestarting) return undefined;
 
   // Frequent restarts are not a fault of the host as long as the daemon finishes repair passes between them,

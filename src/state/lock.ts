@@ -15,7 +15,11 @@ const POLL_MS = 50;
  * @returns Undefined if the lock is not free within `waitMs`. Nothing is lost then: the lock's holder does
  * the same work, and the next monitor operation repeats it.
  */
-export function withPassLock<T>(env: Env, waitMs: number, work: () => Promise<T>): Promise<T | undefined> {
+export function withNodePassLock<T>(
+  env: Env,
+  waitMs: number,
+  work: () => Promise<T>,
+): Promise<T | undefined> {
   return withLock(env, NODE_PASS_LOCK_FILE, waitMs, work);
 }
 

@@ -5,7 +5,7 @@ import { PROBLEMS_DIR } from '../env/paths.ts';
 import { readUptimeMs } from '../env/process.ts';
 import { toAsciiJson } from '../ganeti/json.ts';
 import { formatProblem, type Problem } from '../problems/problem.ts';
-import { isReasonCode, matchReason } from '../problems/reasons.ts';
+import { createReasonCodeFilter, isReasonCode } from '../problems/reasons.ts';
 import { hasFields, isNumber, readStateFile } from './state-file.ts';
 
 /**
@@ -57,7 +57,7 @@ export function publishProblems(
   found: readonly Problem[],
   validMs: number,
 ): void {
-  const publishable = found.filter((problem) => !matchReason('view')(problem));
+  const publishable = found.filter((problem) => !createReasonCodeFilter('view')(problem));
   const untilMs = (readUptimeMs(env) ?? 0) + validMs;
   const previous = publishable.length > 0 ? readPublication(env, source) : undefined;
   const problems = addFirstSeenTimes(publishable, previous?.problems ?? [], env.clock.now());

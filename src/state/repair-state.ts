@@ -5,10 +5,10 @@ import { REPAIR_STATE_FILE } from '../env/paths.ts';
 import { isSameProcessRunning } from '../env/process.ts';
 import { warnIfFailed } from '../ocf/log.ts';
 import type { Problem } from '../problems/problem.ts';
-import { REASONS } from '../problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../problems/reasons.ts';
 import type { Incident } from './incident-tags.ts';
 import { areKnownProblems } from './problems.ts';
-import { isFlag, isNumber, isObject, isOptional, isText, readStateFile } from './state-file.ts';
+import { isBooleanValue, isNumber, isObject, isOptional, isText, readStateFile } from './state-file.ts';
 
 /** The result of the maintenance daemon's last repair pass, which the agents and `gnt-ha status` show. */
 export interface RepairState {
@@ -28,7 +28,7 @@ export interface RepairState {
   /** Unresolved problems, most urgent first. */
   readonly reasons: readonly Problem[];
   /** The instances that are down or under repair, the longest wait first. A long list is truncated. */
-  readonly waits: readonly WaitingInstance[];
+  readonly waits: readonly InstanceAwaitingRecovery[];
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
   /**
@@ -44,7 +44,7 @@ export interface RepairState {
 }
 
 /** An instance that is down, or whose repair has not ended. */
-export interface WaitingInstance {
+export interface InstanceAwaitingRecovery {
   readonly instance: string;
   /** When a repair pass first found the instance down or under repair. */
   readonly sinceMs: number;
@@ -62,13 +62,13 @@ const WAIT_LIMIT_MS = { absent: 120_000, repair: 3_600_000 } as const;
  * Returns the time from which an instance that is still down or under repair is reported as a problem, in
  * milliseconds since the epoch.
  */
-export function findWaitDeadlineMs({ sinceMs, isAbsent }: WaitingInstance): number {
+export function findRecoveryDeadlineMs({ sinceMs, isAbsent }: InstanceAwaitingRecovery): number {
   return sinceMs + WAIT_LIMIT_MS[isAbsent ? 'absent' : 'repair'];
 }
 
 /** Whether an instance has been down, or under repair, for too long. */
-export function isOverdue(wait: WaitingInstance, nowMs: number): boolean {
-  return nowMs >= findWaitDeadlineMs(wait);
+export function isRecoveryOverdue(wait: InstanceAwaitingRecovery, nowMs: number): boolean {
+  return nowMs >= findRecoveryDeadlineMs(wait);
 }
 
 /** The number of instances in each repair state. */
@@ -84,7 +84,7 @@ export interface RepairCounts {
 }
 
 /** The repair state of a cluster in which nothing needs repair. */
-export const NO_REPAIRS: Omit<RepairState, 'atMs'> = {
+export const IDLE_REPAIR_STATE: Omit<RepairState, 'atMs'> = {
   open: false,
   counts: { pending: 0, failed: 0, suspended: 0, blocked: 0, 'not-allowed': 0, unclear: 0, 'not-healthy': 0 },
   reasons: [],
@@ -109,9 +109,9 @@ export function readRepairState(
 ): RepairState | undefined {
   const state = readStateFile<OwnedState>(env, REPAIR_STATE_FILE, {
     owner: isText,
-    off: isOptional(isFlag),
+    off: isOptional(isBooleanValue),
     atMs: isNumber,
-    open: isFlag,
+    open: isBooleanValue,
     counts: isObject,
     behind: isOptional(Array.isArray),
     dead: isOptional(Array.isArray),
@@ -125,7 +125,7 @@ export function readRepairState(
 
   const nowMs = env.clock.now();
   const hasLasted = ({ code, sinceMs = nowMs }: Problem): boolean =>
-    Math.abs(nowMs - sinceMs) >= (REASONS[code].afterMs ?? 0);
+    Math.abs(nowMs - sinceMs) >= (REASON_CODE_DEFINITIONS[code].afterMs ?? 0);
   const reasons = state.reasons.filter((problem) => hasLasted(problem) || isShownAtOnce?.(problem) === true);
 
   return { ...state, reasons };

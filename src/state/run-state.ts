@@ -3,7 +3,6 @@
 import type { Attempt } from '../env/attempt.ts';
 import type { Env, Files } from '../env/env.ts';
 import {
-  KNOWN_OFFLINE_FILE,
   MAINTD_PID_FILE,
   MASTER_IP_MISSING_FILE,
   MASTER_STARTED_FILE,
@@ -11,11 +10,12 @@ import {
   MASTER_STEPPED_DOWN_FILE,
   NO_VOTING_ENV_FILE,
   NO_VOTING_FILE,
-  NODE_STARTED_FILE,
+  NODE_RESOURCE_STARTED_FILE,
   OLD_CONFIG_ACCEPTED_FILE,
+  OWN_NODE_MARKED_OFFLINE_FILE,
   PROMOTABLE_STARTED_FILE,
 } from '../env/paths.ts';
-import { formatProcessIdentity, isSameProcessRunning, readText } from '../env/process.ts';
+import { formatProcessIdentity, isSameProcessRunning, readFileOrEmpty } from '../env/process.ts';
 import { ssconfPath } from '../ganeti/ssconf.ts';
 import { isNumber, type PersistentFile, replacePersistentFile } from './state-file.ts';
 
@@ -40,7 +40,7 @@ export function restoreVoting({ files }: { readonly files: Files }): Attempt {
  * What the resource agent has done with the master role since the last boot. The state is kept in /run, so
  * that a reboot clears it: another node may have become the master while this one was down.
  */
-export type RunState =
+export type MasterRoleRunState =
   /** The resource agent has made this node the master, or has confirmed that it is the master. */
   | 'started'
   /**
@@ -50,7 +50,7 @@ export type RunState =
   | 'stepped-down'
   | 'none';
 
-export function readRunState(env: Env): RunState {
+export function readMasterRoleRunState(env: Env): MasterRoleRunState {
   if (env.files.stat(MASTER_STEPPED_DOWN_FILE).kind === 'file') return 'stepped-down';
   return env.files.stat(MASTER_STARTED_FILE).kind === 'file' ? 'started' : 'none';
 }
@@ -78,22 +78,22 @@ export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): 
  * Whether this master has lacked the master IP ever since it took the role. The monitor reports this but does
  * not fail, or Pacemaker would try the role on each candidate in turn until it ran nowhere.
  */
-export function isStartedWithoutIp(env: Env): boolean {
+export function isMasterStartedWithoutIp(env: Env): boolean {
   return env.files.stat(MASTER_IP_MISSING_FILE).kind === 'file';
 }
 
 /** Whether this node has the master role but not the master IP. Reads only a few files, for the monitors. */
 export function isMasterIpMissing(env: Env): boolean {
-  if (!isStartedWithoutIp(env) && readRunState(env) !== 'started') return false;
+  if (!isMasterStartedWithoutIp(env) && readMasterRoleRunState(env) !== 'started') return false;
 
-  const masterIp = readText(env, ssconfPath('master_ip')).trim();
+  const masterIp = readFileOrEmpty(env, ssconfPath('master_ip')).trim();
   return masterIp !== '' && !env.host.addresses().includes(masterIp);
 }
 
 /**
  * Records that this node has given up the master role. To get the role back, it must win Ganeti's vote.
  */
-export function markSteppedDown(env: Env): Attempt {
+export function markMasterSteppedDown(env: Env): Attempt {
   // Remove files before writing one, because removing works even on a full disk. If the write then fails, the
   // missing `master.started` still makes the next monitor ask the other nodes who the master is.
   const removed = env.files.remove(MASTER_STARTED_FILE);
@@ -105,12 +105,12 @@ export function markSteppedDown(env: Env): Attempt {
 
 /** Whether the maintenance daemon runs here. It may be stuck: see `readDaemonProgress`. */
 export function isMaintenanceDaemonRunning(env: Env): boolean {
-  return isSameProcessRunning(env, readText(env, MAINTD_PID_FILE));
+  return isSameProcessRunning(env, readFileOrEmpty(env, MAINTD_PID_FILE));
 }
 
 /** Whether a `start` of the master role is running on this host. */
 export function isMasterRoleStarting(env: Env): boolean {
-  return isSameProcessRunning(env, readText(env, MASTER_STARTING_FILE));
+  return isSameProcessRunning(env, readFileOrEmpty(env, MASTER_STARTING_FILE));
 }
 
 /**
@@ -119,26 +119,26 @@ export function isMasterRoleStarting(env: Env): boolean {
  * the resource as active on every node, and `ocf-tester` would reject the agent.
  */
 export function isNodeStarted(env: Env): boolean {
-  return env.files.stat(NODE_STARTED_FILE).kind === 'file';
+  return env.files.stat(NODE_RESOURCE_STARTED_FILE).kind === 'file';
 }
 
 /** Checks that the file behind `isNodeStarted` is accessible, so that its result can be trusted. */
 export function checkRunStateReadable(env: Env): Attempt {
-  const stat = env.files.stat(NODE_STARTED_FILE);
+  const stat = env.files.stat(NODE_RESOURCE_STARTED_FILE);
   return stat.kind === 'unreadable' ? { kind: 'failed', message: stat.message } : { kind: 'done' };
 }
 
 export function markNodeStarted(env: Env): Attempt {
-  return env.files.write(NODE_STARTED_FILE, `${env.clock.now()}\n`);
+  return env.files.write(NODE_RESOURCE_STARTED_FILE, `${env.clock.now()}\n`);
 }
 
 export function markNodeStopped(env: Env): Attempt {
-  return env.files.remove(NODE_STARTED_FILE);
+  return env.files.remove(NODE_RESOURCE_STARTED_FILE);
 }
 
 /**
  * Whether Pacemaker has started an instance of the promotable clone here since the last boot.
- * `readRunState` tells whether that instance is promoted.
+ * `readMasterRoleRunState` tells whether that instance is promoted.
  */
 export function isPromotableStarted(env: Env): boolean {
   return env.files.stat(PROMOTABLE_STARTED_FILE).kind === 'file';
@@ -156,8 +156,8 @@ export function markPromotableStopped(env: Env): Attempt {
  * Records that neither the promotable clone nor the master role runs here, as required after each `stop`
  * action.
  */
-export function markAllStopped(env: Env): Attempt {
-  const steppedDown = markSteppedDown(env);
+export function markMasterAndCloneStopped(env: Env): Attempt {
+  const steppedDown = markMasterSteppedDown(env);
   const inactive = markPromotableStopped(env);
   return steppedDown.kind === 'failed' ? steppedDown : inactive;
 }
@@ -167,7 +167,7 @@ export function markAllStopped(env: Env): Attempt {
  * master candidates name the old master until they have loaded the new configuration. Without the file, the
  * node agent would conclude from their answers that this node is a master with a stale configuration.
  */
-export async function withStartMarker<T>(env: Env, start: () => Promise<T>): Promise<T> {
+export async function withMasterStartingFile<T>(env: Env, start: () => Promise<T>): Promise<T> {
   env.files.write(MASTER_STARTING_FILE, formatProcessIdentity(env));
   try {
     return await start();
@@ -177,7 +177,7 @@ export async function withStartMarker<T>(env: Env, start: () => Promise<T>): Pro
 }
 
 const OFFLINE_FILE: PersistentFile = {
-  path: KNOWN_OFFLINE_FILE,
+  path: OWN_NODE_MARKED_OFFLINE_FILE,
   rewrite: (serial) => isNumber(serial) && serial,
 };
 
@@ -187,7 +187,7 @@ const OFFLINE_FILE: PersistentFile = {
  * outdated after a reboot.
  */
 export function markConfigOutdated({ files }: Env, serial: number): void {
-  const isRecorded = Number(readText({ files }, KNOWN_OFFLINE_FILE)) >= serial;
+  const isRecorded = Number(readFileOrEmpty({ files }, OWN_NODE_MARKED_OFFLINE_FILE)) >= serial;
   if (!isRecorded) {
     replacePersistentFile({ files }, OFFLINE_FILE, `${serial}\n`);
   }
@@ -195,8 +195,9 @@ export function markConfigOutdated({ files }: Env, serial: number): void {
 
 /** Removes the record that this node's configuration is outdated. */
 export function clearConfigOutdated({ files }: Env): void {
-  if (files.stat(KNOWN_OFFLINE_FILE).kind === 'file')
+  if (files.stat(OWN_NODE_MARKED_OFFLINE_FILE).kind === 'file') {
     replacePersistentFile({ files }, OFFLINE_FILE, undefined);
+  }
 }
 
 /**
@@ -206,11 +207,11 @@ export function clearConfigOutdated({ files }: Env): void {
 const OLD_CONFIG_ACCEPTED_MS = 600_000;
 
 /** Allows the master role to start on this node for ten minutes, even if a newer configuration may exist. */
-export function acceptOldConfiguration({ files }: Env): Attempt {
+export function allowMasterWithOutdatedConfig({ files }: Env): Attempt {
   return files.write(OLD_CONFIG_ACCEPTED_FILE, '');
 }
 
-export function isOldConfigurationAccepted({ files, clock }: Env): boolean {
+export function isOutdatedConfigAllowed({ files, clock }: Env): boolean {
   const file = files.stat(OLD_CONFIG_ACCEPTED_FILE);
   return file.kind === 'file' && Math.abs(clock.now() - file.mtimeMs) < OLD_CONFIG_ACCEPTED_MS;
 }

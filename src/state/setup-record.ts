@@ -2,14 +2,14 @@
 
 import * as v from 'valibot';
 import type { Env } from '../env/env.ts';
-import { SETUP_FILE, SETUP_RECORD_FILE } from '../env/paths.ts';
+import { LAST_APPLIED_SETUP_FILE, SETUP_FILE } from '../env/paths.ts';
 import { parseAs, parseJson } from '../ganeti/json.ts';
 
 /**
  * Matches the paths of the files that setup copies to all nodes. The pattern is strict, because these paths
  * become part of command lines.
  */
-export const COPIED_FILE_PATTERN =
+export const DISTRIBUTED_FILE_PATH_PATTERN =
   /^\/etc\/ganeti-ha\/(?:setup\.yaml|(?:bmc|second)-password|bmc-password\.[\w.:%[\]-]+|(?:fence|second)-options|webhook-[\w.-]*[0-9a-f]{8})$/;
 
 /** The schema of the file in which each node stores what `gnt-ha setup` last applied to it. */
@@ -26,7 +26,7 @@ export const SETUP_RECORD_SCHEMA = v.object({
   timeMs: v.number(),
   /** The source file and the hash of each copied file, by its destination path. */
   copies: v.record(
-    v.pipe(v.string(), v.regex(COPIED_FILE_PATTERN)),
+    v.pipe(v.string(), v.regex(DISTRIBUTED_FILE_PATH_PATTERN)),
     v.object({ source: v.string(), hash: v.string() }),
   ),
   /**
@@ -46,7 +46,7 @@ export type SetupRecord = v.InferOutput<typeof SETUP_RECORD_SCHEMA>;
 
 /** Reads this node's setup record, or returns undefined if it is missing or cannot be parsed. */
 export function readSetupRecord({ files }: Pick<Env, 'files'>): SetupRecord | undefined {
-  return parseAs(SETUP_RECORD_SCHEMA, parseJson(files.read(SETUP_RECORD_FILE).value));
+  return parseAs(SETUP_RECORD_SCHEMA, parseJson(files.read(LAST_APPLIED_SETUP_FILE).value));
 }
 
 /** Whether the configuration file, given by its hash, exists and differs from the one that setup applied. */

@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE } from '../env/attempt.ts';
 import type { Files } from '../env/env.ts';
-import { readText } from '../env/process.ts';
+import { readFileOrEmpty } from '../env/process.ts';
 import { asRecord, parseJson } from '../ganeti/json.ts';
 
 /** A validation function for each field of `T`. */
@@ -19,7 +19,7 @@ export function readStateFile<T extends object>(
   path: string,
   fields: Fields<T>,
 ): T | undefined {
-  const value = parseJson(readText({ files }, path));
+  const value = parseJson(readFileOrEmpty({ files }, path));
   return hasFields(value, fields) ? value : undefined;
 }
 
@@ -100,7 +100,7 @@ export const isText = (value: unknown): boolean => typeof value === 'string';
 
 export const isNumber = (value: unknown): boolean => Number.isFinite(value);
 
-export const isFlag = (value: unknown): boolean => typeof value === 'boolean';
+export const isBooleanValue = (value: unknown): boolean => typeof value === 'boolean';
 
 export const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
 

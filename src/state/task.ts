@@ -9,18 +9,18 @@ import type { Problem } from '../problems/problem.ts';
  *
  * `Pass` is the part of a repair pass's result that the task reads.
  */
-export interface Task<Pass = unknown> {
+export interface PeriodicTask<Pass = unknown> {
   /** The task's name in the log and in the metric's label. */
   readonly name: string;
   /** Whether the daemon's start counts as a run, so that the task waits one interval before its first run. */
   readonly waitsFirst?: true;
-  /** The time after which a run is reported as hanging. The default is `RUN_LIMIT_MS`. */
+  /** The time after which a run is reported as hanging. The default is `TASK_HUNG_AFTER_MS`. */
   readonly limitMs?: number;
   /**
    * Whether the task should run now. Between repair passes the daemon calls this method once or twice a
    * second, even while the task runs, so the method may read small files but must not block.
    */
-  isDue(last: LastRun): boolean;
+  isDue(last: LastRunTiming): boolean;
   /**
    * Returns the names of the items, such as nodes, on which the task works independently. The daemon calls
    * `run` separately for each item, so that a slow one delays no other.
@@ -34,7 +34,7 @@ export interface Task<Pass = unknown> {
    */
   run(subject: string): Promise<boolean>;
   /** Receives the outcome of each repair pass. This method only stores data; slow work belongs in `run`. */
-  follow?(pass: PassOutcome<Pass>): void;
+  follow?(pass: RepairPassOutcomeForTask<Pass>): void;
   /**
    * The problems that the task currently sees. When the list changes, the daemon starts a repair pass, which
    * publishes the problems.
@@ -45,7 +45,7 @@ export interface Task<Pass = unknown> {
 }
 
 /** The timing of a task's last run, measured with the monotonic clock. */
-export interface LastRun {
+export interface LastRunTiming {
   /** The time since the last run started, which is infinite before the first run. */
   readonly sinceStartMs: number;
   /** The time since the last run ended, which is infinite before the first run and zero during a run. */
@@ -59,7 +59,7 @@ export interface LastRun {
  * The outcome of a repair pass, as the daemon hands it to each task. `off` means that a cluster tag has
  * switched repairs off, and `refused` that the cluster could not be examined, for the reason in `code`.
  */
-export type PassOutcome<Pass> = Result<
+export type RepairPassOutcomeForTask<Pass> = Result<
   Pass,
   { readonly kind: 'off' } | { readonly kind: 'refused'; readonly code: Problem['code'] }
 >;

@@ -1,6 +1,6 @@
 // The monitors that the benchmark measures: ours, upstream's and Pacemaker's Dummy.
 
-import { LAST_IDLE_PASS_FILE } from '../../src/env/paths.ts';
+import { LAST_IDLE_NODE_PASS_FILE } from '../../src/env/paths.ts';
 import { type CallEnv, cloneCall, monitorCall, PROBE } from './pacemaker-call.ts';
 
 /** A command that is measured on one host of the lab. */
@@ -61,7 +61,7 @@ function nodeCases(host: string, hosts: number, place: string): readonly Case[] 
     {
       ...agent,
       title: `ganeti-node ${place}, looking around`,
-      forget: [LAST_IDLE_PASS_FILE],
+      forget: [LAST_IDLE_NODE_PASS_FILE],
       budget: { kind: 'compared', upstream: UPSTREAM_NODE },
     },
     { ...agent, title: `ganeti-node ${place}`, budget: { kind: 'kept', upstream: UPSTREAM_NODE } },

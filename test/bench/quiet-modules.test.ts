@@ -36,7 +36,7 @@ const NEEDED = filesOf(
   'src/ocf-actions/*-monitor.ts',
   'src/ocf-actions/actions.ts',
   'src/ocf-actions/publish.ts',
-  'src/cluster/changes.ts',
+  'src/cluster/node-pass-cache.ts',
   'src/permissions/rules/observe-only.ts',
   'src/cluster/rules/pass-settings.ts',
   'src/cluster/rules/setting-tags.ts',

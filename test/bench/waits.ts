@@ -6,7 +6,7 @@ import { connect, createServer } from 'node:net';
 import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { makePackage } from '../../packaging/deb/package.ts';
-import { GATE_FILE, MASTER_STARTED_FILE } from '../../src/env/paths.ts';
+import { INSTANCE_START_GATE_FILE, MASTER_STARTED_FILE } from '../../src/env/paths.ts';
 import { NODED_PORT } from '../../src/ganeti/noded.ts';
 import { startProgram } from '../programs/agent-run.ts';
 import { makeWorld, TEST_PROCESS, type World } from '../programs/world.ts';
@@ -16,7 +16,7 @@ const PROJECT = join(import.meta.dirname, '../..');
 const BINARY = '/usr/lib/ganeti-ha/ganeti-ha';
 const ROUNDS = 21;
 
-/** The shortest time for which a silent node is asked: see src/cluster/hold-fencing.ts. */
+/** The shortest time for which a silent node is asked: see src/cluster/delay-fencing.ts. */
 const PROBE_MS = 200;
 
 interface WaitCase {
@@ -97,7 +97,7 @@ function prepareGate(world: World): readonly WaitCase[] {
     title,
     budgetMs: 100,
     measure: () => {
-      world.put(GATE_FILE, `${TEST_PROCESS.trim()} ${Math.floor(uptime())}\n${doubts}`);
+      world.put(INSTANCE_START_GATE_FILE, `${TEST_PROCESS.trim()} ${Math.floor(uptime())}\n${doubts}`);
       return timeScript(world, 'hooks/instance-hook', join(PROJECT, 'build/root', BINARY), {
         GANETI_OP_CODE: 'OP_INSTANCE_STARTUP',
         GANETI_INSTANCE_NAME: 'web',

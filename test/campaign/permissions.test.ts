@@ -7,8 +7,12 @@ import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import fc from 'fast-check';
-import type { Condition } from '../../src/permissions/rules/conditions.ts';
-import { type GuardedAction, PERMISSIONS, type Purpose } from '../../src/permissions/rules/table.ts';
+import type { ForbiddingCondition } from '../../src/permissions/rules/conditions.ts';
+import {
+  type ActionInitiator,
+  PERMISSIONS,
+  type PermissionTableAction,
+} from '../../src/permissions/rules/table.ts';
 import { PROJECT } from '../runner/files.ts';
 import { parseCommands } from '../simulator/scenario/cluster.ts';
 import type { Scenario } from '../simulator/scenario/scenario.ts';
@@ -28,7 +32,7 @@ const TWO_COPIES = 'drbd/a-person-chooses-between-two-copies-with-writes-of-thei
 const SCENARIOS: Readonly<
   Record<
     Exclude<WatchedAction, 'shun' | 'end-own-jobs' | 'configure-pacemaker'>,
-    Partial<Record<Purpose, string>>
+    Partial<Record<ActionInitiator, string>>
   >
 > = {
   fence: {
@@ -120,8 +124,8 @@ const GUARDED_TWICE = [
 const PAUSE = ['gnt-ha master pause --for 1d'];
 
 /** The commands that make a condition true. */
-function listCommands(condition: Condition, { cluster }: Scenario): readonly string[] | undefined {
-  const commands: Partial<Record<Condition, readonly string[]>> = {
+function listCommands(condition: ForbiddingCondition, { cluster }: Scenario): readonly string[] | undefined {
+  const commands: Partial<Record<ForbiddingCondition, readonly string[]>> = {
     'no-quorum': cluster.hosts.map((host) => `cut ${host}`),
     'observe-only': ['add-tag ocf:observe-only'],
     pause: PAUSE,
@@ -190,7 +194,7 @@ for (const [action, byPurpose] of Object.entries(SCENARIOS)) {
   for (const [purpose, name] of Object.entries(byPurpose)) {
     describe(`${action}, ${purpose}`, () => {
       const { scenario } = readScenarioFile(join(PROJECT, `test/scenarios/${name}.txt`));
-      const conditions = PERMISSIONS[action as GuardedAction][purpose as Purpose] ?? [];
+      const conditions = PERMISSIONS[action as PermissionTableAction][purpose as ActionInitiator] ?? [];
       const imposable = conditions
         .flatMap((condition) => [listCommands(condition, scenario) ?? []])
         .filter((lines) => lines.length > 0);

@@ -1,6 +1,6 @@
 // A broken invariant, the numbers of the invariants, and what each check of the campaign is given.
 
-import type { OfflineLimit } from '../../src/cluster/rules/pass-settings.ts';
+import type { OfflineNodeLimit } from '../../src/cluster/rules/pass-settings.ts';
 import type { SimCluster } from '../simulator/scenario/cluster.ts';
 
 /** The invariants by their numbers. A test compares this list with the table in ARCHITECTURE.md. */
@@ -42,7 +42,7 @@ export interface Violation {
 
 /** The settings of the cluster that the checks depend on. */
 export interface Rules {
-  readonly limit: OfflineLimit | undefined;
+  readonly limit: OfflineNodeLimit | undefined;
   readonly evidence: 'fenced' | 'lost';
   readonly masterForm: 'primitive' | 'promotable';
   readonly monitorMs: number;

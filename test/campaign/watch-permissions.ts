@@ -4,10 +4,10 @@
 import { GANETI_DATA_DIR } from '../../src/env/paths.ts';
 import { ssconfPath } from '../../src/ganeti/ssconf.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
-import type { Condition } from '../../src/permissions/rules/conditions.ts';
+import type { ForbiddingCondition } from '../../src/permissions/rules/conditions.ts';
 import {
-  type GuardedAction,
   PERMISSIONS,
+  type PermissionTableAction,
   type UnconditionalAction,
 } from '../../src/permissions/rules/table.ts';
 import type { ScenarioCluster, SimCluster } from '../simulator/scenario/cluster.ts';
@@ -15,7 +15,7 @@ import type { Effect, SimHost } from '../simulator/world/world.ts';
 import { isPaused } from './overrides-truth.ts';
 
 /** Nothing forbids the unconditional rows, and the simulator cannot run `gnt-ha setup`. */
-export type WatchedAction = Exclude<GuardedAction, UnconditionalAction | 'set-up'>;
+export type WatchedAction = Exclude<PermissionTableAction, UnconditionalAction | 'set-up'>;
 
 /** Each is matched with `KIND TEXT` of an effect, or with `log TEXT` of a line that the simulator has logged. */
 const EFFECTS: Readonly<Record<WatchedAction, RegExp>> = {
@@ -90,9 +90,9 @@ function hasProperty(host: SimHost, name: string, value: string): boolean {
 }
 
 /** The conditions of the cluster as a whole. Scenarios and unit tests hold those about one node or one pass. */
-function listTrueConditions({ world, pacemaker }: SimCluster, host: SimHost): readonly Condition[] {
+function listTrueConditions({ world, pacemaker }: SimCluster, host: SimHost): readonly ForbiddingCondition[] {
   const isPausedNow = isPaused(host, world.clock.now(), 0);
-  const holding: readonly (Condition | false)[] = [
+  const holding: readonly (ForbiddingCondition | false)[] = [
     !pacemaker.hasQuorum(host.name) && 'no-quorum',
     read(host, ssconfPath('cluster_tags')).includes('ocf:observe-only') && 'observe-only',
     isPausedNow && 'pause',
@@ -163,7 +163,7 @@ export function watchPermissions(
 }
 
 /** Two rows end a QEMU in the same way. Only `gnt-ha repair --stop-copy` may use the second one. */
-function findActions(text: string, command: Effect['command']): readonly GuardedAction[] {
+function findActions(text: string, command: Effect['command']): readonly PermissionTableAction[] {
   const other = command?.includes('--stop-copy') ? 'end-guest' : 'end-second-copy';
   return (Object.keys(EFFECTS) as WatchedAction[]).filter(
     (action) => action !== other && EFFECTS[action].test(text),

@@ -1,6 +1,6 @@
 // Checks the invariants while a scenario runs, by the state of the simulated world and not by what the agents report.
 
-import { resolveSettings } from '../../src/cluster/rules/pass-settings.ts';
+import { resolveNodePassSettings } from '../../src/cluster/rules/pass-settings.ts';
 import { readSetting } from '../../src/cluster/rules/setting-tags.ts';
 import type { ScenarioCluster, SimCluster } from '../simulator/scenario/cluster.ts';
 import { type EventLine, watchEventLogs } from './event-lines.ts';
@@ -33,7 +33,7 @@ export function rulesOf(
   { isFaultless = false, promisesRecovery = false }: Partial<Schedule> = {},
 ): Rules {
   return {
-    limit: resolveSettings(cluster.tags, cluster.hosts.length).limit,
+    limit: resolveNodePassSettings(cluster.tags, cluster.hosts.length).limit,
     evidence: readSetting(cluster.tags, 'evidence'),
     masterForm: cluster.master_form,
     monitorMs: cluster.monitor_seconds * 1_000,

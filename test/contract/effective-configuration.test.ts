@@ -8,7 +8,7 @@ import type { Command, CommandOutcome, Env } from '../../src/env/env.ts';
 import {
   CIB_FILE,
   findPacemakerMasters,
-  queryPlacement,
+  queryResourcePlacement,
   readAgentConfiguration,
 } from '../../src/pacemaker/cib.ts';
 import { runInLayer } from '../lab/layer/in-layer.ts';
@@ -39,7 +39,7 @@ describe("the resource configuration from Pacemaker's own tools", { skip: needsR
   });
 
   it('shows the master resource in a group, with its type in a template', async () => {
-    const placement = await queryPlacement(envOf('h1'), 30_000);
+    const placement = await queryResourcePlacement(envOf('h1'), 30_000);
     assert.ok(placement !== undefined);
     assert.deepEqual(findPacemakerMasters(placement), ['h1']);
     const [role] = placement.instances.filter(({ type }) => type === 'ganeti-master');

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import type { PlacementFacts, PlacementRequest } from '../../src/placement/facts.ts';
-import { buildLayout } from '../../src/placement/rules/layout.ts';
+import { buildClusterLayout } from '../../src/placement/rules/layout.ts';
 
 const CLUSTER_TAGS = [
   'htools:iextags:svc',
@@ -136,7 +136,7 @@ export function toFacts(cluster: GeneratedCluster, only?: string): PlacementFact
     drained: false,
     vmCapable: true,
   }));
-  const layout = buildLayout({
+  const layout = buildClusterLayout({
     cluster: { tags: CLUSTER_TAGS, hypervisor: 'kvm', nodes, instances },
     jobs: [],
     reports,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { BrokenRule, HailAdvice, SoftRule } from '../../src/placement/facts.ts';
-import { compareBrokenRules, createRuleChecker } from '../../src/placement/rules/broken.ts';
+import { compareBrokenRules, createPlacementRuleChecker } from '../../src/placement/rules/broken-rules.ts';
 import { formatHailInput, parseHailAdvice } from '../../src/placement/rules/hail.ts';
 import { placeInstances } from '../../src/placement/rules/place.ts';
 import { runInLayer } from '../lab/layer/in-layer.ts';
@@ -44,7 +44,7 @@ function assess(cluster: GeneratedCluster, instance: string, node: string): read
   const load = layout?.nodes.get(node);
   assert.ok(resident !== undefined && load !== undefined);
   const group = targets.flatMap(({ name, group }) => (group === 'g' ? (layout?.nodes.get(name) ?? []) : []));
-  return createRuleChecker(resident, { source: layout?.nodes.get(resident.primary), group })(load);
+  return createPlacementRuleChecker(resident, { source: layout?.nodes.get(resident.primary), group })(load);
 }
 
 function listTargets(cluster: GeneratedCluster): readonly string[] {

@@ -1,6 +1,6 @@
 // Describes what harep or gnt-ha has done to a cluster, so that both can be compared.
 
-import { isDepartureTag } from '../../src/state/departure-tags.ts';
+import { isFormerNodeOrVolumeTag } from '../../src/state/former-node-tags.ts';
 import type { ClusterInstance } from '../luxi-cluster/cluster.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import { PREFIX } from './harep-cluster.ts';
@@ -43,7 +43,7 @@ function lineOf(luxid: LuxiCluster, instance: ClusterInstance): string {
   );
   const done = opcodesOn(luxid, name).join(', ');
   const tagText = tags
-    .filter((tag) => !isDepartureTag(tag))
+    .filter((tag) => !isFormerNodeOrVolumeTag(tag))
     .map(tagWords)
     .sort()
     .join(', ');

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { DOCS_DIR } from '../../src/env/paths.ts';
 import { METRICS } from '../../src/monitoring/metrics.ts';
-import { REASONS } from '../../src/problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../../src/problems/reasons.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(PROJECT, path), 'utf8');
@@ -41,7 +41,9 @@ describe('the alert rules', () => {
       assert.match(alert, /summary: "\S/);
       assert.match(alert, /description: ".*(: \S+ \S|Run there|Run on|labels\.remedy)/);
       const page = /page: "?([^"\n]+)/.exec(alert)?.[1] ?? '';
-      const pages = Object.keys(REASONS).map((code) => page.replace('{{ $labels.code }}', code));
+      const pages = Object.keys(REASON_CODE_DEFINITIONS).map((code) =>
+        page.replace('{{ $labels.code }}', code),
+      );
       assert.deepEqual(
         pages.filter(
           (path) =>

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { childOf, parseXml } from '../../src/pacemaker/xml.ts';
-import { AGENT_RESOURCES_XML, findDifferences } from '../../src/setup/cib.ts';
+import { AGENT_RESOURCES_XML, listDifferingCibElementIds } from '../../src/setup/cib.ts';
 import { runInLayer } from '../lab/layer/in-layer.ts';
 import { commandsOf, snippetText, withoutFencing } from '../lab/snippet.ts';
 import { needsRoot } from './needs-root.ts';
@@ -40,7 +40,7 @@ describe('the documented pcs commands', { skip: needsRoot }, () => {
       const setup = (await parseXml(AGENT_RESOURCES_XML)) ?? assert.fail('not well-formed');
       const cib = await parseXml(stdout.slice(stdout.indexOf('<cib')));
       assert.deepEqual(
-        findDifferences(setup, childOf(cib, 'configuration')),
+        listDifferingCibElementIds(setup, childOf(cib, 'configuration')),
         [],
         'gnt-ha setup does the same',
       );

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { determineNodeState, type NodeFacts } from '../../src/cluster/rules/node-state.ts';
-import { countAllowedOfflineNodes } from '../../src/nodes/rules/limits.ts';
+import { countAllowedOfflineNodes } from '../../src/nodes/rules/offline-limit.ts';
 import { INTERVALS } from '../lab/demo/figures.ts';
 import { goneNode, HEALTHY_CLUSTER } from '../src/cluster/rules/offline-node.ts';
 import { readText } from './project.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { TAG_GROUPS } from '../../packaging/docs/tags/page.ts';
 import { readBalanceSettings } from '../../src/balancing/rules.ts';
-import { resolveSettings } from '../../src/cluster/rules/pass-settings.ts';
+import { resolveNodePassSettings } from '../../src/cluster/rules/pass-settings.ts';
 import { listIgnoredTags } from '../../src/cluster/rules/setting-tags.ts';
 import { REPAIR_TYPES } from '../../src/repair/facts.ts';
 import { listTagWarnings } from '../../src/repair/rules/policy.ts';
@@ -36,7 +36,11 @@ const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegE
   [AUTOREPAIR_PREFIX, 'src/**/*.ts', /\$\{AUTOREPAIR_PREFIX\}([a-z]+)/g],
   ['ocf:node-offline:', 'src/ganeti/node-roles.ts', /\breadNewest\('(\w+)'\)/g],
   ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{PREFIX\}([a-z-]+)/g],
-  ['ocf:maintenance:', 'src/maintenance/**/*.ts', /(?:\$\{PREFIX\}|formatRollingTag\(')([a-z-]+)/g],
+  [
+    'ocf:maintenance:',
+    'src/maintenance/**/*.ts',
+    /(?:\$\{PREFIX\}|formatRollingMaintenanceTag\(')([a-z-]+)/g,
+  ],
   ['maintd:', 'src/state/incident-tags.ts', /(?:\$\{PREFIX\}|^ {2}(?=repair))([a-z]+)/gm],
   ['htools:', 'src/placement/**/*.ts', /readPrefixes\(cluster\.tags, '(\w+)'\)/g],
 ];
@@ -122,7 +126,7 @@ describe('the table of all tags', () => {
   });
 
   it('has the same default numbers as the code', () => {
-    const { cooldownMs, readmitAfterMs } = resolveSettings([], 3);
+    const { cooldownMs, readmitAfterMs } = resolveNodePassSettings([], 3);
     const settings = readBalanceSettings(['ocf:balance:on']);
     assert.equal(defaultOf('ocf:node-offline:cooldown:'), cooldownMs / 1000);
     assert.equal(defaultOf('ocf:node-offline:readmit-after:'), readmitAfterMs / 1000);

@@ -45,7 +45,7 @@ it('the actions that nothing forbids are imported only by the code that they are
   assertUsers(/permissions\/orders\.ts/, 'drbd/metadata instances/node-hook');
   assertUsers(
     /permissions\/drbd\.ts/,
-    'drbd/devices drbd/helper drbd/migration drbd/sync maintenance/shutdown',
+    'drbd/devices drbd/usermode-helper drbd/migration drbd/sync maintenance/shutdown',
   );
 });
 
@@ -56,8 +56,8 @@ describe('outside src/permissions and the changes folders', () => {
       /\b(runTool|queryXml)\b|\.run\(|\benv\.run\b|Env[,[][^>]*'run'|\brun\(\{|\{[\w, ]*\brun\b[\w, ]*\}(: Env| = \S*env)/,
       // They only ask questions.
       `agents/ganeti-shutdown check/node-hook check/programs check/read-cib daemon/options drbd/devices drbd/metadata
-      drbd/migration fencing/trial fencing/watchdog pacemaker/attributes pacemaker/cib pacemaker/crm-mon
-      pacemaker/failure-detection pacemaker/fencing pacemaker/lost-monitors pacemaker/membership pacemaker/quorum
+      drbd/migration fencing/power-status fencing/watchdog pacemaker/attributes pacemaker/cib pacemaker/crm-mon
+      pacemaker/failure-detection pacemaker/fencing pacemaker/cancelled-monitors pacemaker/membership pacemaker/quorum
       pacemaker/scheduler placement/observe setup/observe shunning/program`,
       // They pass on what their callers give them, or have a `run` of their own.
       'cli/main daemon/task-runner ganeti/ssh ocf/deadline pacemaker/xml',
@@ -85,11 +85,11 @@ describe('outside src/permissions and the changes folders', () => {
 
   it('only the listed files choose what to send to noded, QEMU or a hook', () => {
     assertUsers(
-      /\b(httpsPost|connectUnix|callNoded|callNodedFunction|runQmpCommands|runHookOn|askHook|runGuestsHook)\b/,
+      /\b(httpsPost|connectUnix|callNoded|callNodedFunction|runQmpCommands|runHookOn|sendHookRequest|runGuestsHook)\b/,
       // They are the clients.
       'ganeti/guests-hook ganeti/hooks ganeti/luxi ganeti/noded ganeti/qmp ocf/deadline',
       // They only ask questions.
-      `check/ask-nodes cluster/hold-fencing cluster/peers ganeti/requirements ganeti/probes health/ask-nodes
+      `check/ask-nodes cluster/delay-fencing cluster/peers ganeti/node-requirements ganeti/probes health/ask-nodes
       incidents/ask-nodes instances/ask-nodes repair/hung-nodes report/fencing-reason`,
       // They exchange our own records.
       'incidents/report-store report/logbook shunning/lists',
@@ -104,7 +104,7 @@ describe('outside src/permissions and the changes folders', () => {
 it('only these files test the mode themselves, to describe it or to choose what counts as proof', () => {
   const found = [...CODE].flatMap(([file, code]) => (/\bisObserveOnly\(/.test(code) ? [file] : []));
   const allowed =
-    `check/rules/drbd check/rules/fencing cli/setup cli/setup-undo cluster/changes cluster/rules/forks
+    `check/rules/drbd check/rules/fencing cli/setup cli/setup-undo cluster/node-pass-cache cluster/rules/config-forks
     cluster/rules/pass-settings cluster/rules/protection cluster/rules/successors instances/observe
     maintenance/online nodes/rules/problems setup/rules/mode`.split(/\s+/);
   assert.deepEqual(
@@ -117,5 +117,5 @@ it('only assessSituation makes a situation, so no caller can invent one without 
   const found = [...CODE].flatMap(([file, code]) =>
     /\bconditions: \[|\bexamined: \{/.test(code) ? [file] : [],
   );
-  assert.deepEqual(found, ['src/permissions/rules/situation.ts']);
+  assert.deepEqual(found, ['src/permissions/rules/context.ts']);
 });

@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import type { ConnectionHistory } from '../../src/drbd/rules/connection-history.ts';
-import type { GuestsRequest, HookScriptRequest } from '../../src/ganeti/guests-hook.ts';
+import type { GuestsHookRequest, ShellAnsweredHookRequest } from '../../src/ganeti/guests-hook.ts';
 import type { NodedAnswer } from '../programs/noded-server.ts';
 import { type Cluster, type ClusterInstance, type ClusterNode, isAnswering, type Qemu } from './cluster.ts';
 
@@ -63,7 +63,7 @@ function runGuestsHook(cluster: Cluster, node: ClusterNode, vars: unknown): read
 function formatHookOutput(
   cluster: Cluster,
   node: ClusterNode,
-  { kind }: GuestsRequest | HookScriptRequest,
+  { kind }: GuestsHookRequest | ShellAnsweredHookRequest,
 ): string {
   const guests = listGuests(cluster, node);
   const ends = listEnds(cluster, node);

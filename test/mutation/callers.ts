@@ -19,12 +19,12 @@ export const CALLERS: Readonly<Record<string, Folder>> = {
     tests: '*',
   },
   cluster: {
-    sources: '{observe,hold-fencing,situation,power,peers}',
-    tests: '{snapshot,hold-fencing,situation,power,peers}',
+    sources: '{observe,delay-fencing,permission-context,power,peers}',
+    tests: '{snapshot,delay-fencing,permission-context,power,peers}',
   },
   nodes: {
-    sources: '{offline,missing,depose}',
-    tests: '{offline,missing,depose}',
+    sources: '{offline,missing,stop-master-daemons}',
+    tests: '{offline,missing,stop-master-daemons}',
   },
   master: {
     sources: '{failover,no-voting,follow,stop-daemons}',

@@ -2,20 +2,20 @@
 
 /** Each decides whether a node is dead, who is master, or whether an instance or a copy of its data may be used. */
 export const SAFETY_RULES = [
-  'src/cluster/rules/{dead,node-state,fencing-proof,watchdog-proof,hold,quorum,votes}.ts',
-  'src/permissions/rules/{table,situation,observe-only}.ts',
+  'src/cluster/rules/{dead,node-state,fencing-proof,watchdog-proof,fencing-delay,quorum,votes}.ts',
+  'src/permissions/rules/{table,context,observe-only}.ts',
   'src/master/rules/{start,stop,no-voting,follow}.ts',
-  'src/nodes/rules/{offline,limits}.ts',
+  'src/nodes/rules/{offline,offline-limit}.ts',
   'src/instances/rules/{gate,instance-hook,mirror}.ts',
   'src/repair/rules/{decide,node-state,blocking-jobs}.ts',
   'src/maintenance/rules/recover.ts',
-  'src/check/rules/wrong-devices.ts',
+  'src/check/rules/faulty-fence-devices.ts',
   'src/drbd/rules/*.ts',
 ];
 
 export const TESTS = [
   'test/src/{cluster,permissions,master,nodes,instances,repair,maintenance,drbd}/rules/*.test.ts',
-  'test/src/check/rules/wrong-devices.test.ts',
+  'test/src/check/rules/faulty-fence-devices.test.ts',
 ];
 
 /** Each survivor would need seconds for the random tests, and minutes for the scenarios. So neither counts. */

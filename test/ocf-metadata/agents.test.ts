@@ -8,7 +8,7 @@ import { AGENTS } from '../../ocf-metadata/agents.ts';
 import { ganetiMaster } from '../../ocf-metadata/ganeti-master.ts';
 import { ganetiMasterPromotable } from '../../ocf-metadata/ganeti-master-promotable.ts';
 import { current, generatedFiles } from '../../packaging/docs/generated.ts';
-import { readCall } from '../../src/ocf/call.ts';
+import { readOcfCall } from '../../src/ocf/call.ts';
 import { masterActions, promotableActions } from '../../src/ocf-actions/actions.ts';
 
 /** The values that the longdesc of each parameter must name. */
@@ -51,7 +51,7 @@ for (const agent of AGENTS) {
 
 it('the description of non_candidate has the same default as the agent', () => {
   const described = ganetiMaster.parameters.find(({ name }) => name === 'non_candidate');
-  assert.equal(described?.default, readCall('ganeti-master', [], {}).nonCandidate);
+  assert.equal(described?.default, readOcfCall('ganeti-master', [], {}).nonCandidate);
 });
 
 /** pcs copies every advertised operation into a resource's configuration, and shows such an agent as promotable. */

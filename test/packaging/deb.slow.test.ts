@@ -10,7 +10,7 @@ import { before, describe, it } from 'node:test';
 import { makePackage, packInto } from '../../packaging/deb/package.ts';
 import { debianChangelog, readReleases } from '../../packaging/deb/release.ts';
 import { DOCS_DIR } from '../../src/env/paths.ts';
-import { REASONS } from '../../src/problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../../src/problems/reasons.ts';
 import { filesOf } from '../runner/files.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
@@ -152,7 +152,7 @@ describe('the Debian package', () => {
 
   it('has the page of each reason code', () => {
     const listing = execFileSync('dpkg-deb', ['--contents', deb], { encoding: 'utf8' });
-    for (const code of Object.keys(REASONS)) {
+    for (const code of Object.keys(REASON_CODE_DEFINITIONS)) {
       assert.ok(listing.includes(` .${DOCS_DIR}/reference/reasons/${code}.md\n`), code);
     }
   });

@@ -7,8 +7,8 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { enableHandler } from '../../src/drbd/helper.ts';
-import { DRBD_CALLS_DIR, DRBD_HELPER_PATH } from '../../src/env/paths.ts';
+import { enableFencePeerHandler } from '../../src/drbd/usermode-helper.ts';
+import { DRBD_FENCE_PEER_CALLS_DIR, DRBD_HELPER_PATH } from '../../src/env/paths.ts';
 import { createRealEnv } from '../../src/env/real.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 
@@ -29,7 +29,7 @@ async function makeNode() {
   script(DRBD_HELPER_PATH, '');
   script('/etc/modprobe.d/own.conf', '');
   assert.deepEqual(
-    await enableHandler(
+    await enableFencePeerHandler(
       createRealEnv({ GANETI_HA_ROOT: root }, () => {}),
       `${root}/site`,
       [],
@@ -37,7 +37,7 @@ async function makeNode() {
     { kind: 'done' },
   );
   install(DRBD_HELPER_PATH, readFileSync(root + DRBD_HELPER_PATH, 'utf8'));
-  const calls = root + DRBD_CALLS_DIR;
+  const calls = root + DRBD_FENCE_PEER_CALLS_DIR;
   return {
     root,
     script,
@@ -113,7 +113,7 @@ describe("DRBD's handler", { timeout: 240_000 }, () => {
   test('lets no device go on if it cannot file the call', async () => {
     const { run, answerWith, script } = await makeNode();
     answerWith('allow');
-    script(DRBD_CALLS_DIR, '');
+    script(DRBD_FENCE_PEER_CALLS_DIR, '');
     assert.equal(await run('fence-peer'), 1);
   });
 

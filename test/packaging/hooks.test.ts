@@ -11,11 +11,11 @@ import {
   DRBD_CONNECTION_HISTORY_FILE,
   DRBD_STATE_FILE,
   GANETI_DATA_DIR,
-  LAST_IDLE_PASS_FILE,
+  LAST_IDLE_NODE_PASS_FILE,
   MASTER_STARTED_FILE,
 } from '../../src/env/paths.ts';
-import type { HookScriptRequest } from '../../src/ganeti/guests-hook.ts';
-import { toHookVars } from '../../src/ganeti/hooks.ts';
+import type { ShellAnsweredHookRequest } from '../../src/ganeti/guests-hook.ts';
+import { encodeHookRequestAsEnv } from '../../src/ganeti/hooks.ts';
 import { offlineNode } from '../../src/ganeti/opcodes.ts';
 import { scriptRoot } from '../src/env/scripts.ts';
 import { toJobFiles, toRapiReason } from './job-files.ts';
@@ -106,9 +106,9 @@ describe('the hook for changes of nodes', () => {
   });
 
   test('makes the next monitor run a new pass after a change', () => {
-    script(LAST_IDLE_PASS_FILE, '');
+    script(LAST_IDLE_NODE_PASS_FILE, '');
     hook('post');
-    assert.equal(existsSync(root + LAST_IDLE_PASS_FILE), false);
+    assert.equal(existsSync(root + LAST_IDLE_NODE_PASS_FILE), false);
   });
 });
 
@@ -144,7 +144,7 @@ describe('the hooks for diagnoses and repairs', () => {
 
 /** Returns what the hook prints for this request. Throws if it fails. */
 function runGuestsHook(
-  kind: HookScriptRequest['kind'] | 'report-guests',
+  kind: ShellAnsweredHookRequest['kind'] | 'report-guests',
   vars: NodeJS.ProcessEnv = {},
 ): string {
   const file = join(import.meta.dirname, '../../agents/hooks/maintd-guests-post.d/ganeti-ha');
@@ -154,7 +154,7 @@ function runGuestsHook(
   );
   script(HOOK, text);
   return execFileSync(root + HOOK, {
-    env: { ...toHookVars({ kind }), ...vars },
+    env: { ...encodeHookRequestAsEnv({ kind }), ...vars },
     encoding: 'utf8',
     stdio: 'pipe',
   });

@@ -7,24 +7,24 @@ import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import {
   GANETI_DATA_DIR,
-  GATE_FILE,
-  GOING_DOWN_FILE,
+  HOST_SHUTTING_DOWN_FILE,
+  INSTANCE_START_GATE_FILE,
+  LAST_MIGRATION_TIMES_DIR,
   MAINTD_PID_FILE,
   MASTER_STARTED_FILE,
   MASTER_STARTING_FILE,
-  MIGRATIONS_DIR,
 } from '../../src/env/paths.ts';
 import { createRealEnv } from '../../src/env/real.ts';
 import {
-  failOverIfUnmoved,
-  failOverInSteps,
-  reassignIfUnmoved,
-  startIfUp,
-} from '../../src/ganeti/conditions.ts';
+  changePrimaryIfStillOnNode,
+  failOverByChangingPrimary,
+  failOverIfPrimaryUnchanged,
+  startInstanceIfAdminUp,
+} from '../../src/ganeti/job-preconditions.ts';
 import type { Opcode } from '../../src/ganeti/opcodes.ts';
-import { runGate } from '../../src/instances/gate.ts';
+import { runOpcodeSafetyGate } from '../../src/instances/gate.ts';
 import { readInstanceHookFacts } from '../../src/instances/instance-hook.ts';
-import { decideHook } from '../../src/instances/rules/instance-hook.ts';
+import { decideIfOpcodeNeedsCheck } from '../../src/instances/rules/instance-hook.ts';
 import { CIB_FILE } from '../../src/pacemaker/cib.ts';
 import { runAgent } from '../programs/agent-run.ts';
 import { buildHookVariables, type HookCall } from '../simulator/ganeti/hook-variables.ts';
@@ -36,15 +36,15 @@ const BINARY = '/usr/lib/ganeti-ha/ganeti-ha';
 const HOOK = readFileSync(join(import.meta.dirname, '../../agents/hooks/instance-hook'), 'utf8');
 
 const UPTIME_SECONDS = 1_000;
-const MIGRATED = `${MIGRATIONS_DIR}/web`;
+const MIGRATED = `${LAST_MIGRATION_TIMES_DIR}/web`;
 const OFFLINE = { [`${GANETI_DATA_DIR}/ssconf_offline_nodes`]: 'h3' };
 const CONFIGURED = { [CIB_FILE]: '<primitive type="ganeti-master"/>' };
 const WITHOUT_ROLE = { ...CONFIGURED, [MASTER_STARTED_FILE]: undefined };
-const GOING_DOWN = { [MASTER_STARTED_FILE]: undefined, [GOING_DOWN_FILE]: 'h3' };
+const GOING_DOWN = { [MASTER_STARTED_FILE]: undefined, [HOST_SHUTTING_DOWN_FILE]: 'h3' };
 
 /** What the daemon's last pass has published. */
 function pass(lines: string, ageSeconds = 10): Files {
-  return { [GATE_FILE]: `7 70 ${UPTIME_SECONDS - ageSeconds}\n${lines}` };
+  return { [INSTANCE_START_GATE_FILE]: `7 70 ${UPTIME_SECONDS - ageSeconds}\n${lines}` };
 }
 
 const DEAD = { ...OFFLINE, ...pass('dead h3') };
@@ -62,12 +62,12 @@ interface Case extends Partial<Omit<HookCall, 'op'>> {
 }
 
 const WHY = { source: 'gnt-ha', text: '', nowMs: 0 };
-const OUR_START = { opcode: 'STARTUP', op: startIfUp('web', WHY) };
+const OUR_START = { opcode: 'STARTUP', op: startInstanceIfAdminUp('web', WHY) };
 const OUR_FAILOVER = {
   opcode: 'FAILOVER',
-  op: { ...failOverIfUnmoved('web', 'h3', { kind: 'secondary' }, WHY)[0] },
+  op: { ...failOverIfPrimaryUnchanged('web', 'h3', { kind: 'secondary' }, WHY)[0] },
 };
-const OUR_MOVE = { opcode: 'SET_PARAMS', op: { ...failOverInSteps('web', 'h2', WHY)[0] } };
+const OUR_MOVE = { opcode: 'SET_PARAMS', op: { ...failOverByChangingPrimary('web', 'h2', WHY)[0] } };
 const START = { opcode: 'STARTUP' };
 const FAILOVER = { opcode: 'FAILOVER' };
 const MIGRATE = { opcode: 'MIGRATE' };
@@ -173,7 +173,7 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
     },
     'each instance without a daemon': { ...START, files: { [MAINTD_PID_FILE]: undefined } },
     'a start on a master that Pacemaker has not confirmed': { ...START, files: WITHOUT_ROLE },
-    'each instance without a pass': { ...START, files: { [GATE_FILE]: undefined } },
+    'each instance without a pass': { ...START, files: { [INSTANCE_START_GATE_FILE]: undefined } },
   },
   'has the gate allow': {
     'the cleanup of a migration to a node that goes down': { ...MIGRATE, ...TO_H3, op: { cleanup: true } },
@@ -185,7 +185,7 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
     'our new primary node if the old one is online again': { ...OUR_MOVE, files: pass('dead h3') },
     'our new primary node for an instance that somebody has moved meanwhile': {
       opcode: 'SET_PARAMS',
-      op: { ...reassignIfUnmoved('web', 'h3', 'h4', WHY)[0] },
+      op: { ...changePrimaryIfStillOnNode('web', 'h3', 'h4', WHY)[0] },
       primary: 'h2',
     },
     'our new primary node if it has no copy of the mirror': { ...OUR_MOVE, secondary: 'h4', files: DEAD },
@@ -212,7 +212,13 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Case>>>> = {
   },
 };
 
-function prepare({ opcode, files = {}, op = {}, other = startIfUp('web2', WHY), ...given }: Case): HookCall {
+function prepare({
+  opcode,
+  files = {},
+  op = {},
+  other = startInstanceIfAdminUp('web2', WHY),
+  ...given
+}: Case): HookCall {
   const input = { OP_ID: `OP_INSTANCE_${opcode}`, instance_name: 'web', reason: toRapiReason(''), ...op };
   const all: Files = {
     '/proc/uptime': `${UPTIME_SECONDS}.50 0`,
@@ -245,8 +251,8 @@ describe('the decision of the hook', () => {
       it(`${verb} ${title}`, async () => {
         const call = prepare(given);
         const env = createRealEnv({ ...buildHookVariables(call), GANETI_HA_ROOT: root }, () => {});
-        const decision = decideHook(readInstanceHookFacts(env, call.name));
-        const isRefused = (await runGate(env, 'web', false)).kind === 'refusal';
+        const decision = decideIfOpcodeNeedsCheck(readInstanceHookFacts(env, call.name));
+        const isRefused = (await runOpcodeSafetyGate(env, 'web', false)).kind === 'refusal';
 
         const words = {
           pass: 'passes',
@@ -280,7 +286,7 @@ it('a luxid that is too slow keeps the gate closed only for callers of RAPI', as
     const call = prepare({ ...START, op: { reason } });
     const real = createRealEnv({ ...buildHookVariables(call), GANETI_HA_ROOT: root }, () => {});
     const connectUnix = async () => ({ kind: 'failed', code: 'ETIMEDOUT', message: '' }) as const;
-    return (await runGate({ ...real, net: { ...real.net, connectUnix } }, 'web', true)).kind;
+    return (await runOpcodeSafetyGate({ ...real, net: { ...real.net, connectUnix } }, 'web', true)).kind;
   };
   assert.equal(await answerTo(toRapiReason('')), 'refusal');
   assert.equal(await answerTo([['gnt:watcher', '', 0]]), 'nothing');
@@ -325,7 +331,7 @@ describe('the hook', () => {
     rmSync(`${root}/var/run/ganeti/livelocks`, { recursive: true });
     assert.equal(runScript(call), 1);
 
-    rmSync(root + GOING_DOWN_FILE);
+    rmSync(root + HOST_SHUTTING_DOWN_FILE);
     assert.equal(runScript(call), 0);
   });
 
@@ -333,7 +339,10 @@ describe('the hook', () => {
     script(BINARY, 'exit 1');
     assert.equal(runScript(prepare(MIGRATE)), 0);
     assert.equal(readFileSync(root + MIGRATED, 'utf8'), `${UPTIME_SECONDS}\n`);
-    assert.equal(runScript(prepare({ ...MIGRATE, files: { [MIGRATIONS_DIR]: 'not a folder' } })), 0);
-    assert.equal(existsSync(root + GATE_FILE), false);
+    assert.equal(
+      runScript(prepare({ ...MIGRATE, files: { [LAST_MIGRATION_TIMES_DIR]: 'not a folder' } })),
+      0,
+    );
+    assert.equal(existsSync(root + INSTANCE_START_GATE_FILE), false);
   });
 });

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { exampleFile } from '../../packaging/docs/settings/example.ts';
 import { jsonSchema } from '../../packaging/docs/settings/json-schema.ts';
-import { editConfigFile, parseConfigFile } from '../../src/setup/file.ts';
-import { KEY_RULES } from '../../src/setup/rules/schema.ts';
+import { editConfigFile, parseConfigFile } from '../../src/setup/config-file.ts';
+import { VALIDATION_RULE_BY_CONFIG_KEY } from '../../src/setup/rules/config-schema.ts';
 
 interface SchemaNode {
   readonly properties?: Readonly<Record<string, SchemaNode>>;
@@ -22,7 +22,7 @@ function listLeaves({ properties, items }: SchemaNode, path: readonly string[] =
 const LEAVES = listLeaves(JSON.parse(jsonSchema()));
 
 it('the JSON Schema has each key that setup accepts, and there are at most 45', () => {
-  const accepted = new Set([...KEY_RULES.keys()].map((key) => key.replace('.1.', '.0.')));
+  const accepted = new Set([...VALIDATION_RULE_BY_CONFIG_KEY.keys()].map((key) => key.replace('.1.', '.0.')));
   assert.deepEqual(new Set(LEAVES), accepted);
   assert.ok(LEAVES.length <= 45, `${LEAVES.length} keys`);
 });

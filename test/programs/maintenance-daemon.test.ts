@@ -7,9 +7,9 @@ import { runMaintenanceDaemon } from '../../src/daemon/daemon.ts';
 import type { Env } from '../../src/env/env.ts';
 import { isSameProcessRunning } from '../../src/env/process.ts';
 import { createRealEnv } from '../../src/env/real.ts';
-import { readCall } from '../../src/ocf/call.ts';
+import { readOcfCall } from '../../src/ocf/call.ts';
 import { SUCCESS } from '../../src/ocf/result.ts';
-import { NO_SIMULATIONS } from '../../src/ocf/simulation.ts';
+import { NO_SIMULATED_FAULTS } from '../../src/ocf/simulation.ts';
 import { monitor } from '../../src/ocf-actions/master-monitor.ts';
 import { assertExit, runAgent } from './agent-run.ts';
 import { inWorld } from './in-world.ts';
@@ -81,8 +81,8 @@ inWorld(
     const vars = { OCF_RESKEY_CRM_meta_interval: '20000', OCF_RESKEY_CRM_meta_on_node: world.me };
     const result = await monitor({
       env,
-      call: readCall('ganeti-master', ['monitor'], vars),
-      simulations: NO_SIMULATIONS,
+      call: readOcfCall('ganeti-master', ['monitor'], vars),
+      simulations: NO_SIMULATED_FAULTS,
     });
     assert.equal(result, SUCCESS);
     assert.deepEqual(reads, [

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isDepartureTag } from '../../src/state/departure-tags.ts';
+import { isFormerNodeOrVolumeTag } from '../../src/state/former-node-tags.ts';
 import type { ClusterDescription } from '../luxi-cluster/description.ts';
 import type { LuxiCluster } from '../luxi-cluster/server.ts';
 import { assertExit } from './agent-run.ts';
@@ -31,7 +31,7 @@ const SHARED: Partial<ClusterDescription> = {
 /** Whether web.lab.test is healthy, and this is also in its tag. */
 function isRepaired(luxid: LuxiCluster): boolean {
   const { running, tags } = luxid.cluster.instance('web');
-  const [result = '', ...more] = tags.filter((tag) => !isDepartureTag(tag));
+  const [result = '', ...more] = tags.filter((tag) => !isFormerNodeOrVolumeTag(tag));
   return running && more.length === 0 && /:result:failover:\S+:success:/.test(result);
 }
 

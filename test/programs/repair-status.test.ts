@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import * as v from 'valibot';
-import { NO_REPAIRS } from '../../src/state/repair-state.ts';
+import { IDLE_REPAIR_STATE } from '../../src/state/repair-state.ts';
 import { REPAIR_SHAPE, REPAIR_STATUS_SHAPE, STATUS_SHAPE } from '../src/cli/json-shapes.ts';
 import { WEB, withRepairs } from './repair-world.ts';
 import { MAINTD_PID_FILE, TEST_PROCESS } from './world.ts';
@@ -62,11 +62,11 @@ describe('gnt-ha repair --dry-run', { concurrency: 2 }, () => {
 
 describe('gnt-ha status', { concurrency: 2 }, () => {
   const state = (fields: Readonly<Record<string, unknown>>): string =>
-    JSON.stringify({ owner: TEST_PROCESS, atMs: Date.now(), ...NO_REPAIRS, ...fields });
+    JSON.stringify({ owner: TEST_PROCESS, atMs: Date.now(), ...IDLE_REPAIR_STATE, ...fields });
   const FILE = '/run/ganeti-ha/repair.json';
 
   withRepairs('prints the state of the repairs at the last pass in one line', {}, async (world) => {
-    const counts = { ...NO_REPAIRS.counts, pending: 2, suspended: 1 };
+    const counts = { ...IDLE_REPAIR_STATE.counts, pending: 2, suspended: 1 };
     world.put(FILE, state({ open: true, counts }));
     const text = (await world.gntHa('status')).stdout;
     assert.match(text, /work in progress$/m);

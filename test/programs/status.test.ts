@@ -11,7 +11,7 @@ import project from '../../package.json' with { type: 'json' };
 import { INSTANCE_LIST_FILE, MAINTD_PID_FILE } from '../../src/env/paths.ts';
 import { readUptimeMs } from '../../src/env/process.ts';
 import { createRealEnv } from '../../src/env/real.ts';
-import { writeCheckVerdict } from '../../src/health/instances.ts';
+import { writeLastClusterCheckResult } from '../../src/health/instances.ts';
 import { createStatusCache } from '../../src/health/observe.ts';
 import { publishProblems } from '../../src/state/problems.ts';
 import { STATUS_SHAPE } from '../src/cli/json-shapes.ts';
@@ -38,7 +38,7 @@ function publishAllWell(world: World): void {
     JSON.stringify({ owner: world.read(MAINTD_PID_FILE), basis: '', instances: [] }),
   );
   const basis = { cluster: '', instances: '' };
-  writeCheckVerdict(env, {
+  writeLastClusterCheckResult(env, {
     basis,
     askedMs: readUptimeMs(env) ?? 0,
     problems: [],

@@ -2,10 +2,10 @@
 
 import { dirname } from 'node:path';
 import { AGENTS } from '../../../ocf-metadata/agents.ts';
-import { EVENT_LOG_FILE, NODE_STARTED_FILE, SIMULATED_FAULTS_DIR } from '../../../src/env/paths.ts';
+import { EVENT_LOG_FILE, NODE_RESOURCE_STARTED_FILE, SIMULATED_FAULTS_DIR } from '../../../src/env/paths.ts';
 import type { ActionDescription, AgentDescription, ParameterDescription } from '../../../src/ocf/metadata.ts';
-import { SIMULATED_CONDITIONS } from '../../../src/ocf/simulation.ts';
-import { REASONS } from '../../../src/problems/reasons.ts';
+import { SIMULATED_FAULT_NAMES } from '../../../src/ocf/simulation.ts';
+import { REASON_CODE_DEFINITIONS } from '../../../src/problems/reasons.ts';
 import { entry, heading, page, paragraph, paragraphs, title, verbatim } from './roff.ts';
 
 export interface Edition {
@@ -46,12 +46,12 @@ export function agentPage(agent: AgentDescription, { version, date }: Edition): 
     paragraph(
       `A file in ${SIMULATED_FAULTS_DIR} simulates a fault, so that you can see how the cluster reacts. The name of the file is one of the conditions below. Prefix the name with "${agent.name}." to affect only this agent. The file must be owned by root and writable only by root. The simulation ends ten minutes after the file was created, unless the file contains a line such as "for 30m" or "until 2026-01-31T12:00:00Z". Every simulated result says SIMULATED in its reason. The death of a node cannot be simulated.`,
     ),
-    paragraph(`${SIMULATED_CONDITIONS.join(', ')}`),
+    paragraph(`${SIMULATED_FAULT_NAMES.join(', ')}`),
     heading('FILES'),
     entry(EVENT_LOG_FILE, [
       'The event log, with one JSON object per line. It records observations, decisions and actions, and the reasons for not acting.',
     ]),
-    entry(dirname(NODE_STARTED_FILE), ['The runtime state of the resources on this node.']),
+    entry(dirname(NODE_RESOURCE_STARTED_FILE), ['The runtime state of the resources on this node.']),
     entry(SIMULATED_FAULTS_DIR, ['Simulation files.']),
     heading('SEE ALSO'),
     paragraph(
@@ -86,7 +86,7 @@ function action({ name, timeoutSeconds, intervalSeconds, role, depth }: ActionDe
 function reasonsOf(agent: string): [string, string][] {
   const foreign = agent === 'ganeti-node' ? 'GNH1' : 'GNH2';
   const switchover = agent === 'ganeti-master-promotable' ? undefined : 'GNH35';
-  return Object.entries(REASONS)
+  return Object.entries(REASON_CODE_DEFINITIONS)
     .map(([code, { title }]): [string, string] => [code, title])
     .filter(
       ([code]) => !code.startsWith(foreign) && (switchover === undefined || !code.startsWith(switchover)),

@@ -1,6 +1,10 @@
 // The man page of the fence agent.
 
-import { FENCE_DESCRIPTION, FENCE_PARAMETERS, FENCE_SUMMARY } from '../../../src/fencing/parameters.ts';
+import {
+  FENCE_AGENT_LONGDESC,
+  FENCE_AGENT_SHORTDESC,
+  FENCE_PARAMETERS,
+} from '../../../src/fencing/parameters.ts';
 import type { Edition } from './agent-page.ts';
 import { entry, heading, page, paragraph, paragraphs, title, verbatim } from './roff.ts';
 
@@ -15,11 +19,11 @@ export function fencePage({ version, date }: Edition): string {
       source: `ganeti-ha ${version}`,
     }),
     heading('NAME'),
-    `fence_ganeti \\- ${FENCE_SUMMARY}\n`,
+    `fence_ganeti \\- ${FENCE_AGENT_SHORTDESC}\n`,
     heading('SYNOPSIS'),
     '.B fence_ganeti\n\\-o\n.I action\n[\n\\-n\n.I node\n] [\n.I options\n]\n',
     heading('DESCRIPTION'),
-    paragraphs(FENCE_DESCRIPTION),
+    paragraphs(FENCE_AGENT_LONGDESC),
     paragraph(
       'Pacemaker writes the parameters to standard input, one name=value on each line. On the command line they are options.',
     ),

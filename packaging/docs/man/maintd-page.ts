@@ -3,7 +3,7 @@
 import { EXIT_FAILURE, EXIT_NOT_MASTER } from '../../../src/daemon/daemon.ts';
 import { createMaintdCommand } from '../../../src/daemon/options.ts';
 import { EVENT_LOG_FILE, MAINTD_LOG_FILE } from '../../../src/env/paths.ts';
-import { MAINTD_JOB_MARK } from '../../../src/ganeti/conditions.ts';
+import { MAINTD_REASON_TRAIL_TEXT } from '../../../src/ganeti/job-preconditions.ts';
 import type { Edition } from './agent-page.ts';
 import { optionEntry } from './gnt-ha-page.ts';
 import { entry, heading, page, paragraph, title, verbatim } from './roff.ts';
@@ -33,7 +33,9 @@ export function maintdPage({ version, date }: Edition): string {
     paragraph(
       'With Pacemaker, the agent has already verified that this node is the master. Without Pacemaker, the daemon asks all nodes, and starts only if more than half of them report this node as the master.',
     ),
-    paragraph(`Each of its jobs has the reason ${MAINTD_JOB_MARK}, for job filters. See gnt-filter(8).`),
+    paragraph(
+      `Each of its jobs has the reason ${MAINTD_REASON_TRAIL_TEXT}, for job filters. See gnt-filter(8).`,
+    ),
     paragraph('To turn off repairs, balancing and the reaction to faults, run:'),
     verbatim('gnt-ha setup --set repairs.enabled=false'),
     heading('OPTIONS'),

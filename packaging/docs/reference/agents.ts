@@ -2,10 +2,10 @@
 
 import { AGENTS } from '../../../ocf-metadata/agents.ts';
 import { SIMULATED_FAULTS_DIR } from '../../../src/env/paths.ts';
-import { FENCE_DESCRIPTION, FENCE_PARAMETERS } from '../../../src/fencing/parameters.ts';
+import { FENCE_AGENT_LONGDESC, FENCE_PARAMETERS } from '../../../src/fencing/parameters.ts';
 import type { AgentDescription } from '../../../src/ocf/metadata.ts';
 import type { ExitCode } from '../../../src/ocf/result.ts';
-import type { SIMULATED_CONDITIONS } from '../../../src/ocf/simulation.ts';
+import type { SIMULATED_FAULT_NAMES } from '../../../src/ocf/simulation.ts';
 import { code, definitions, page, plain, table } from './markdown.ts';
 
 const EXIT_CODES: Readonly<Record<ExitCode, readonly [meaning: string, reaction: string]>> = {
@@ -23,7 +23,7 @@ const EXIT_CODES: Readonly<Record<ExitCode, readonly [meaning: string, reaction:
   '191': ['promoted, but degraded', 'shows the reason'],
 };
 
-const SIMULATIONS: Readonly<Record<(typeof SIMULATED_CONDITIONS)[number], string>> = {
+const SIMULATIONS: Readonly<Record<(typeof SIMULATED_FAULT_NAMES)[number], string>> = {
   'monitor-fails': 'The `monitor` action fails.',
   'start-fails': 'The `start` action fails.',
   'stop-fails': 'The `stop` action fails. After a failed stop of the master role, **the node is fenced**.',
@@ -47,7 +47,7 @@ export function agentsPage(): string {
     `A file in ${code(SIMULATED_FAULTS_DIR)} with one of these names simulates a fault on that node, by default for ten minutes.`,
     definitions(['condition', 'effect'], SIMULATIONS),
     '## fence_ganeti',
-    ...FENCE_DESCRIPTION.map(plain),
+    ...FENCE_AGENT_LONGDESC.map(plain),
     table(
       ['parameter', 'option', 'meaning', 'default'],
       FENCE_PARAMETERS.map((parameter) => [

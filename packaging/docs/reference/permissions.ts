@@ -1,10 +1,10 @@
 // Generates docs/reference/permissions.md from the table of permissions.
 
 import {
-  type Condition,
-  EXCEPTIONS,
   FORBIDDING_CONDITIONS,
-  MAX_SITUATION_AGE_MS,
+  type ForbiddingCondition,
+  MAX_PERMISSION_CONTEXT_AGE_MS,
+  PERMISSION_EXCEPTIONS,
 } from '../../../src/permissions/rules/conditions.ts';
 import { PERMISSIONS, type Permission } from '../../../src/permissions/rules/table.ts';
 
@@ -16,7 +16,7 @@ Being permitted is not enough to trigger an action. For example, a node is marke
 
 A condition that could not be examined forbids an action as if it held. A master candidate that does not answer, however, does not count as a newer master, because a dead node would then block its own recovery.
 
-Planned work observes the cluster again before each step. A repair pass observes it at its start, and again before it acts if its planning was slow. An observation that is older than ${MAX_SITUATION_AGE_MS / 60_000} minutes permits nothing, except for the steps that start and stop the master role, which Pacemaker's timeouts limit.
+Planned work observes the cluster again before each step. A repair pass observes it at its start, and again before it acts if its planning was slow. An observation that is older than ${MAX_PERMISSION_CONTEXT_AGE_MS / 60_000} minutes permits nothing, except for the steps that start and stop the master role, which Pacemaker's timeouts limit.
 
 Each cell lists the conditions that forbid the action:
 
@@ -28,13 +28,15 @@ An asterisk marks the exception for [gnt-ha recover](../how-to/recover.md): the 
 `;
 
 function formatCell(
-  conditions: readonly Condition[] | undefined,
+  conditions: readonly ForbiddingCondition[] | undefined,
   { isPartOfRecovery, exception }: Permission,
 ): string {
   if (conditions === undefined) return 'never done';
   const names = conditions.map((name) => {
     const marked = name === 'observe-only' && isPartOfRecovery ? `${name}\\*` : name;
-    return exception && EXCEPTIONS[exception].lifts === name ? `${marked} (except ${exception})` : marked;
+    return exception && PERMISSION_EXCEPTIONS[exception].lifts === name
+      ? `${marked} (except ${exception})`
+      : marked;
   });
   return names.join(', ') || 'always allowed';
 }
@@ -61,7 +63,7 @@ export function permissionsPage(): string {
     '',
     '| exception | when it applies |',
     '| --- | --- |',
-    ...Object.entries(EXCEPTIONS).map(([name, { when }]) => `| ${name} | ${when} |`),
+    ...Object.entries(PERMISSION_EXCEPTIONS).map(([name, { when }]) => `| ${name} | ${when} |`),
     '',
   ].join('\n');
 }

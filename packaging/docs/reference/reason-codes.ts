@@ -1,6 +1,6 @@
 // Generates docs/reference/reason-codes.md, the index of the pages in reasons/.
 
-import { REASONS } from '../../../src/problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../../../src/problems/reasons.ts';
 import { page, table } from './markdown.ts';
 
 /** In the order of the first digit of a code. */
@@ -13,7 +13,7 @@ const GROUPS = [
 ];
 
 export function reasonCodesPage(): string {
-  const reasons = Object.entries(REASONS).sort(([a], [b]) => a.localeCompare(b));
+  const reasons = Object.entries(REASON_CODE_DEFINITIONS).sort(([a], [b]) => a.localeCompare(b));
   const rowsOf = (digit: number) =>
     reasons
       .filter(([code]) => code.startsWith(`GNH${digit}`))

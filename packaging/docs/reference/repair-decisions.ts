@@ -1,15 +1,15 @@
 // Generates docs/reference/repair-decisions.md: how an instance is repaired, by disk template and node states.
 
 import {
-  type BlockReason,
   KNOWN_DISK_TEMPLATES,
   type KnownDiskTemplate,
+  type RepairBlockReason,
   type RepairInstance,
   type RepairNodeState,
-  type StepKind,
+  type RepairStepKind,
 } from '../../../src/repair/facts.ts';
+import type { DecisionTableNodeState, StorageKind } from '../../../src/repair/rules/decision-table.ts';
 import { diagnose, getStorageKind } from '../../../src/repair/rules/diagnose.ts';
-import type { StorageKind, TableNodeState } from '../../../src/repair/rules/table.ts';
 
 const HEAD = `# Repair decisions by disk template
 
@@ -38,11 +38,11 @@ const STATES = {
   dead: 'offline',
   'offline-running': 'offline, but up',
   unknown: 'unknown',
-} as const satisfies Record<TableNodeState, string>;
+} as const satisfies Record<DecisionTableNodeState, string>;
 
 type Shown = keyof typeof STATES;
 
-const STEPS: Readonly<Record<StepKind, string>> = {
+const STEPS: Readonly<Record<RepairStepKind, string>> = {
   start: 'start',
   'replace-secondary': 'new mirror',
   migrate: 'live migration',
@@ -52,7 +52,7 @@ const STEPS: Readonly<Record<StepKind, string>> = {
 };
 
 /** The tables show an instance that runs where Ganeti expects it, with a mirror in sync. So no other reason occurs. */
-const BLOCK_TEXTS: Readonly<Partial<Record<BlockReason, string>>> = {
+const BLOCK_TEXTS: Readonly<Partial<Record<RepairBlockReason, string>>> = {
   'node-unknown': 'wait',
   'node-running': 'nothing: it may be running',
   'last-copy': 'nothing: undrain the secondary',

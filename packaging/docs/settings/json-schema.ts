@@ -1,6 +1,6 @@
 // Generates the JSON Schema with which an editor completes and checks the configuration file.
 
-import { type KeyRule, MAX_DEVICES } from '../../../src/setup/rules/schema.ts';
+import { type ConfigKeyRule, MAX_FENCE_DEVICES } from '../../../src/setup/rules/config-schema.ts';
 import { ABOUT_DEVICES, describeDefault, KEY_TREE, type KeyNode } from './tree.ts';
 
 export const SCHEMA_FILE = '/usr/share/ganeti-ha/setup.schema.json';
@@ -20,10 +20,10 @@ function describeNode(node: KeyNode): object {
   if (node.kind === 'leaf') return describeLeaf(node.rule);
   if (node.kind === 'group') return describeGroup(node.children);
   const items = { ...describeGroup(node.children), type: 'object', required: ['agent'] };
-  return { description: ABOUT_DEVICES, type: ['array', 'null'], maxItems: MAX_DEVICES, items };
+  return { description: ABOUT_DEVICES, type: ['array', 'null'], maxItems: MAX_FENCE_DEVICES, items };
 }
 
-function describeLeaf(rule: KeyRule): object {
+function describeLeaf(rule: ConfigKeyRule): object {
   const description = `${rule.description} Default: ${describeDefault(rule)}.`;
   const value = describeValue(rule);
   if (rule.mapOf !== undefined) return { description, type: ['object', 'null'], additionalProperties: value };
@@ -31,7 +31,7 @@ function describeLeaf(rule: KeyRule): object {
 }
 
 /** Setup reads each value as text, but an editor takes `3` for a number and `true` for a boolean. */
-function describeValue(rule: KeyRule): object {
+function describeValue(rule: ConfigKeyRule): object {
   switch (rule.type) {
     case 'flag':
       return { enum: [rule.default, rule.tagged] };

@@ -3,10 +3,10 @@
 import { describeValidValues } from '../../../src/cluster/rules/setting-tags.ts';
 import {
   CONFIG_KEYS,
-  DEVICE_KEYS,
+  type ConfigKeyRule,
+  FENCE_DEVICE_KEY_RULES,
   FENCE_DEVICES_KEY,
-  type KeyRule,
-} from '../../../src/setup/rules/schema.ts';
+} from '../../../src/setup/rules/config-schema.ts';
 
 export const PRECEDENCE =
   'The most specific value wins: a tag on the instance, then a tag on its node group, then the cluster setting.';
@@ -16,7 +16,7 @@ export const ABOUT_DEVICES =
 
 /** `key`: the full key. `name`: its last part. The children of `devices` are the keys of each item of that list. */
 export type KeyNode = { readonly key: string; readonly name: string } & (
-  | { readonly kind: 'leaf'; readonly rule: KeyRule }
+  | { readonly kind: 'leaf'; readonly rule: ConfigKeyRule }
   | { readonly kind: 'group' | 'devices'; readonly children: readonly KeyNode[] }
 );
 
@@ -24,8 +24,10 @@ export type KeyNode = { readonly key: string; readonly name: string } & (
 const FIRST = ['mode', 'fencing', 'repairs', 'notifications', 'nodes'];
 
 /** Each setting with its full key. */
-const LEAVES: readonly (readonly [key: string, rule: KeyRule])[] = [
-  ...Object.entries(DEVICE_KEYS).map(([name, rule]) => [`${FENCE_DEVICES_KEY}.${name}`, rule] as const),
+const LEAVES: readonly (readonly [key: string, rule: ConfigKeyRule])[] = [
+  ...Object.entries(FENCE_DEVICE_KEY_RULES).map(
+    ([name, rule]) => [`${FENCE_DEVICES_KEY}.${name}`, rule] as const,
+  ),
   ...Object.entries(CONFIG_KEYS),
 ];
 
@@ -48,13 +50,13 @@ function listBelow(prefix: string, first: readonly string[] = []): readonly KeyN
 
 export const KEY_TREE = listBelow('', FIRST);
 
-export function describeForm(rule: KeyRule): string {
+export function describeForm(rule: ConfigKeyRule): string {
   if (rule.mapOf !== undefined) return `for each ${rule.mapOf.toLowerCase()}: ${describeValidValues(rule)}`;
   return rule.type === 'list'
     ? `a list; each item is ${describeValidValues(rule)}`
     : describeValidValues(rule);
 }
 
-export function describeDefault(rule: KeyRule): string {
+export function describeDefault(rule: ConfigKeyRule): string {
   return String(rule.unset ?? rule.default ?? 'none');
 }

@@ -1,9 +1,13 @@
 // The tags in which ganeti-ha keeps its own records.
 
-import { formatMovedTag, formatRollingTag, formatStoppedTag } from '../../../src/maintenance/rules/tags.ts';
+import {
+  formatInstanceMovedTag,
+  formatInstanceStoppedTag,
+  formatRollingMaintenanceTag,
+} from '../../../src/maintenance/rules/tags.ts';
 import { AUTOREPAIR_PREFIX } from '../../../src/repair/tags.ts';
 import { WAS_MASTER_CAPABLE_TAG } from '../../../src/setup/rules/remote.ts';
-import { formatReplacedCopyTag, KEEP_VOLUMES_TAG } from '../../../src/state/departure-tags.ts';
+import { formatReplacedDrbdCopyTag, KEEP_VOLUMES_TAG } from '../../../src/state/former-node-tags.ts';
 import { formatFinalTag } from '../../../src/state/incident-tags.ts';
 import {
   MAINTENANCE_TAG,
@@ -62,7 +66,7 @@ export const RECORDS: TagGroup = {
       'The instance left this node because of a failure, so [`--bring-back`](../how-to/recover.md) returns it there. Remove the tag if the instance should stay where it is.',
     ),
     ours(
-      formatReplacedCopyTag('NODE'),
+      formatReplacedDrbdCopyTag('NODE'),
       INSTANCE,
       REPAIR,
       'The DRBD copy on this node was replaced, so `--remove-old-volumes` may remove its volumes.',
@@ -129,13 +133,13 @@ export const RECORDS: TagGroup = {
       'The node was in standby before its maintenance, and stays in standby after it.',
     ),
     ours(
-      formatMovedTag('INSTANCE'),
+      formatInstanceMovedTag('INSTANCE'),
       NODE,
       MAINTENANCE,
       'This instance was moved or stopped for maintenance on this node.',
     ),
     ours(
-      formatStoppedTag('INSTANCE'),
+      formatInstanceStoppedTag('INSTANCE'),
       NODE,
       MAINTENANCE,
       'This instance was stopped for maintenance on this node.',
@@ -153,13 +157,13 @@ export const RECORDS: TagGroup = {
       'The instance was moved to this node during maintenance.',
     ),
     ours(
-      formatRollingTag('rolling', 'ID'),
+      formatRollingMaintenanceTag('rolling', 'ID'),
       NODE,
       MAINTENANCE,
       'The `--rolling` run with this ID has reached this node.',
     ),
     ours(
-      formatRollingTag('boot', 'ID'),
+      formatRollingMaintenanceTag('boot', 'ID'),
       NODE,
       MAINTENANCE,
       'The command given to `--rolling` has started on this node. The boot ID shows whether the node has rebooted since.',

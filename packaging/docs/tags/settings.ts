@@ -1,8 +1,12 @@
 // The tags that store settings, and those that an administrator sets.
 
 import { SETTING_KEYS } from '../../../src/cluster/rules/setting-tags.ts';
-import { OFFLINE_EVIDENCE_SETTING, SETTINGS, type Setting } from '../../../src/cluster/rules/settings.ts';
-import { AUTOREPAIR_PREFIX, UNPROTECTED_TAG } from '../../../src/repair/tags.ts';
+import {
+  OFFLINE_WITHOUT_FENCING_SETTING,
+  SETTINGS,
+  type Setting,
+} from '../../../src/cluster/rules/settings.ts';
+import { AUTOREPAIR_PREFIX, UNPROTECTED_INSTANCE_TAG } from '../../../src/repair/tags.ts';
 import { describeDefault, PRECEDENCE } from '../settings/tree.ts';
 import type { Tag, TagGroup } from './tag.ts';
 
@@ -50,16 +54,16 @@ const WITHOUT_KEY: TagGroup = {
       'Suspends repairs until this time, in seconds since 1970.',
     ),
     yours(
-      UNPROTECTED_TAG,
+      UNPROTECTED_INSTANCE_TAG,
       INSTANCE,
       'You accept that this instance would stay down if its node died.',
       '[`gnt-ha check`](checks.md) warns',
     ),
     yours(
-      `${OFFLINE_EVIDENCE_SETTING.tag}lost`,
+      `${OFFLINE_WITHOUT_FENCING_SETTING.tag}lost`,
       CLUSTER,
-      OFFLINE_EVIDENCE_SETTING.description,
-      OFFLINE_EVIDENCE_SETTING.default,
+      OFFLINE_WITHOUT_FENCING_SETTING.description,
+      OFFLINE_WITHOUT_FENCING_SETTING.default,
     ),
   ],
 };

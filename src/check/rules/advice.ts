@@ -1,14 +1,14 @@
 // The remedies that several checks share.
 
 import { DOCS_DIR } from '../../env/paths.ts';
-import { advise, type Remedy, THE_MASTER } from '../../problems/remedy.ts';
-import type { Answer } from './facts.ts';
+import { advise, type Remedy, RUN_ON_MASTER } from '../../problems/remedy.ts';
+import type { ValueOrUnknown } from './facts.ts';
 
-export const RUN_SETUP = advise('Run', 'gnt-ha setup', THE_MASTER);
-export const SEE_PACEMAKER = advise('See', 'systemctl status pacemaker');
-export const SEE_COROSYNC = advise('See', 'systemctl status corosync');
-export const SEE_LUXID = advise('See', 'gnt-cluster master-ping');
-export const FIX_FENCE_DEVICE = advise(
+export const RUN_SETUP_ADVICE = advise('Run', 'gnt-ha setup', RUN_ON_MASTER);
+export const INSPECT_PACEMAKER_ADVICE = advise('See', 'systemctl status pacemaker');
+export const INSPECT_COROSYNC_ADVICE = advise('See', 'systemctl status corosync');
+export const PING_LUXID_ADVICE = advise('See', 'gnt-cluster master-ping');
+export const FIX_FENCE_DEVICE_ADVICE = advise(
   'Correct the fence device in the configuration file, and run',
   'gnt-ha setup',
 );
@@ -20,7 +20,7 @@ export const FIX_FENCE_DEVICE = advise(
  */
 export function advisePacemakerSetting(change: string): Remedy {
   return [
-    ...RUN_SETUP,
+    ...RUN_SETUP_ADVICE,
     ...advise(`If you configure Pacemaker by hand, ${change} (see ${DOCS_DIR}/how-to/pcs-crmsh.md)`),
   ];
 }
@@ -29,7 +29,7 @@ export function advisePacemakerSetting(change: string): Remedy {
  * Returns advice about nodes that have not answered. Uses the first advice that comes with one of the failed
  * queries, and otherwise advises starting noded.
  */
-export function adviseOnUnresponsiveNodes(answers: Iterable<Answer<unknown>>): Remedy {
+export function adviseOnUnresponsiveNodes(answers: Iterable<ValueOrUnknown<unknown>>): Remedy {
   for (const answer of answers) {
     if (answer.kind === 'unknown' && answer.remedy !== undefined) return answer.remedy;
   }

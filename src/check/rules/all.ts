@@ -1,19 +1,23 @@
 // All checks of `gnt-ha check` in one table, and the overall status of their results.
 
-import type { CheckVerdict, Protection, ProtectionRisk } from '../../health/rules/instances.ts';
-import { isForbiddenByMode } from '../../permissions/rules/table.ts';
+import type {
+  FailoverProtectionStatus,
+  LastClusterCheckResult,
+  NoFailoverReason,
+} from '../../health/rules/instances.ts';
+import { isForbiddenByObserveMode } from '../../permissions/rules/table.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { matchReason } from '../../problems/reasons.ts';
+import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { formatRemedy } from '../../problems/remedy.ts';
-import { type CheckFunction, hasCode, NO_PACEMAKER_CAUSE } from './check-function.ts';
+import { type CheckFunction, matchProblemCodes, PACEMAKER_UNAVAILABLE_CAUSE } from './check-function.ts';
 import { type CheckFacts, type CheckFactsOnMaster, listOnlineMembers } from './facts.ts';
 import { FAILOVER_CHECKS } from './failover.ts';
 import { FENCING_CHECKS } from './fencing.ts';
 import { type CheckStatus, type Finding, PROBLEM_STATUSES } from './finding.ts';
 import { GANETI_CHECKS } from './ganeti.ts';
 import { PACEMAKER_CHECKS } from './pacemaker.ts';
-import { predictFailure, predictRecovery } from './prediction.ts';
+import { predictNodeFailureHandling, predictRecovery } from './prediction.ts';
 
 interface CheckResult extends Finding {
   /** The stable name of the check, which monitoring and the documentation refer to. */
@@ -28,7 +32,7 @@ export interface CheckReport {
 }
 
 /** All checks, grouped by category. */
-export const CHECK_AREAS = {
+export const CHECKS_BY_CATEGORY = {
   Fencing: FENCING_CHECKS,
   Failover: FAILOVER_CHECKS,
   Pacemaker: PACEMAKER_CHECKS,
@@ -37,7 +41,7 @@ export const CHECK_AREAS = {
 
 /** All checks, by id. */
 export const ALL_CHECKS: Readonly<Record<string, CheckFunction>> = Object.fromEntries(
-  Object.values(CHECK_AREAS).flatMap((questions) => Object.entries(questions)),
+  Object.values(CHECKS_BY_CATEGORY).flatMap((questions) => Object.entries(questions)),
 );
 
 /** Evaluates every check. The overall status is the worst result, ranked as Nagios plugins rank them. */
@@ -73,7 +77,9 @@ export interface CheckResultGroup extends CheckResult {
 export function groupResultsByCause({ results }: CheckReport): readonly CheckResultGroup[] {
   const isOfPacemaker = ({ id, status }: CheckResult): boolean =>
     status === 'unknown' && !(id in GANETI_CHECKS);
-  const down = results.find((result) => isOfPacemaker(result) && result.cause === NO_PACEMAKER_CAUSE);
+  const down = results.find(
+    (result) => isOfPacemaker(result) && result.cause === PACEMAKER_UNAVAILABLE_CAUSE,
+  );
   const problems = PROBLEM_STATUSES.flatMap((status) => results.filter((result) => result.status === status));
   const toKey = (result: CheckResult): string => {
     const { status, text, remedy, cause } = down !== undefined && isOfPacemaker(result) ? down : result;
@@ -120,7 +126,7 @@ const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
   tags: [],
 };
 
-function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['problems'][number] {
+function toProblem({ id, text, remedy, isDue }: CheckResult): LastClusterCheckResult['problems'][number] {
   const message = isDue
     ? `The setup is incomplete: ${text}.`
     : `The next failure would not be handled: ${text}.`;
@@ -138,7 +144,7 @@ function toProblem({ id, text, remedy, isDue }: CheckResult): CheckVerdict['prob
  */
 function listExplanations(
   { problems }: CheckFactsOnMaster,
-  risks: readonly (ProtectionRisk | undefined)[],
+  risks: readonly (NoFailoverReason | undefined)[],
 ): readonly Problem[] {
   return problems.filter(({ code }) => {
     // Exclude a stuck repair lock. The check has found that problem itself, and the health status does not
@@ -157,7 +163,7 @@ function listExplanations(
 function selectUnreported(
   facts: CheckFactsOnMaster,
   failed: readonly CheckResultGroup[],
-  risks: readonly (ProtectionRisk | undefined)[],
+  risks: readonly (NoFailoverReason | undefined)[],
 ): readonly CheckResultGroup[] {
   const isLastMember = listOnlineMembers(facts.snapshot).length < 2;
   const independent = failed.filter(({ id, isDistrust }) => {
@@ -167,13 +173,13 @@ function selectUnreported(
     // Do not blame the fence devices if only one member is online: no node is left that could fence it.
     if (isLastMember && id === 'fencing-device') return false;
 
-    return !facts.problems.some(hasCode(...codes));
+    return !facts.problems.some(matchProblemCodes(...codes));
   });
   if (independent.length > 0) return independent;
 
   const isExplained =
     failed.some(({ isDistrust }) => isDistrust) ||
-    listExplanations(facts, risks).some(matchReason('fails-check', 'stops-repairs'));
+    listExplanations(facts, risks).some(createReasonCodeFilter('fails-check', 'stops-repairs'));
   return isExplained ? [] : failed.slice(0, 1);
 }
 
@@ -185,26 +191,26 @@ function findBestProtection(
   { snapshot }: CheckFactsOnMaster,
   report: CheckReport,
   hasPredictedRisk: boolean,
-): Protection {
+): FailoverProtectionStatus {
   const affectsAllNodes = ({ id, status, isDistrust }: CheckResult): boolean =>
     status === 'critical' && !isDistrust && !(hasPredictedRisk && PER_NODE.includes(id));
   if (report.results.some(affectsAllNodes)) return 'check-fails';
 
-  return isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence') ? 'after-recover' : 'protected';
+  return isForbiddenByObserveMode(snapshot.ssconf.clusterTags, 'fence') ? 'after-recover' : 'protected';
 }
 
 /**
  * Summarizes a run of `gnt-ha check` for the cluster's health status: the problems to report, and for each
  * instance whether it would be restarted after its node fails.
  */
-export function toVerdict(
+export function summarizeCheckForHealth(
   facts: CheckFactsOnMaster,
   report: CheckReport,
-): Omit<CheckVerdict, 'basis' | 'askedMs'> {
+): Omit<LastClusterCheckResult, 'basis' | 'askedMs'> {
   const failed = groupResultsByCause(report).filter(({ status }) => status === 'critical');
   const due = report.results.filter(({ isDue }) => isDue);
 
-  const risks = facts.schedules.map((failure) => predictFailure(facts, failure).risk);
+  const risks = facts.schedules.map((failure) => predictNodeFailureHandling(facts, failure).risk);
   const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
   const hasPredictedRisk = risks.some((risk) => risk !== undefined);
   const best = findBestProtection(facts, report, hasPredictedRisk);

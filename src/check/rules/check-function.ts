@@ -5,8 +5,8 @@ import type { ReasonCode } from '../../problems/codes.ts';
 import { getRemedy, type Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
-import { adviseOnUnresponsiveNodes, SEE_PACEMAKER } from './advice.ts';
-import { type Answer, type CheckFacts, type CheckFactsOnMaster, isOnMaster } from './facts.ts';
+import { adviseOnUnresponsiveNodes, INSPECT_PACEMAKER_ADVICE } from './advice.ts';
+import { type CheckFacts, type CheckFactsOnMaster, isOnMaster, type ValueOrUnknown } from './facts.ts';
 import { critical, type Finding, mergeWorstFindings, unknown, warning } from './finding.ts';
 
 /**
@@ -21,10 +21,10 @@ export function checkOnMasterOnly(assess: (facts: CheckFactsOnMaster) => Finding
 }
 
 /** Wraps a check that needs Pacemaker's configuration, and reports `unknown` if that is unreadable. */
-export function withPacemakerSetup(
+export function checkWithPacemakerConfig(
   assess: (setup: PacemakerSetup) => Finding,
 ): (facts: CheckFacts) => Finding {
-  return ({ setup }) => (setup === undefined ? CIB_UNREADABLE : assess(setup));
+  return ({ setup }) => (setup === undefined ? CIB_UNREADABLE_FINDING : assess(setup));
 }
 
 interface SplitAnswers<T> {
@@ -34,7 +34,9 @@ interface SplitAnswers<T> {
 }
 
 /** Separates the nodes that have answered from those that have not. */
-export function splitAnswers<T>(answers: ReadonlyMap<string, Answer<T>> = new Map()): SplitAnswers<T> {
+export function splitNodesByResponsiveness<T>(
+  answers: ReadonlyMap<string, ValueOrUnknown<T>> = new Map(),
+): SplitAnswers<T> {
   const known: (T & { readonly node: string })[] = [];
   const missing: Finding[] = [];
 
@@ -59,7 +61,7 @@ export function formatNodeNames(answers: readonly { readonly node: string }[]): 
  *
  * @param isFatal Whether a problem is critical. By default each is a warning.
  */
-export function reportHealthProblems(
+export function mergeHealthProblemsToFinding(
   { problems }: Pick<CheckFacts, 'problems'>,
   isSelected: (problem: Problem) => boolean,
   isFatal: (problem: Problem) => boolean = () => false,
@@ -81,25 +83,28 @@ export function reportHealthProblems(
 }
 
 /** Returns a predicate that matches problems with any of the reason codes. */
-export function hasCode(...codes: readonly ReasonCode[]): (problem: Problem) => boolean {
+export function matchProblemCodes(...codes: readonly ReasonCode[]): (problem: Problem) => boolean {
   return ({ code }) => codes.includes(code);
 }
 
 /** The cause shared by all findings that are unknown because Pacemaker does not answer. */
-export const NO_PACEMAKER_CAUSE = { key: 'no-pacemaker', subject: '' } as const;
+export const PACEMAKER_UNAVAILABLE_CAUSE = { key: 'no-pacemaker', subject: '' } as const;
 
 /** Returns the finding of a check that needs Pacemaker while Pacemaker does not answer. */
 export function reportPacemakerUnavailable({ snapshot: { cluster } }: CheckFacts): Finding {
   const why = cluster.answer.kind === 'unavailable' ? cluster.answer.message : 'its answer was incomplete';
-  return { ...unknown(`Pacemaker does not answer: ${why}`, SEE_PACEMAKER), cause: NO_PACEMAKER_CAUSE };
+  return {
+    ...unknown(`Pacemaker does not answer: ${why}`, INSPECT_PACEMAKER_ADVICE),
+    cause: PACEMAKER_UNAVAILABLE_CAUSE,
+  };
 }
 
-export const CIB_UNREADABLE = unknown(
+export const CIB_UNREADABLE_FINDING = unknown(
   "Pacemaker's configuration cannot be read",
   advise('Run gnt-ha as root'),
 );
 
-export const GANETI_UNREADABLE = unknown(
+export const GANETI_CONFIG_UNREADABLE_FINDING = unknown(
   "Ganeti's configuration cannot be read",
   advise('See', 'gnt-cluster verify'),
 );

@@ -3,8 +3,8 @@
 import { HOSTS_FILE, NSSWITCH_FILE } from '../../cluster/rules/hosts-file.ts';
 import { formatTruncatedList } from '../../env/format.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import type { DnsReport } from '../lookups.ts';
-import { formatNodeNames, splitAnswers } from './check-function.ts';
+import type { DnsReport } from '../dns-lookups.ts';
+import { formatNodeNames, splitNodesByResponsiveness } from './check-function.ts';
 import type { CheckFactsOnMaster } from './facts.ts';
 import { type Finding, ok, unknown, warningUnlessAccepted, warnSetupNeeded } from './finding.ts';
 
@@ -33,14 +33,15 @@ const DEPENDENCIES: readonly DnsDependency[] = [
  * Checks that no node needs DNS for a failover, because the name server is often a guest of the dead node.
  */
 export function assessDnsDependencies(facts: CheckFactsOnMaster): Finding {
-  const { known, unresponsive } = splitAnswers(facts.master.readiness);
+  const { known, unresponsive } = splitNodesByResponsiveness(facts.master.readiness);
   const answers = known
     .map(({ node, lookups }) => lookups && { node, ...lookups })
     .filter((answer) => answer !== undefined);
 
   const wrong = answers.flatMap(({ node, outdated = [] }) => outdated.map((name) => `${name} on ${node}`));
-  if (wrong.length > 0)
+  if (wrong.length > 0) {
     return warnSetupNeeded(`${HOSTS_FILE} has an outdated address for ${formatTruncatedList(wrong)}`);
+  }
 
   const texts: string[] = [];
   const remedies: Remedy[] = [];

@@ -1,13 +1,13 @@
 // Checks whether a failover could lose a write, from the settings of the running DRBD devices on each node.
 
-import { NO_OP_HELPER_PATH } from '../../drbd/helper.ts';
+import { NO_OP_HELPER_PATH } from '../../drbd/usermode-helper.ts';
 import { formatTruncatedList } from '../../env/format.ts';
 import { DRBD_HELPER_PATH } from '../../env/paths.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { advise } from '../../problems/remedy.ts';
-import type { ReadinessReport } from '../node-hook.ts';
-import { RUN_SETUP, SEE_PACEMAKER } from './advice.ts';
-import { GANETI_UNREADABLE, splitAnswers } from './check-function.ts';
+import type { FailoverReadinessReport } from '../node-hook.ts';
+import { INSPECT_PACEMAKER_ADVICE, RUN_SETUP_ADVICE } from './advice.ts';
+import { GANETI_CONFIG_UNREADABLE_FINDING, splitNodesByResponsiveness } from './check-function.ts';
 import type { CheckFactsOnMaster } from './facts.ts';
 import { critical, type Finding, mergeWorstFindings, ok, unknown, warning } from './finding.ts';
 
@@ -26,13 +26,13 @@ const RESTART = advise('Then restart each DRBD instance', 'gnt-instance reboot -
 /** Checks the fence-peer handler, the protocol and the split-brain policies of DRBD on all nodes. */
 export function assessDrbd({ master, snapshot }: CheckFactsOnMaster): Finding {
   const { drbd, drbdRecords, readiness } = master;
-  if (drbd === undefined) return GANETI_UNREADABLE;
+  if (drbd === undefined) return GANETI_CONFIG_UNREADABLE_FINDING;
   if (!drbd.isEnabled) return ok('DRBD is not used');
-  if (drbdRecords === undefined) return unknown('the DRBD records cannot be read', SEE_PACEMAKER);
+  if (drbdRecords === undefined) return unknown('the DRBD records cannot be read', INSPECT_PACEMAKER_ADVICE);
 
   const { guards, exempt } = drbdRecords;
   const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
-  const { known, unresponsive } = splitAnswers(readiness);
+  const { known, unresponsive } = splitNodesByResponsiveness(readiness);
   const ofNodes = known.flatMap(({ node, drbd: report }) =>
     report === undefined
       ? unknown(`${node} has not reported its DRBD devices`, advise('Run there', 'drbdsetup show all'))
@@ -43,7 +43,7 @@ export function assessDrbd({ master, snapshot }: CheckFactsOnMaster): Finding {
   const ofNewDevices =
     isLasting || isObserving
       ? undefined
-      : warning('the disk parameter drbd:disk-custom has no fencing policy', RUN_SETUP);
+      : warning('the disk parameter drbd:disk-custom has no fencing policy', RUN_SETUP_ADVICE);
 
   const exception = exempt.length === 0 ? '' : ', except for instances that prefer availability';
   const good = isObserving
@@ -53,10 +53,10 @@ export function assessDrbd({ master, snapshot }: CheckFactsOnMaster): Finding {
 }
 
 /**
- * A node's DRBD settings. `isGuarded` is true if, according to the CIB, the node always records that its DRBD
+ * A node's DRBD settings. `mustRecordBeforeWritingAlone` is true if, according to the CIB, the node always records that its DRBD
  * copy is ahead before it writes without its peer.
  */
-type DrbdReadiness = NonNullable<ReadinessReport['drbd']> & { readonly isGuarded: boolean };
+type DrbdReadiness = NonNullable<FailoverReadinessReport['drbd']> & { readonly isGuarded: boolean };
 
 function assessNode(node: string, report: DrbdReadiness, isObserving: boolean): readonly Finding[] {
   const risky = listDevices(report, ({ splitBrainPolicies }) =>
@@ -89,16 +89,18 @@ function assessHandler(node: string, report: DrbdReadiness, isObserving: boolean
   if (helper === NO_OP_HELPER_PATH && fencing !== '') {
     return critical(
       `${fencing} on ${node} would stay suspended after a broken mirror: DRBD calls ${helper}`,
-      RUN_SETUP,
+      RUN_SETUP_ADVICE,
     );
   }
   if (isObserving || helper === undefined) return undefined;
 
   const effect = 'so a failover after a broken mirror needs manual confirmation';
   if (helper !== DRBD_HELPER_PATH) {
-    return warning(`DRBD on ${node} does not call the handler of ganeti-ha, ${effect}`, RUN_SETUP);
+    return warning(`DRBD on ${node} does not call the handler of ganeti-ha, ${effect}`, RUN_SETUP_ADVICE);
   }
-  if (lacking !== '') return warning(`${lacking} on ${node} has no fencing policy, ${effect}`, RUN_SETUP);
+  if (lacking !== '') {
+    return warning(`${lacking} on ${node} has no fencing policy, ${effect}`, RUN_SETUP_ADVICE);
+  }
 
   const remedy = advise(
     'That is normal during a pause. Otherwise see on that node',

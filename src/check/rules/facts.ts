@@ -1,24 +1,24 @@
 // The facts from which `gnt-ha check` evaluates its checks.
 
 import type { NodesSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { DrbdRecords } from '../../drbd/rules/records.ts';
+import type { DrbdCibState } from '../../drbd/rules/ahead-records.ts';
 import type { Result } from '../../env/attempt.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import type { QueueProgress } from '../../ganeti/job-queue.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
-import type { VerifyReport } from '../../ganeti/noded.ts';
+import type { NodeRequirements, UnmetRequirementsReport } from '../../ganeti/node-requirements.ts';
+import type { NodeVerifyReport } from '../../ganeti/noded.ts';
 import type { JobFilter } from '../../ganeti/queries.ts';
-import type { NodeRequirements, RequirementsReport } from '../../ganeti/requirements.ts';
 import type { ClusterStatus } from '../../health/observe.ts';
-import type { CorosyncConfAnswer, CorosyncNode } from '../../pacemaker/corosync-conf.ts';
+import type { CorosyncConfReadResult, CorosyncNode } from '../../pacemaker/corosync-conf.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import type { DetectionAnswer } from '../../pacemaker/failure-detection.ts';
-import type { FencingAnswer } from '../../pacemaker/fencing.ts';
+import type { DetectionTimeAndLinksResult } from '../../pacemaker/failure-detection.ts';
+import type { FenceDeviceStatesResult } from '../../pacemaker/fencing.ts';
 import type { SchedulerPredictionAnswer } from '../../pacemaker/scheduler.ts';
 import type { Problem } from '../../problems/problem.ts';
 import type { Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
-import type { ReadinessReport } from '../node-hook.ts';
+import type { FailoverReadinessReport } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
 
 /** Everything that `gnt-ha check` has collected to decide whether the next failure would be handled. */
@@ -26,13 +26,13 @@ export interface CheckFacts
   extends Pick<ClusterStatus, 'snapshot' | 'placement' | 'roleHolders' | 'votes' | 'lostMonitors'> {
   /** The current health problems, except those that an earlier check has reported. */
   readonly problems: readonly Problem[];
-  readonly corosync: CorosyncConfAnswer;
+  readonly corosync: CorosyncConfReadResult;
   /** The members in corosync.conf, or an empty list if the file cannot be read. */
   readonly corosyncNodes: readonly CorosyncNode[];
-  readonly detection: DetectionAnswer;
+  readonly detection: DetectionTimeAndLinksResult;
   /** Pacemaker's configuration, or undefined if it cannot be read. */
   readonly setup: PacemakerSetup | undefined;
-  readonly fencing: FencingAnswer;
+  readonly fencing: FenceDeviceStatesResult;
   /** The simulated node failures, each with the reaction of Pacemaker's scheduler. */
   readonly schedules: readonly SimulatedFailure[];
   /** What Pacemaker would do on an isolated member without quorum. */
@@ -56,31 +56,31 @@ export interface SimulatedFailure {
  * The result of a query: its value, or `unknown` with an error message and optional advice. A check must
  * never treat `unknown` as a pass.
  */
-export type Answer<T> = Result<
+export type ValueOrUnknown<T> = Result<
   T,
   { readonly kind: 'unknown'; readonly message: string; readonly remedy?: Remedy }
 >;
 
 /** Converts a failed query into an unknown answer. */
-export function toUnknownAnswer({ message }: { readonly message: string }): Answer<never> {
+export function failureToUnknownResult({ message }: { readonly message: string }): ValueOrUnknown<never> {
   return { kind: 'unknown', message };
 }
 
 /** A Ganeti job filter that matches, or may match, the jobs of a recovery. */
-export interface MatchingJobFilter extends JobFilter {
+export interface RecoveryBlockingJobFilter extends JobFilter {
   /** Whether the filter certainly matches. False if it has a predicate that only luxid can evaluate. */
   readonly isCertain: boolean;
 }
 
 /** What a node's noded reports, with the size of the node's ganeti-ha binary in bytes. */
-export type NodedReport = VerifyReport & { readonly programSize: number | 'missing' };
+export type NodedReport = NodeVerifyReport & { readonly programSize: number | 'missing' };
 
 /** The facts for `gnt-ha check` that only the master can collect. */
 export interface MasterOnlyFacts {
   /** The noded report of each node that is online in Ganeti, by Ganeti name. */
-  readonly nodes: ReadonlyMap<string, Answer<NodedReport>>;
+  readonly nodes: ReadonlyMap<string, ValueOrUnknown<NodedReport>>;
   /** The answer of the check hook on each online node, by Ganeti name. */
-  readonly readiness: ReadonlyMap<string, Answer<ReadinessReport & RequirementsReport>>;
+  readonly readiness: ReadonlyMap<string, ValueOrUnknown<FailoverReadinessReport & UnmetRequirementsReport>>;
   /** The IP addresses at which each fence device reaches its BMC, by device id. */
   readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
   /**
@@ -88,22 +88,22 @@ export interface MasterOnlyFacts {
    * Ganeti's configuration is unreadable.
    */
   readonly needs: NodeRequirements | undefined;
-  readonly repairs: Answer<RepairFacts>;
-  readonly maxRunningJobs: Answer<number>;
+  readonly repairs: ValueOrUnknown<RepairFacts>;
+  readonly maxRunningJobs: ValueOrUnknown<number>;
   /**
    * The outcome of the Ganeti job that the check submits to test the queue. Undefined in the maintenance
    * daemon's periodic checks, whose test jobs would clutter the job list.
    */
-  readonly trialJob: Answer<JobOutcome | undefined> | undefined;
-  readonly queue: Answer<QueueProgress>;
+  readonly trialJob: ValueOrUnknown<JobOutcome | undefined> | undefined;
+  readonly queue: ValueOrUnknown<QueueProgress>;
   /** A job filter that may hold back the jobs after a failure. */
-  readonly filter: Answer<MatchingJobFilter | undefined>;
+  readonly filter: ValueOrUnknown<RecoveryBlockingJobFilter | undefined>;
   /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
   readonly drbd: DrbdParameters | undefined;
   /**
    * The CIB's records of which DRBD copies are ahead of their peers. Undefined if Pacemaker does not answer.
    */
-  readonly drbdRecords: DrbdRecords | undefined;
+  readonly drbdRecords: DrbdCibState | undefined;
 }
 
 /** The paths at which Pacemaker looks for the OCF resource agents of the master role. */

@@ -2,35 +2,35 @@
 
 import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
-import { isAtRisk } from '../../health/rules/instances.ts';
+import { hasUnacceptedFailoverRisk } from '../../health/rules/instances.ts';
 import { isGuestAbsent } from '../../instances/rules/health.ts';
 import { Reason } from '../../problems/codes.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
 import { lacksFailoverPolicy, readPolicy } from '../../repair/rules/policy.ts';
 import {
-  createAcceptedRiskFilter,
-  type InstancePrediction,
-  isUncertainRisk,
-  type Risk,
+  createUnprotectedTagMatcher,
+  type FailoverRisk,
+  type InstanceFailoverPrediction,
+  mayFailOverDespiteRisk,
 } from '../../repair/rules/prediction.ts';
-import { CLUSTER_POLICY_SOURCE, UNPROTECTED_TAG } from '../../repair/tags.ts';
-import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
+import { CLUSTER_POLICY_SOURCE, UNPROTECTED_INSTANCE_TAG } from '../../repair/tags.ts';
+import { INSPECT_PACEMAKER_ADVICE, PING_LUXID_ADVICE } from './advice.ts';
 import {
   type CheckFunction,
   checkOnMasterOnly,
-  GANETI_UNREADABLE,
-  hasCode,
-  reportHealthProblems,
+  GANETI_CONFIG_UNREADABLE_FINDING,
+  matchProblemCodes,
+  mergeHealthProblemsToFinding,
   reportPacemakerUnavailable,
-  splitAnswers,
+  splitNodesByResponsiveness,
 } from './check-function.ts';
 import type { CheckFacts, CheckFactsOnMaster } from './facts.ts';
 import { critical, type Finding, mergeWorstFindings, ok, unknown, warning } from './finding.ts';
 import {
   assessMasterCandidate,
-  type FailurePrediction,
-  predictFailure,
+  type FailureHandlingPrediction,
+  predictNodeFailureHandling,
   predictRecovery,
   predictRepairs,
 } from './prediction.ts';
@@ -46,14 +46,16 @@ export const FAILOVER_CHECKS: Readonly<Record<string, CheckFunction>> = {
   simulations: checkOnMasterOnly(assessSimulations),
 };
 
-function withPredictions(assess: (predictions: readonly FailurePrediction[]) => Finding): CheckFunction {
+function withPredictions(
+  assess: (predictions: readonly FailureHandlingPrediction[]) => Finding,
+): CheckFunction {
   return checkOnMasterOnly((facts) => {
     if (facts.snapshot.cluster.answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
-    return assess(facts.schedules.map((failure) => predictFailure(facts, failure)));
+    return assess(facts.schedules.map((failure) => predictNodeFailureHandling(facts, failure)));
   });
 }
 
-function assessFailover(predictions: readonly FailurePrediction[]): Finding {
+function assessFailover(predictions: readonly FailureHandlingPrediction[]): Finding {
   const worst = mergeWorstFindings(predictions.map(({ problem }) => problem));
   if (worst !== undefined) return worst;
 
@@ -63,7 +65,7 @@ function assessFailover(predictions: readonly FailurePrediction[]): Finding {
     : ok('the cluster would still have a master after a failure; fencing would not be used');
 }
 
-function assessOffline(predictions: readonly FailurePrediction[]): Finding {
+function assessOffline(predictions: readonly FailureHandlingPrediction[]): Finding {
   const nodes = predictions.flatMap((prediction) => prediction.nodes);
   const remedy = advise('See the offline limit and the pauses in', 'gnt-ha status');
   const findings = nodes.map(({ node, blocked }) =>
@@ -80,7 +82,7 @@ function assessOffline(predictions: readonly FailurePrediction[]): Finding {
 }
 
 function assessIsolation({ isolated }: CheckFacts): Finding {
-  if (isolated.kind === 'unknown') return unknown(isolated.message, SEE_PACEMAKER);
+  if (isolated.kind === 'unknown') return unknown(isolated.message, INSPECT_PACEMAKER_ADVICE);
 
   return isolated.value.fenced.length === 0
     ? ok('a node without quorum would fence no other node')
@@ -97,8 +99,9 @@ function assessIsolation({ isolated }: CheckFacts): Finding {
 function assessSuccessors(facts: CheckFactsOnMaster): Finding {
   const { snapshot, placement } = facts;
   const { ssconf, cluster } = snapshot;
-  if (cluster.answer.kind === 'unavailable' || placement === undefined)
+  if (cluster.answer.kind === 'unavailable' || placement === undefined) {
     return reportPacemakerUnavailable(facts);
+  }
 
   const able = findMasterSuccessors(ssconf, cluster, placement)?.able ?? [];
   const candidates = able.map((node) => assessMasterCandidate(facts, node));
@@ -126,10 +129,10 @@ function assessSuccessors(facts: CheckFactsOnMaster): Finding {
 const ALLOW_FAILOVER = 'gnt-ha setup --autorepair failover';
 
 /** The advice for each reason why an instance would not be restarted after its node fails. */
-export const RISK_REMEDIES: Readonly<Record<Risk, Remedy>> = {
+export const REMEDY_BY_FAILOVER_RISK: Readonly<Record<FailoverRisk, Remedy>> = {
   'local-disks': advise(
     'Use DRBD or shared storage. To accept the risk',
-    `gnt-instance add-tags INSTANCE ${UNPROTECTED_TAG}`,
+    `gnt-instance add-tags INSTANCE ${UNPROTECTED_INSTANCE_TAG}`,
   ),
   'undeclared-storage': [
     ...advise('If all nodes reach the same volumes', 'gnt-ha setup --set repairs.storage+=PROVIDER:shared'),
@@ -157,11 +160,11 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
   if (facts.snapshot.cluster.answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
 
   const lists = facts.schedules.map(({ failed: nodes }) => predictRepairs(facts, nodes));
-  if (lists.includes(undefined)) return GANETI_UNREADABLE;
+  if (lists.includes(undefined)) return GANETI_CONFIG_UNREADABLE_FINDING;
 
   const all = lists.filter((list) => list !== undefined).flat();
   const down = all.filter((prediction) => prediction.kind === 'stays-down');
-  const isAccepted = createAcceptedRiskFilter(repairs.value);
+  const isAccepted = createUnprotectedTagMatcher(repairs.value);
   const unaccepted = down.filter((prediction) => !isAccepted(prediction));
   const problem = describeUnprotected(unaccepted) ?? findExposed(facts) ?? findStranded(repairs.value, all);
   if (problem !== undefined) return problem;
@@ -185,7 +188,7 @@ function assessInstances(facts: CheckFactsOnMaster): Finding {
  */
 function findExposed(facts: CheckFactsOnMaster): Finding | undefined {
   const recoveries = facts.schedules.flatMap((failure) => predictRecovery(facts, failure).instances ?? []);
-  const exposed = recoveries.filter(({ protection }) => isAtRisk(protection));
+  const exposed = recoveries.filter(({ protection }) => hasUnacceptedFailoverRisk(protection));
   const [first] = exposed;
   if (first === undefined) return undefined;
 
@@ -199,7 +202,10 @@ function findExposed(facts: CheckFactsOnMaster): Finding | undefined {
  * Reports the instances that should be running but are already down, and that no simulated failure covers,
  * for example because their primary node is offline.
  */
-function findStranded({ instances }: RepairFacts, all: readonly InstancePrediction[]): Finding | undefined {
+function findStranded(
+  { instances }: RepairFacts,
+  all: readonly InstanceFailoverPrediction[],
+): Finding | undefined {
   const predicted = new Set(all.map(({ instance }) => instance));
   const absent = instances
     .filter(({ adminState, observed }) => adminState === 'up' && isGuestAbsent(observed.state))
@@ -212,10 +218,10 @@ function findStranded({ instances }: RepairFacts, all: readonly InstancePredicti
 }
 
 function describeUnprotected(
-  down: readonly Extract<InstancePrediction, { kind: 'stays-down' }>[],
+  down: readonly Extract<InstanceFailoverPrediction, { kind: 'stays-down' }>[],
 ): Finding | undefined {
   const known = down.filter(({ risk }) => risk !== 'unknown');
-  const verb = known.some(({ risk }) => !isUncertainRisk(risk)) ? 'would' : 'may';
+  const verb = known.some(({ risk }) => !mayFailOverDespiteRisk(risk)) ? 'would' : 'may';
   const first = known[0] ?? down[0];
   if (first === undefined) return undefined;
 
@@ -226,22 +232,23 @@ function describeUnprotected(
   const text = formatTruncatedList(groups, '; ');
 
   return known.length === 0
-    ? unknown(`instances that may stay down: ${text}`, RISK_REMEDIES.unknown)
-    : warning(`instances that ${verb} stay down: ${text}`, RISK_REMEDIES[first.risk]);
+    ? unknown(`instances that may stay down: ${text}`, REMEDY_BY_FAILOVER_RISK.unknown)
+    : warning(`instances that ${verb} stay down: ${text}`, REMEDY_BY_FAILOVER_RISK[first.risk]);
 }
 
 function assessMaintenance(facts: CheckFacts): Finding {
-  if (facts.snapshot.ganeti === undefined) return unknown('luxid does not list the nodes', SEE_LUXID);
+  if (facts.snapshot.ganeti === undefined) return unknown('luxid does not list the nodes', PING_LUXID_ADVICE);
   return (
-    reportHealthProblems(facts, hasCode(Reason.nodeInMaintenance)) ??
+    mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.nodeInMaintenance)) ??
     ok('no node is in maintenance or in a rehearsal')
   );
 }
 
 function assessSimulations({ master: { readiness } }: CheckFactsOnMaster): Finding {
-  const { known, unresponsive } = splitAnswers(readiness);
+  const { known, unresponsive } = splitNodesByResponsiveness(readiness);
   const files = known.flatMap(({ node, simulations }) => simulations.map((text) => `${node}: ${text}`));
-  if (files.length > 0)
+  if (files.length > 0) {
     return critical(formatTruncatedList(files, '; '), advise('Remove the simulation file'));
+  }
   return unresponsive ?? ok('no node has a simulation file');
 }

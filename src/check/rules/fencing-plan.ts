@@ -7,7 +7,7 @@ import {
   type ConfiguredDevice,
   type FencingLevel,
   type FencingSetup,
-  isWaitDevice,
+  isFenceDelayDevice,
 } from '../../fencing/devices.ts';
 import {
   cutsPower,
@@ -17,21 +17,21 @@ import {
 } from '../../fencing/rules.ts';
 import { WATCHDOG_DEVICE_ID } from '../../fencing/watchdog.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import { type DistrustedDevice, describeDistrust } from '../../pacemaker/distrust.ts';
+import { describeFenceDeviceBan, type FenceDeviceBan } from '../../pacemaker/fence-device-bans.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import type { ReadinessReport } from '../node-hook.ts';
+import type { FailoverReadinessReport } from '../node-hook.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
-import { FIX_FENCE_DEVICE } from './advice.ts';
-import { splitAnswers } from './check-function.ts';
+import { FIX_FENCE_DEVICE_ADVICE } from './advice.ts';
+import { splitNodesByResponsiveness } from './check-function.ts';
 import { type CheckFactsOnMaster, listOnlineMembers, listPacemakerNodes } from './facts.ts';
-import { critical, type Finding, mergeWorstFindings, unknown, warning } from './finding.ts';
 import {
-  type DeviceFacts,
+  type FaultyFenceDevice,
+  type FenceDeviceCheckFacts,
   type FencingMethods,
-  isStillConfigured,
-  listWrongDevices,
-  type WrongDevice,
-} from './wrong-devices.ts';
+  isBannedDeviceStillConfigured,
+  listFaultyFenceDevices,
+} from './faulty-fence-devices.ts';
+import { critical, type Finding, mergeWorstFindings, unknown, warning } from './finding.ts';
 
 /** How Pacemaker would fence one node, and what would go wrong. */
 export interface FencingPlan {
@@ -46,11 +46,11 @@ export interface FencingPlan {
   readonly needsPower: boolean;
 }
 
-interface FencingFacts extends DeviceFacts {
+interface FencingFacts extends FenceDeviceCheckFacts {
   readonly setup: FencingSetup;
   readonly members: readonly string[];
   /** The reports of the nodes that answered, by Pacemaker name. */
-  readonly readiness: ReadonlyMap<string, ReadinessReport>;
+  readonly readiness: ReadonlyMap<string, FailoverReadinessReport>;
   /** What to do about the nodes that did not answer, if there are any. */
   readonly silenceRemedy: Remedy | undefined;
 }
@@ -60,13 +60,13 @@ export function collectFencingFacts(
   { snapshot, master }: CheckFactsOnMaster,
   { fencing: setup, distrusted }: PacemakerSetup,
 ): FencingFacts {
-  const { known, unresponsive } = splitAnswers(master.readiness);
+  const { known, unresponsive } = splitNodesByResponsiveness(master.readiness);
   const nameOf = (node: string): string => findNode(snapshot.cluster, node).pacemaker?.name ?? node;
 
   const findMethods = (target: PacemakerNode): FencingMethods => {
     const usable = known.flatMap((answer) => answer.usable[target.name] ?? []);
     const banned = distrusted
-      .filter((record) => record.node === target.name && isStillConfigured(setup, record))
+      .filter((record) => record.node === target.name && isBannedDeviceStillConfigured(setup, record))
       .map(({ device }) => device);
     const levels = listLevels(setup, target);
 
@@ -110,7 +110,7 @@ export function planFencing(
 
   const levels = listLevels(setup, target);
   const devices = (levels.length > 0 ? [...new Set(levels.flat())] : usable).filter(
-    (id) => !isWaitDevice(id) && !facts.distrusted.some(({ device }) => device === id),
+    (id) => !isFenceDelayDevice(id) && !facts.distrusted.some(({ device }) => device === id),
   );
   const usableLevels = listCandidateLevels(levels, usable).filter((level) =>
     level.every((id) => usable.includes(id)),
@@ -145,10 +145,10 @@ export function planFencing(
 
 /** Reports the faulty fence devices that Pacemaker would still use to fence the node. */
 function listHarmfulDevices(facts: FencingFacts, name: string, usableLevels: Levels): readonly Finding[] {
-  const isInUse = ({ device, fault }: WrongDevice): boolean =>
+  const isInUse = ({ device, fault }: FaultyFenceDevice): boolean =>
     fault === 'no-reset' || usableLevels.flat().includes(device);
 
-  return listWrongDevices(facts, name)
+  return listFaultyFenceDevices(facts, name)
     .filter(isInUse)
     .map(({ text, remedy }) => critical(text, remedy));
 }
@@ -214,9 +214,9 @@ function canSwitchOff(level: readonly ConfiguredDevice[]): boolean {
 }
 
 /** Returns the finding for a fence device that ganeti-ha has banned. */
-export function reportDistrustedDevice(record: DistrustedDevice): Finding {
+export function reportBannedFenceDevice(record: FenceDeviceBan): Finding {
   const remedy = advise('Reset the BMC if it is faulty, or correct the device. See', 'gnt-ha why GNH389');
-  return { ...critical(`${describeDistrust(record)}, so it does not count`, remedy), isDistrust: true };
+  return { ...critical(`${describeFenceDeviceBan(record)}, so it does not count`, remedy), isDistrust: true };
 }
 
 function describeMissing(
@@ -227,7 +227,7 @@ function describeMissing(
   const banned = distrusted.find(({ device }) =>
     listDevices(setup, [device]).some((found) => mayDeviceFenceNode(found, name)),
   );
-  if (banned !== undefined) return reportDistrustedDevice(banned);
+  if (banned !== undefined) return reportBannedFenceDevice(banned);
 
   return silent.length > 0
     ? unknown(
@@ -247,7 +247,7 @@ function describeMissing(
 const CALLS_PER_FENCING = 3;
 
 /** The result of one member's test of a fence device. */
-type MemberTrial = ReadinessReport['trials'][number]['result'] & { readonly by: string };
+type MemberTrial = FailoverReadinessReport['trials'][number]['result'] & { readonly by: string };
 
 function listTrials({ readiness }: FencingFacts, name: string, id: string): readonly MemberTrial[] {
   return [...readiness].flatMap(([by, { trials }]) =>
@@ -291,7 +291,7 @@ function assessTrials(
   }
 
   if (trials.some(({ kind }) => kind === 'off') && !cutsPower(device)) {
-    return unknown(`${id} says that ${name} is cut off already`, FIX_FENCE_DEVICE);
+    return unknown(`${id} says that ${name} is cut off already`, FIX_FENCE_DEVICE_ADVICE);
   }
 
   return assessDuration(device, name, trials);

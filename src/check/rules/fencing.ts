@@ -1,24 +1,24 @@
 // The checks of `gnt-ha check` that concern fencing.
 
-import { RUN_RESUME_REMEDY } from '../../cluster/rules/successors.ts';
-import { formatCount, formatMinute, formatTruncatedList } from '../../env/format.ts';
+import { RUN_GNT_HA_RESUME_REMEDY } from '../../cluster/rules/successors.ts';
+import { formatCount, formatTimeToMinute, formatTruncatedList } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
-import { canHoldFencing } from '../../fencing/devices.ts';
-import { findExposedSecret, findLoggedSecret } from '../../fencing/rules.ts';
+import { canDelayFencing } from '../../fencing/devices.ts';
+import { findSecretInProcessArguments, findSecretStoredInCib } from '../../fencing/rules.ts';
 import type { ClusterState } from '../../pacemaker/crm-mon.ts';
 import { adviseFencingByHand, findLastFencing } from '../../pacemaker/fencing.ts';
-import { HOLD_REASON_TEXTS, MAX_ATTEMPTS_SETTING } from '../../pacemaker/holds.ts';
+import { FENCING_DELAY_REASON_TEXTS, STONITH_MAX_ATTEMPTS_SETTING } from '../../pacemaker/fencing-delays.ts';
 import { isObserveOnly, OBSERVE_MODE_REASON } from '../../permissions/rules/observe-only.ts';
 import { Reason } from '../../problems/codes.ts';
 import { advise } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
-import { advisePacemakerSetting, SEE_PACEMAKER } from './advice.ts';
+import { advisePacemakerSetting, INSPECT_PACEMAKER_ADVICE } from './advice.ts';
 import {
   type CheckFunction,
-  CIB_UNREADABLE,
+  CIB_UNREADABLE_FINDING,
   checkOnMasterOnly,
-  hasCode,
-  reportHealthProblems,
+  matchProblemCodes,
+  mergeHealthProblemsToFinding,
   reportPacemakerUnavailable,
 } from './check-function.ts';
 import { type CheckFacts, type CheckFactsOnMaster, listPacemakerNodes } from './facts.ts';
@@ -26,7 +26,7 @@ import {
   collectFencingFacts,
   type FencingPlan,
   planFencing,
-  reportDistrustedDevice,
+  reportBannedFenceDevice,
 } from './fencing-plan.ts';
 import {
   critical,
@@ -40,7 +40,7 @@ import {
 
 const NO_STARTUP_FENCING = warning(
   'startup-fencing is off. After a start of the cluster, Pacemaker assumes without fencing that a missing node is off, although that node may still be the master',
-  RUN_RESUME_REMEDY,
+  RUN_GNT_HA_RESUME_REMEDY,
 );
 
 const NOT_ARMED = `${OBSERVE_MODE_REASON}, so a failure is handled only after gnt-ha recover`;
@@ -72,7 +72,11 @@ function assessFencingEnabled(facts: CheckFacts): Finding {
   const lacksMethod = setup?.fencing.devices.length === 0 && !setup.fencing.hasWatchdog;
   const remedy = lacksMethod ? ADD_FENCING : ARM;
   if (isObserveOnly(snapshot.ssconf.clusterTags)) {
-    const conflict = reportHealthProblems(facts, hasCode(Reason.fencingOnInObserveMode), () => true);
+    const conflict = mergeHealthProblemsToFinding(
+      facts,
+      matchProblemCodes(Reason.fencingOnInObserveMode),
+      () => true,
+    );
     return conflict ?? warning(NOT_ARMED, remedy);
   }
 
@@ -95,7 +99,7 @@ function withFencing(
   if (answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
   if (!answer.value.stonithEnabled) return ok('skipped, because fencing is off');
 
-  return setup === undefined ? CIB_UNREADABLE : assess(answer.value, setup);
+  return setup === undefined ? CIB_UNREADABLE_FINDING : assess(answer.value, setup);
 }
 
 interface PlannedFacts extends CheckFactsOnMaster {
@@ -121,7 +125,7 @@ function withPlans(assess: (facts: PlannedFacts) => Finding): CheckFunction {
 
 function assessDevices({ plans, setup }: PlannedFacts): Finding {
   const ofPlans = [...plans.values()].map(({ deviceProblem }) => deviceProblem);
-  const ofRecords = setup.distrusted.filter(({ node }) => plans.has(node)).map(reportDistrustedDevice);
+  const ofRecords = setup.distrusted.filter(({ node }) => plans.has(node)).map(reportBannedFenceDevice);
   return (
     mergeWorstFindings([...ofPlans, ...ofRecords]) ?? ok('another member could cut the power of each node')
   );
@@ -131,7 +135,7 @@ function assessDevices({ plans, setup }: PlannedFacts): Finding {
  * The key that identifies the warning about a stopped fence device. This warning also appears briefly for a
  * new device, until Pacemaker has started it.
  */
-export const STOPPED_DEVICE_CAUSE = 'stopped-device';
+export const STOPPED_FENCE_DEVICE_CAUSE = 'stopped-device';
 
 const CHECK_DEVICE = advise(
   'Check its network, address and password. It is restarted within a minute after it answers again',
@@ -145,7 +149,7 @@ function assessMonitor(
 ): Finding | undefined {
   if (state === 'failed' || state === 'stopped') {
     const finding = warning(`Pacemaker has stopped ${id}, and no longer monitors it`, CHECK_DEVICE);
-    return { ...finding, cause: { key: STOPPED_DEVICE_CAUSE, subject: id } };
+    return { ...finding, cause: { key: STOPPED_FENCE_DEVICE_CAUSE, subject: id } };
   }
   if (!unmonitored.includes(id)) return undefined;
 
@@ -157,7 +161,7 @@ function assessMonitor(
 }
 
 function assessAnswers({ plans, setup, fencing }: PlannedFacts): Finding {
-  if (fencing.kind === 'unknown') return unknown(fencing.message, SEE_PACEMAKER);
+  if (fencing.kind === 'unknown') return unknown(fencing.message, INSPECT_PACEMAKER_ADVICE);
 
   const used = [...new Set([...plans.values()].flatMap(({ devices }) => devices))];
   const ofMonitors = used.map((id) => assessMonitor(id, fencing.value.devices.get(id), setup));
@@ -198,18 +202,20 @@ function assessPowerLoss(facts: PlannedFacts): Finding {
  */
 function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup, facts: CheckFacts): Finding {
   const { fencing } = setup;
-  const undelayed = nodes.map(({ name }) => name).filter((name) => !canHoldFencing(fencing, name));
+  const undelayed = nodes.map(({ name }) => name).filter((name) => !canDelayFencing(fencing, name));
   if (undelayed.length < nodes.length && setup.givesUpFencing) {
     return critical(
       'Pacemaker gives up a fencing that a pause holds back, so a dead node would stay unfenced after the pause',
-      advisePacemakerSetting(`set ${MAX_ATTEMPTS_SETTING.property}=${MAX_ATTEMPTS_SETTING.value}`),
+      advisePacemakerSetting(
+        `set ${STONITH_MAX_ATTEMPTS_SETTING.property}=${STONITH_MAX_ATTEMPTS_SETTING.value}`,
+      ),
     );
   }
 
   const held = fenceEvents.find(({ status, heldFor }) => status === 'pending' && heldFor !== undefined);
   if (held?.heldFor !== undefined) {
     return warning(
-      `the fencing of ${held.target} is held back ${HOLD_REASON_TEXTS[held.heldFor]}`,
+      `the fencing of ${held.target} is held back ${FENCING_DELAY_REASON_TEXTS[held.heldFor]}`,
       advise('See', 'gnt-ha status'),
     );
   }
@@ -232,8 +238,8 @@ function assessWait({ nodes, fenceEvents }: ClusterState, setup: PacemakerSetup,
 
 function assessSecrets({ fencing }: PacemakerSetup): Finding {
   const findings = fencing.devices.map((device) => {
-    const exposed = findExposedSecret(device);
-    const option = exposed ?? findLoggedSecret(device);
+    const exposed = findSecretInProcessArguments(device);
+    const option = exposed ?? findSecretStoredInCib(device);
     if (option === undefined) return undefined;
 
     const place = exposed
@@ -254,7 +260,7 @@ function assessSecrets({ fencing }: PacemakerSetup): Finding {
 }
 
 function describeTime(ms: number | undefined): string {
-  return ms === undefined ? 'at an unknown time' : formatMinute(ms);
+  return ms === undefined ? 'at an unknown time' : formatTimeToMinute(ms);
 }
 
 /**

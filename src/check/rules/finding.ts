@@ -3,7 +3,7 @@
 import { formatTruncatedList } from '../../env/format.ts';
 import type { Health } from '../../health/rules/health.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import { RUN_SETUP } from './advice.ts';
+import { RUN_SETUP_ADVICE } from './advice.ts';
 import type { CheckFacts } from './facts.ts';
 
 /**
@@ -82,7 +82,7 @@ export function warning(text: string, remedy: Remedy): Finding {
  * The prefix of the cluster tags that silence a warning of `gnt-ha check`, such as the one about a single
  * Corosync link.
  */
-export const ACCEPT_TAG_PREFIX = 'ocf:check:accept:';
+export const ACCEPTED_WARNING_TAG_PREFIX = 'ocf:check:accept:';
 
 /**
  * Returns a warning, or `ok` if an administrator has accepted this weakness with a cluster tag. Accepting a
@@ -94,7 +94,7 @@ export function warningUnlessAccepted(
   text: string,
   remedy: Remedy,
 ): Finding {
-  const tag = ACCEPT_TAG_PREFIX + weakness;
+  const tag = ACCEPTED_WARNING_TAG_PREFIX + weakness;
   return snapshot.ssconf.clusterTags.includes(tag)
     ? ok(`${text} (accepted)`)
     : warning(text, [...remedy, ...advise('To accept it', `gnt-ha setup --set accept+=${weakness}`)]);
@@ -110,5 +110,5 @@ export function unknown(text: string, remedy: Remedy): Finding {
 
 /** Returns a warning that tells the administrator to run `gnt-ha setup`. */
 export function warnSetupNeeded(text: string): Finding {
-  return { ...warning(text, RUN_SETUP), isDue: true };
+  return { ...warning(text, RUN_SETUP_ADVICE), isDue: true };
 }

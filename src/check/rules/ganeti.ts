@@ -2,27 +2,27 @@
 
 import { findSettingsDrift } from '../../cluster/rules/setting-tags.ts';
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
-import { NOTIFY_DIR } from '../../env/paths.ts';
+import { NOTIFICATION_SCRIPTS_DIR } from '../../env/paths.ts';
 import { RESTORE_HOOKS_REMEDY } from '../../ganeti/hooks.ts';
 import type { JobOutcome } from '../../ganeti/jobs.ts';
 import { Reason } from '../../problems/codes.ts';
 import { getRemedy, type Problem } from '../../problems/problem.ts';
-import { matchReason } from '../../problems/reasons.ts';
+import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { advise } from '../../problems/remedy.ts';
-import type { ReadinessReport } from '../node-hook.ts';
-import { SEE_LUXID, SEE_PACEMAKER } from './advice.ts';
+import type { FailoverReadinessReport } from '../node-hook.ts';
+import { INSPECT_PACEMAKER_ADVICE, PING_LUXID_ADVICE } from './advice.ts';
 import {
   type CheckFunction,
   checkOnMasterOnly,
   formatNodeNames,
-  GANETI_UNREADABLE,
-  hasCode,
-  reportHealthProblems,
-  splitAnswers,
+  GANETI_CONFIG_UNREADABLE_FINDING,
+  matchProblemCodes,
+  mergeHealthProblemsToFinding,
+  splitNodesByResponsiveness,
 } from './check-function.ts';
 import { assessDnsDependencies } from './dns.ts';
 import { assessDrbd } from './drbd.ts';
-import type { CheckFacts, CheckFactsOnMaster, MatchingJobFilter } from './facts.ts';
+import type { CheckFacts, CheckFactsOnMaster, RecoveryBlockingJobFilter } from './facts.ts';
 import {
   critical,
   type Finding,
@@ -57,10 +57,10 @@ function assessQueue(facts: CheckFactsOnMaster): Finding {
   const { ganeti } = facts.snapshot;
   const { maxRunningJobs, trialJob, queue, filter } = facts.master;
 
-  const drained = reportHealthProblems(facts, hasCode(Reason.queueDrained), () => true);
+  const drained = mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.queueDrained), () => true);
   if (drained !== undefined) return drained;
-  if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, SEE_LUXID);
-  if (ganeti === undefined) return unknown('luxid does not list its jobs', SEE_LUXID);
+  if (maxRunningJobs.kind === 'unknown') return unknown(maxRunningJobs.message, PING_LUXID_ADVICE);
+  if (ganeti === undefined) return unknown('luxid does not list its jobs', PING_LUXID_ADVICE);
 
   const free = maxRunningJobs.value - ganeti.jobs.filter(({ status }) => status !== 'queued').length;
   if (free < MIN_FREE_SLOTS) {
@@ -80,13 +80,13 @@ function assessQueue(facts: CheckFactsOnMaster): Finding {
       trialJob?.kind === 'ok' ? assessTrialJob(trialJob.value) : undefined,
       stalled && critical(`${stalled.code} ${stalled.text}`, getRemedy(stalled)),
       ...[trialJob, queue, filter].map(
-        (answer) => answer?.kind === 'unknown' && unknown(answer.message, SEE_LUXID),
+        (answer) => answer?.kind === 'unknown' && unknown(answer.message, PING_LUXID_ADVICE),
       ),
     ]) ?? ok(`jobs run, and ${free} of ${maxRunningJobs.value} job slots are free`)
   );
 }
 
-function assessFilter({ uuid, action, isCertain }: MatchingJobFilter): Finding {
+function assessFilter({ uuid, action, isCertain }: RecoveryBlockingJobFilter): Finding {
   const remedy = advise('See', `gnt-filter info ${uuid}`);
   if (!isCertain) {
     return unknown(`the job filter ${uuid} (${action}) may match the jobs after a failure`, remedy);
@@ -128,12 +128,16 @@ function assessTrialJob(outcome: JobOutcome | undefined): Finding | undefined {
  */
 function assessDaemon(facts: CheckFacts): Finding {
   const isSelected = (problem: Problem): boolean =>
-    (matchReason('daemon', 'stops-repairs')(problem) || problem.code === Reason.repairsOff) &&
-    !hasCode(Reason.monitorNotRunning, Reason.invalidRepairTag, Reason.notificationNotDelivered)(problem);
+    (createReasonCodeFilter('daemon', 'stops-repairs')(problem) || problem.code === Reason.repairsOff) &&
+    !matchProblemCodes(
+      Reason.monitorNotRunning,
+      Reason.invalidRepairTag,
+      Reason.notificationNotDelivered,
+    )(problem);
   const isFatal = (problem: Problem): boolean =>
-    matchReason('stops-repairs')(problem) || problem.code === Reason.instanceRunsTwice;
+    createReasonCodeFilter('stops-repairs')(problem) || problem.code === Reason.instanceRunsTwice;
 
-  return reportHealthProblems(facts, isSelected, isFatal) ?? ok('ganeti-maintd completes its passes');
+  return mergeHealthProblemsToFinding(facts, isSelected, isFatal) ?? ok('ganeti-maintd completes its passes');
 }
 
 /** The largest clock difference that Ganeti accepts (constants.NODE_MAX_CLOCK_SKEW). */
@@ -143,7 +147,7 @@ const MAX_SKEW_MS = 150_000;
 const SUSPICIOUS_SKEW_MS = 10_000;
 
 function assessClocks({ master: { nodes } }: CheckFactsOnMaster): Finding {
-  const { known, unresponsive } = splitAnswers(nodes);
+  const { known, unresponsive } = splitNodesByResponsiveness(nodes);
   const skewed = known.filter(({ clockMs }) => Math.abs(clockMs) > SUSPICIOUS_SKEW_MS);
   if (skewed.length === 0) return unresponsive ?? ok('the clocks of all nodes agree');
 
@@ -174,7 +178,7 @@ function assessExpiry(file: string, endsMs: number | undefined, nowMs: number): 
 }
 
 function assessCertificates({ certificates, master, snapshot: { nowMs } }: CheckFacts): Finding {
-  const { known, unresponsive } = splitAnswers(master?.nodes);
+  const { known, unresponsive } = splitNodesByResponsiveness(master?.nodes);
   const shared = certificates.map(({ file, endsMs }) => assessExpiry(file, endsMs, nowMs));
   const ofNodes = known.map(({ node, certificate }) => {
     const assess = certificate?.level === 'error' ? critical : warning;
@@ -198,8 +202,8 @@ const RENEW = {
 const OLDEST_GANETI = 3;
 
 function assessVersions({ master, fencing }: CheckFactsOnMaster): Finding {
-  const { known, unresponsive } = splitAnswers(master.nodes);
-  const hooks = splitAnswers(master.readiness);
+  const { known, unresponsive } = splitNodesByResponsiveness(master.nodes);
+  const hooks = splitNodesByResponsiveness(master.readiness);
 
   const old = known.find(({ release }) => Number.parseInt(release, 10) < OLDEST_GANETI);
   if (old) {
@@ -225,7 +229,7 @@ function assessVersions({ master, fencing }: CheckFactsOnMaster): Finding {
       findMissingHooks(hooks.known),
       findMissedSetup(hooks.known),
       unresponsive ?? hooks.unresponsive,
-      fencing.kind === 'unknown' && unknown(fencing.message, SEE_PACEMAKER),
+      fencing.kind === 'unknown' && unknown(fencing.message, INSPECT_PACEMAKER_ADVICE),
     ]) ??
     ok(`Ganeti ${known[0]?.release} and the same programs on all nodes`)
   );
@@ -251,7 +255,9 @@ function findDifference<T extends { readonly node: string }>(
  * Reports the nodes that lack Ganeti hooks of ganeti-ha. Ganeti runs jobs without a hook silently, so nothing
  * else would notice the loss of the hook that keeps an instance from starting twice.
  */
-function findMissingHooks(known: readonly (ReadinessReport & { node: string })[]): Finding | undefined {
+function findMissingHooks(
+  known: readonly (FailoverReadinessReport & { node: string })[],
+): Finding | undefined {
   const lacking = known.filter(({ missingHooks }) => missingHooks?.length);
   if (lacking.length === 0) return undefined;
 
@@ -261,7 +267,9 @@ function findMissingHooks(known: readonly (ReadinessReport & { node: string })[]
 }
 
 /** Reports the nodes that the last `gnt-ha setup` did not reach, for example because they were offline. */
-function findMissedSetup(known: readonly (ReadinessReport & { node: string })[]): Finding | undefined {
+function findMissedSetup(
+  known: readonly (FailoverReadinessReport & { node: string })[],
+): Finding | undefined {
   const newestMs = Math.max(...known.map(({ setupMs = 0 }) => setupMs));
   const behind = formatNodeNames(known.filter(({ setupMs }) => setupMs !== undefined && setupMs < newestMs));
   if (behind === '') return undefined;
@@ -273,7 +281,7 @@ function findMissedSetup(known: readonly (ReadinessReport & { node: string })[])
 
 /** Reports cluster tags and configuration files that have changed since the last setup, if there was one. */
 function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
-  const answers = splitAnswers(master?.readiness).known;
+  const answers = splitNodesByResponsiveness(master?.readiness).known;
 
   // Take the expected tags from the candidate with the most recent `gnt-ha setup`, because the current master
   // may have been offline during that run.
@@ -305,17 +313,17 @@ function assessTags(facts: CheckFacts): Finding {
 
   const problem = mergeWorstFindings([
     assessDrift(facts),
-    reportHealthProblems(facts, hasCode(Reason.invalidClusterTag, Reason.invalidRepairTag)),
+    mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.invalidClusterTag, Reason.invalidRepairTag)),
   ]);
   if (problem !== undefined) return problem;
 
   const isUnread = facts.master !== undefined && facts.master.needs === undefined;
-  return isUnread ? GANETI_UNREADABLE : ok('all tags are valid');
+  return isUnread ? GANETI_CONFIG_UNREADABLE_FINDING : ok('all tags are valid');
 }
 
 /** Checks that every node can send notifications, because any of them may be the only survivor. */
 function assessNotifications(facts: CheckFactsOnMaster): Finding {
-  const { known, unresponsive } = splitAnswers(facts.master.readiness);
+  const { known, unresponsive } = splitNodesByResponsiveness(facts.master.readiness);
   if (known.length === 0 && unresponsive) return unresponsive;
 
   const refusals = known.flatMap(({ node, notify }) => notify.refusals.map((text) => `${node}: ${text}`));
@@ -331,7 +339,7 @@ function assessNotifications(facts: CheckFactsOnMaster): Finding {
 
   const lacking = formatNodeNames(known.filter(({ notify }) => notify.receivers.length < all.length));
   const copy = advise(
-    `Copy your own scripts in ${NOTIFY_DIR} to all nodes. For the others, run`,
+    `Copy your own scripts in ${NOTIFICATION_SCRIPTS_DIR} to all nodes. For the others, run`,
     'gnt-ha setup',
   );
   const noCron = formatNodeNames(known.filter(({ notify }) => !notify.hasCron));
@@ -341,7 +349,7 @@ function assessNotifications(facts: CheckFactsOnMaster): Finding {
     mergeWorstFindings([
       lacking !== '' && warning(`some receivers are missing on ${lacking}`, copy),
       noCron !== '' && warning(`cron does not run on ${noCron} to report a loss of quorum`, startCron),
-      reportHealthProblems(facts, hasCode(Reason.notificationNotDelivered)),
+      mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.notificationNotDelivered)),
       unresponsive,
     ]) ?? ok(`each node would notify ${formatTruncatedList(all)}`)
   );

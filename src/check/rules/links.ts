@@ -4,19 +4,19 @@ import { ganetiNameOf } from '../../cluster/rules/node.ts';
 import { formatTruncatedList } from '../../env/format.ts';
 import { addressFamily } from '../../ganeti/addresses.ts';
 import { listNodeAddresses } from '../../ganeti/ssconf.ts';
-import { COROSYNC_CONF_FILE, listOutdatedLinks } from '../../pacemaker/corosync-conf.ts';
+import { COROSYNC_CONF_FILE, listLinksWithOutdatedAddress } from '../../pacemaker/corosync-conf.ts';
 import { advise } from '../../problems/remedy.ts';
-import { SEE_COROSYNC } from './advice.ts';
+import { INSPECT_COROSYNC_ADVICE } from './advice.ts';
 import { type CheckFacts, listPacemakerNodes } from './facts.ts';
 import { type Finding, ok, unknown, warning, warningUnlessAccepted, warnSetupNeeded } from './finding.ts';
 
 /** Checks that Corosync has redundant working links. A healthy member is fenced if its last link fails. */
-export function assessLinks(facts: CheckFacts): Finding {
+export function assessCorosyncLinks(facts: CheckFacts): Finding {
   const { detection } = facts;
   const outdated = findOutdated(facts);
   if (outdated !== undefined) return outdated;
 
-  if (detection.kind === 'unknown') return unknown(detection.message, SEE_COROSYNC);
+  if (detection.kind === 'unknown') return unknown(detection.message, INSPECT_COROSYNC_ADVICE);
 
   const { peers } = detection.value;
   if (peers.length === 0) {
@@ -60,7 +60,7 @@ function findOutdated({ corosyncNodes, setup, snapshot }: CheckFacts): Finding |
     listNodeAddresses(ganetiNameOf(cluster, name) ?? '', ssconf);
 
   const outdated = corosyncNodes.flatMap((entry) =>
-    listOutdatedLinks(entry, inGaneti(entry.name)).map(({ from }) => `${from} of ${entry.name}`),
+    listLinksWithOutdatedAddress(entry, inGaneti(entry.name)).map(({ from }) => `${from} of ${entry.name}`),
   );
   for (const { name, address } of setup?.ownConnections ?? []) {
     const [primary] = inGaneti(name);

@@ -2,39 +2,39 @@
 
 import { countTolerableFailures, listNodesThatMayBeOff } from '../../cluster/rules/quorum.ts';
 import { isInMaintenanceMode } from '../../cluster/rules/snapshot.ts';
-import { isRoleOnGanetiMaster, RUN_RESUME_REMEDY } from '../../cluster/rules/successors.ts';
+import { doesPacemakerAgreeOnMaster, RUN_GNT_HA_RESUME_REMEDY } from '../../cluster/rules/successors.ts';
 import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
 import { COROSYNC_CONF_FILE } from '../../pacemaker/corosync-conf.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { matchReason } from '../../problems/reasons.ts';
+import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { PacemakerSetup } from '../read-cib.ts';
-import { advisePacemakerSetting, RUN_SETUP, SEE_COROSYNC } from './advice.ts';
+import { advisePacemakerSetting, INSPECT_COROSYNC_ADVICE, RUN_SETUP_ADVICE } from './advice.ts';
 import {
   type CheckFunction,
-  CIB_UNREADABLE,
-  hasCode,
-  reportHealthProblems,
+  CIB_UNREADABLE_FINDING,
+  checkWithPacemakerConfig,
+  matchProblemCodes,
+  mergeHealthProblemsToFinding,
   reportPacemakerUnavailable,
-  withPacemakerSetup,
 } from './check-function.ts';
 import type { CheckFacts } from './facts.ts';
 import { critical, type Finding, mergeWorstFindings, ok, unknown, warning } from './finding.ts';
-import { assessLinks } from './links.ts';
+import { assessCorosyncLinks } from './links.ts';
 
 /** The checks of whether Pacemaker is configured as documented, and would keep quorum. */
 export const PACEMAKER_CHECKS: Readonly<Record<string, CheckFunction>> = {
-  agents: (facts) => findUnmanaged(facts) ?? withPacemakerSetup(assessAgents)(facts),
-  'clone-notify': withPacemakerSetup(assessNotify),
-  timeouts: withPacemakerSetup(assessTimeouts),
+  agents: (facts) => findUnmanaged(facts) ?? checkWithPacemakerConfig(assessAgents)(facts),
+  'clone-notify': checkWithPacemakerConfig(assessNotify),
+  timeouts: checkWithPacemakerConfig(assessTimeouts),
   monitors: assessMonitors,
-  constraints: withPacemakerSetup(assessConstraints),
+  constraints: checkWithPacemakerConfig(assessConstraints),
   quorum: assessQuorum,
   'two-nodes': assessTwoNodes,
   detection: assessDetection,
-  links: assessLinks,
+  links: assessCorosyncLinks,
   names: assessNames,
   master: assessMaster,
   pause: assessPause,
@@ -56,15 +56,15 @@ function findUnmanaged({ placement, snapshot }: CheckFacts): Finding | undefined
       advise('To try the agent again now', 'gnt-ha resume'),
     );
   }
-  return critical(`Pacemaker does not manage ${resource}`, RUN_RESUME_REMEDY);
+  return critical(`Pacemaker does not manage ${resource}`, RUN_GNT_HA_RESUME_REMEDY);
 }
 
 function assessAgents({ agents }: PacemakerSetup): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
   const masters = agents.filter(({ type }) => type.startsWith('ganeti-master'));
   const [node] = nodes;
-  if (node === undefined) return critical('there is no resource ganeti-node', RUN_SETUP);
-  if (masters.length === 0) return critical('there is no resource ganeti-master', RUN_SETUP);
+  if (node === undefined) return critical('there is no resource ganeti-node', RUN_SETUP_ADVICE);
+  if (masters.length === 0) return critical('there is no resource ganeti-master', RUN_SETUP_ADVICE);
 
   const duplicates = [nodes, masters].find(({ length }) => length > 1)?.map(({ id }) => id);
   if (duplicates !== undefined) {
@@ -120,7 +120,7 @@ function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
 }
 
 /** Whether a problem from a resource agent is reported by another check than the one named `monitors`. */
-const isCoveredElsewhere = hasCode(
+const isCoveredElsewhere = matchProblemCodes(
   Reason.simulated,
   Reason.internalError,
   Reason.masterDisputed,
@@ -135,12 +135,12 @@ const isCoveredElsewhere = hasCode(
 function assessMonitors(facts: CheckFacts): Finding {
   if (facts.lostMonitors === null) return reportPacemakerUnavailable(facts);
 
-  const isFromAgent = matchReason('monitor', 'action', 'event');
+  const isFromAgent = createReasonCodeFilter('monitor', 'action', 'event');
   const isSelected = (problem: Problem): boolean =>
     problem.code === Reason.monitorNotRunning || (isFromAgent(problem) && !isCoveredElsewhere(problem));
 
   return (
-    reportHealthProblems(facts, isSelected) ??
+    mergeHealthProblemsToFinding(facts, isSelected) ??
     ok('Pacemaker has lost no monitor, and no monitor reports a problem')
   );
 }
@@ -173,7 +173,7 @@ function assessQuorum(facts: CheckFacts): Finding {
   if (answer.kind === 'unavailable') return reportPacemakerUnavailable(facts);
 
   const { votes, snapshot } = facts;
-  if (votes.kind === 'unknown') return unknown(votes.message, SEE_COROSYNC);
+  if (votes.kind === 'unknown') return unknown(votes.message, INSPECT_COROSYNC_ADVICE);
 
   const off = listNodesThatMayBeOff(snapshot);
   const down = answer.value.nodes
@@ -187,7 +187,7 @@ function assessQuorum(facts: CheckFacts): Finding {
   if (!answer.value.quorum) return critical('this partition has no quorum', remedy);
 
   const mayFail = countTolerableFailures(votes, snapshot.cluster, off);
-  if (mayFail === null) return unknown('Corosync does not report its votes', SEE_COROSYNC);
+  if (mayFail === null) return unknown('Corosync does not report its votes', INSPECT_COROSYNC_ADVICE);
   return mayFail === 0
     ? critical('if one more node fails, quorum is lost', remedy)
     : ok(`there is quorum, also after the loss of ${formatCount(mayFail, 'more node')}`);
@@ -208,7 +208,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
     return critical(`two_node is set, but there are ${nodes} nodes`, edit('two_node: 0'));
   }
   if (nodes !== 2) return ok('not a cluster of two nodes');
-  if (setup === undefined) return CIB_UNREADABLE;
+  if (setup === undefined) return CIB_UNREADABLE_FINDING;
 
   // sbd with a shared disk is safe with two nodes, because it does not reset the surviving node.
   const hasSbdDisk = setup.fencing.devices.some(({ agent }) => agent.endsWith('sbd'));
@@ -226,7 +226,7 @@ function assessTwoNodes({ corosync, setup }: CheckFacts): Finding {
 
 function assessDetection({ detection }: CheckFacts): Finding {
   return detection.kind === 'unknown'
-    ? unknown(detection.message, SEE_COROSYNC)
+    ? unknown(detection.message, INSPECT_COROSYNC_ADVICE)
     : ok(`Corosync notices a dead member after ${(detection.value.detectionMs / 1000).toFixed(1)} s`);
 }
 
@@ -246,12 +246,16 @@ function assessMaster(facts: CheckFacts): Finding {
   const { roleHolders } = facts;
   if (roleHolders === null) return reportPacemakerUnavailable(facts);
 
-  const areSame = isRoleOnGanetiMaster(ssconf, cluster, roleHolders);
+  const areSame = doesPacemakerAgreeOnMaster(ssconf, cluster, roleHolders);
   if (areSame === null) {
     return unknown(`${ssconf.masterNode} has no name in Pacemaker`, advise('See the check "names"'));
   }
 
-  const problem = reportHealthProblems(facts, hasCode(Reason.masterDisputed, Reason.noMaster), () => true);
+  const problem = mergeHealthProblemsToFinding(
+    facts,
+    matchProblemCodes(Reason.masterDisputed, Reason.noMaster),
+    () => true,
+  );
   if (problem !== undefined) return problem;
 
   return areSame
@@ -273,6 +277,7 @@ function assessPause(facts: CheckFacts): Finding {
   }
 
   return (
-    reportHealthProblems(facts, hasCode(Reason.paused), () => true) ?? ok('no pause, no maintenance mode')
+    mergeHealthProblemsToFinding(facts, matchProblemCodes(Reason.paused), () => true) ??
+    ok('no pause, no maintenance mode')
   );
 }

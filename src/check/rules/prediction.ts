@@ -1,7 +1,7 @@
 // Predicts the recovery from one failure: fencing, the next master, marking offline, and where instances
 // start.
 
-import { examineMaster } from '../../cluster/rules/newer-master.ts';
+import { checkForNewerMaster } from '../../cluster/rules/newer-master.ts';
 import { findNode, ganetiNameOf, withAssumedState } from '../../cluster/rules/node.ts';
 import { keepsQuorumWithout, listNodesThatMayBeOff } from '../../cluster/rules/quorum.ts';
 import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
@@ -12,22 +12,34 @@ import {
   listReportedMasters,
 } from '../../cluster/rules/votes.ts';
 import { formatTruncatedList } from '../../env/format.ts';
-import { ALL_RISKS, type Protection, type ProtectionRisk } from '../../health/rules/instances.ts';
-import { checkExcludedVoters, decideNoVoting, type NoVotingDecision } from '../../master/rules/no-voting.ts';
-import { buildOfflineFacts, decideOffline } from '../../nodes/rules/offline.ts';
+import {
+  ALL_FAILOVER_RISK_TEXTS,
+  type FailoverProtectionStatus,
+  type NoFailoverReason,
+} from '../../health/rules/instances.ts';
+import {
+  decideNoVoting,
+  finalizeNoVotingDecision,
+  type NoVotingDecision,
+} from '../../master/rules/no-voting.ts';
+import { buildOfflineDecisionFacts, decideOffline } from '../../nodes/rules/offline.ts';
 import type { SchedulerPrediction } from '../../pacemaker/scheduler.ts';
-import { withConditions } from '../../permissions/rules/situation.ts';
-import { isForbiddenByMode } from '../../permissions/rules/table.ts';
+import { withConditions } from '../../permissions/rules/context.ts';
+import { isForbiddenByObserveMode } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
-import { matchReason } from '../../problems/reasons.ts';
+import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import {
-  createAcceptedRiskFilter,
-  type InstancePrediction,
-  predictInstances,
+  createUnprotectedTagMatcher,
+  type InstanceFailoverPrediction,
+  predictInstanceFailovers,
 } from '../../repair/rules/prediction.ts';
 import { adviseOnUnresponsiveNodes } from './advice.ts';
-import { GANETI_UNREADABLE, hasCode, splitAnswers } from './check-function.ts';
+import {
+  GANETI_CONFIG_UNREADABLE_FINDING,
+  matchProblemCodes,
+  splitNodesByResponsiveness,
+} from './check-function.ts';
 import {
   type CheckFacts,
   type CheckFactsOnMaster,
@@ -39,7 +51,7 @@ import { collectFencingFacts, planFencing } from './fencing-plan.ts';
 import { critical, type Finding, mergeWorstFindings, unknown, warning } from './finding.ts';
 
 /** The predicted handling of a failure, up to marking the nodes offline. All node names are Ganeti's. */
-export interface FailurePrediction {
+export interface FailureHandlingPrediction {
   readonly nodes: readonly NodePrediction[];
   /** The master after the failure, or null if there would be none or it is unknown. */
   readonly master: string | null;
@@ -51,7 +63,7 @@ export interface FailurePrediction {
    */
   readonly isCertain: boolean;
   /** The first step of the recovery that would fail, or undefined if the nodes would be marked offline. */
-  readonly risk: ProtectionRisk | undefined;
+  readonly risk: NoFailoverReason | undefined;
 }
 
 interface NodePrediction {
@@ -71,10 +83,10 @@ const SEE_SETTINGS = advise('To list manual changes in Pacemaker, run', 'gnt-ha 
 /**
  * Predicts whether the failed nodes would be fenced and marked offline, and which node would be the master.
  */
-export function predictFailure(
+export function predictNodeFailureHandling(
   facts: CheckFactsOnMaster,
   { failed, schedule }: SimulatedFailure,
-): FailurePrediction {
+): FailureHandlingPrediction {
   if (schedule.kind === 'unknown') {
     return predictNothing(failed, unknown(schedule.message, SEE_SETTINGS), 'unknown');
   }
@@ -122,7 +134,7 @@ function predictOffline(
   master: string | null,
 ): readonly NodePrediction[] {
   const decisions = decideOffline({
-    ...buildOfflineFacts(after, after.cluster.states),
+    ...buildOfflineDecisionFacts(after, after.cluster.states),
     master: master ?? undefined,
   });
 
@@ -134,15 +146,15 @@ function predictOffline(
   });
 }
 
-function toRisk(problem: Finding | undefined, risk: ProtectionRisk): ProtectionRisk | undefined {
+function toRisk(problem: Finding | undefined, risk: NoFailoverReason): NoFailoverReason | undefined {
   return problem && (problem.status === 'unknown' ? 'unknown' : risk);
 }
 
 function predictNothing(
   failed: readonly string[],
   problem: Finding,
-  risk: ProtectionRisk,
-): FailurePrediction {
+  risk: NoFailoverReason,
+): FailureHandlingPrediction {
   const nothing = { fencedBy: [], devices: [], isMarkedOffline: false, blocked: undefined };
   const nodes = failed.map((node) => ({ node, ...nothing }));
   return { nodes, master: null, problem, isCertain: problem.status !== 'unknown', risk };
@@ -176,7 +188,7 @@ function predictFencing(
 
   // In observe mode, no fencing is expected, so report no problem. The prediction assumes that an
   // administrator confirms with `gnt-ha recover` that the node is off.
-  if (isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence')) return unfenced();
+  if (isForbiddenByObserveMode(snapshot.ssconf.clusterTags, 'fence')) return unfenced();
 
   const isFencingOff = answer.kind === 'ok' && !answer.value.stonithEnabled;
   if (isFencingOff && snapshot.settings.evidence === 'lost') return unfenced();
@@ -206,9 +218,11 @@ function assumeFailed(snapshot: NodesSnapshot, failed: readonly NodeFencingPredi
     if (prediction === undefined) return state;
 
     const { node, fencedBy, problem } = prediction;
-    const isConfirmed = problem === undefined && isForbiddenByMode(snapshot.ssconf.clusterTags, 'fence');
-    if (fencedBy.length > 0 || isConfirmed)
+    const isConfirmed =
+      problem === undefined && isForbiddenByObserveMode(snapshot.ssconf.clusterTags, 'fence');
+    if (fencedBy.length > 0 || isConfirmed) {
       return withAssumedState(state, 'fenced', `${node} would be fenced`);
+    }
 
     return withAssumedState(state, problem === undefined ? 'lost' : 'unknown', `${node} would be lost`);
   });
@@ -223,7 +237,10 @@ function listNextMasters(
   { masters }: SchedulerPrediction,
   failed: readonly string[],
 ): readonly string[] {
-  if (!isForbiddenByMode(ssconf.clusterTags, 'take-master-role') || !failed.includes(ssconf.masterNode)) {
+  if (
+    !isForbiddenByObserveMode(ssconf.clusterTags, 'take-master-role') ||
+    !failed.includes(ssconf.masterNode)
+  ) {
     return masters;
   }
 
@@ -234,7 +251,7 @@ function listNextMasters(
   return name === undefined ? [] : [name];
 }
 
-type MasterPrediction = Pick<FailurePrediction, 'master' | 'problem'>;
+type MasterPrediction = Pick<FailureHandlingPrediction, 'master' | 'problem'>;
 
 function predictMaster(
   facts: CheckFactsOnMaster,
@@ -297,7 +314,7 @@ function predictVote(
   }
 
   const { serial, voters } = readiness.value;
-  return checkExcludedVoters(
+  return finalizeNoVotingDecision(
     proposal,
     { mySerial: serial, peerAnswers: voters?.peerAnswers ?? [], noded: new Map(voters?.noded) },
     { me: candidate, ssconf },
@@ -317,9 +334,10 @@ export function assessMasterCandidate(
   }
 
   const answer = readiness.get(node) ?? { kind: 'unknown', message: 'it was not asked' };
-  if (answer.kind === 'unknown')
+  if (answer.kind === 'unknown') {
     return unknown(`${node}: ${answer.message}`, adviseOnUnresponsiveNodes([answer]));
-  if (needs === undefined) return GANETI_UNREADABLE;
+  }
+  if (needs === undefined) return GANETI_CONFIG_UNREADABLE_FINDING;
 
   const answers = snapshot.peers?.peerAnswers ?? [];
   const lacksConfig = answers.some(({ peer, report }) => peer === node && report.kind === 'no-config');
@@ -365,7 +383,8 @@ function describeDissent(
   // configuration, and a candidate that has not answered may have the newest one.
   const answered = listReportedMasters(peers?.peerAnswers ?? []).map(({ peer }) => peer);
   const hasHeardAll = listOtherOnlineCandidates(ssconf).every((candidate) => answered.includes(candidate));
-  const isRightfulMaster = hasHeardAll && examineMaster(ssconf.masterNode, peers)['newer-master'] === false;
+  const isRightfulMaster =
+    hasHeardAll && checkForNewerMaster(ssconf.masterNode, peers)['newer-master'] === false;
 
   return critical(
     `${node} disagrees with ${formatTruncatedList(dissenters)} about which node is the master`,
@@ -399,7 +418,7 @@ function findSilentCandidates(snapshot: NodesSnapshot, node: string): Finding | 
  * The cached results of `predictRepairs`, for each run of the check and each simulated failure. Three callers
  * need the same results, and computing them once for 32 nodes takes 0.5 s.
  */
-const repairCache = new WeakMap<MasterOnlyFacts, Map<string, readonly InstancePrediction[]>>();
+const repairCache = new WeakMap<MasterOnlyFacts, Map<string, readonly InstanceFailoverPrediction[]>>();
 
 /**
  * Predicts the repairs of the instances once the failed nodes are offline. Returns undefined if facts are
@@ -408,11 +427,11 @@ const repairCache = new WeakMap<MasterOnlyFacts, Map<string, readonly InstancePr
 export function predictRepairs(
   { problems, master }: CheckFactsOnMaster,
   failed: readonly string[],
-): readonly InstancePrediction[] | undefined {
+): readonly InstanceFailoverPrediction[] | undefined {
   const { repairs, readiness, needs } = master;
   if (repairs.kind === 'unknown' || needs === undefined) return undefined;
 
-  const isOff = problems.some(hasCode(Reason.repairsOff));
+  const isOff = problems.some(matchProblemCodes(Reason.repairsOff));
   const key = [isOff, ...failed].join();
   const cached = repairCache.get(master) ?? new Map();
   if (cached.has(key)) return cached.get(key);
@@ -420,8 +439,11 @@ export function predictRepairs(
   const situation = withConditions(repairs.value.situation, {
     'repairs-off': isOff && 'repairs are switched off',
   });
-  const answers = new Map(splitAnswers(readiness).known.map((answer) => [answer.node, answer]));
-  const predictions = predictInstances({ ...repairs.value, situation, survey: { needs, answers } }, failed);
+  const answers = new Map(splitNodesByResponsiveness(readiness).known.map((answer) => [answer.node, answer]));
+  const predictions = predictInstanceFailovers(
+    { ...repairs.value, situation, survey: { needs, answers } },
+    failed,
+  );
 
   cached.set(key, predictions);
   repairCache.set(master, cached);
@@ -429,7 +451,7 @@ export function predictRepairs(
 }
 
 /** The predicted course of a whole recovery. All node names are Ganeti's. */
-interface RecoveryPrediction extends Pick<FailurePrediction, 'master' | 'isCertain'> {
+interface RecoveryPrediction extends Pick<FailureHandlingPrediction, 'master' | 'isCertain'> {
   readonly nodes: readonly Omit<NodePrediction, 'blocked'>[];
   /** What would become of each affected instance, or null if that is unknown. */
   readonly instances: readonly InstanceRecovery[] | null;
@@ -438,10 +460,10 @@ interface RecoveryPrediction extends Pick<FailurePrediction, 'master' | 'isCerta
 /** Predicts the whole recovery from a failure: fencing, the master role, marking offline, and the repairs. */
 export function predictRecovery(facts: CheckFactsOnMaster, failure: SimulatedFailure): RecoveryPrediction {
   const { repairs } = facts.master;
-  const { nodes, master: next, isCertain, risk } = predictFailure(facts, failure);
+  const { nodes, master: next, isCertain, risk } = predictNodeFailureHandling(facts, failure);
   const sharedRisk =
-    risk ?? (facts.problems.some(matchReason('stops-repairs')) ? 'repairs-stopped' : undefined);
-  const isAccepted = repairs.kind === 'ok' ? createAcceptedRiskFilter(repairs.value) : () => false;
+    risk ?? (facts.problems.some(createReasonCodeFilter('stops-repairs')) ? 'repairs-stopped' : undefined);
+  const isAccepted = repairs.kind === 'ok' ? createUnprotectedTagMatcher(repairs.value) : () => false;
 
   const instances = predictRepairs(facts, failure.failed)?.map((prediction): InstanceRecovery => {
     const { instance, from } = prediction;
@@ -452,7 +474,7 @@ export function predictRecovery(facts: CheckFactsOnMaster, failure: SimulatedFai
 
     return sharedRisk === undefined
       ? { instance, from, to: prediction.to, because: prediction.broken, protection: 'protected' }
-      : { instance, from, to: null, because: ALL_RISKS[sharedRisk], protection: sharedRisk };
+      : { instance, from, to: null, because: ALL_FAILOVER_RISK_TEXTS[sharedRisk], protection: sharedRisk };
   });
 
   return {
@@ -470,5 +492,5 @@ interface InstanceRecovery {
   readonly to: string | null;
   /** Why the instance would stay down, or else the placement rules that it would break on `to`. */
   readonly because: string;
-  readonly protection: Protection;
+  readonly protection: FailoverProtectionStatus;
 }

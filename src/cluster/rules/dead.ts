@@ -1,9 +1,9 @@
 // Decides whether a node is "dead", which throughout ganeti-ha means that its guests have certainly stopped.
 // The node states `fenced`, `lost` and `left` are only inputs to that decision.
 
-import type { BootAnswer } from '../../ganeti/noded.ts';
+import type { BootIdAndGuestsAnswer } from '../../ganeti/noded.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import { hasReason, type ObservedNodeState } from './node-state.ts';
+import { hasNodeStateReason, type ObservedNodeState } from './node-state.ts';
 
 /**
  * The time allowed after a fencing for the Ganeti jobs that mark the node offline, and their follow-up jobs.
@@ -12,7 +12,7 @@ import { hasReason, type ObservedNodeState } from './node-state.ts';
 export const MAX_FENCING_TO_OFFLINE_MS = 120_000;
 
 /** A node that does not answer. */
-export interface SilentNode {
+export interface UnresponsiveNodeFacts {
   /** The node's state in the cluster, or undefined without Pacemaker. */
   readonly state: ObservedNodeState | undefined;
   /** Whether the node is marked offline in Ganeti. */
@@ -35,7 +35,12 @@ export interface SilentNode {
  * suffice.
  * Scenario: `an-offline-node-that-was-not-fenced-keeps-its-guests`.
  */
-export function isDead({ state, isOffline, isOfflineSinceProof, needsFencingProof }: SilentNode): boolean {
+export function isDead({
+  state,
+  isOffline,
+  isOfflineSinceProof,
+  needsFencingProof,
+}: UnresponsiveNodeFacts): boolean {
   if (isPoweredOffByFencing(state)) return true;
   if (!isOffline) return false;
 
@@ -51,7 +56,7 @@ export function isDead({ state, isOffline, isOfflineSinceProof, needsFencingProo
  * Scenario: `a-node-that-falls-silent-after-its-power-cycle-is-not-dead`.
  */
 export function isPoweredOffByFencing(state: ObservedNodeState | undefined): boolean {
-  return state?.state === 'fenced' && !hasReason(state, 'power-cycled');
+  return state?.state === 'fenced' && !hasNodeStateReason(state, 'power-cycled');
 }
 
 /**
@@ -59,7 +64,7 @@ export function isPoweredOffByFencing(state: ObservedNodeState | undefined): boo
  *
  * @param before The node's boot ID at the time of the request.
  */
-export function hasRebootedEmpty(before: string | undefined, now: BootAnswer): boolean {
+export function hasRebootedWithoutGuests(before: string | undefined, now: BootIdAndGuestsAnswer): boolean {
   return (
     before !== undefined && now.kind === 'ok' && now.value.bootId !== before && now.value.guests.length === 0
   );

@@ -1,7 +1,7 @@
 // Lists the facts behind the state of a node, for the event log and for `gnt-ha why`.
 
 import { formatTime } from '../../env/format.ts';
-import type { Evidence } from '../../state/event-log.ts';
+import type { NodeStateEvidence } from '../../state/event-log.ts';
 import { findNodeObservations, type RememberedFencing } from './fencing-proof.ts';
 import {
   type CrmMonNode,
@@ -24,18 +24,20 @@ interface EvidenceInput extends NodeStateInput {
 }
 
 /** Returns what Pacemaker, Corosync and the fencing history report about each Ganeti node, oldest first. */
-export function collectEvidence(input: EvidenceInput): ReadonlyMap<string, readonly Evidence[]> {
+export function collectNodeStateEvidence(
+  input: EvidenceInput,
+): ReadonlyMap<string, readonly NodeStateEvidence[]> {
   return new Map(input.ganetiNodes.map((node) => [node, collectNodeEvidence(node, input)]));
 }
 
-function collectNodeEvidence(node: string, input: EvidenceInput): readonly Evidence[] {
+function collectNodeEvidence(node: string, input: EvidenceInput): readonly NodeStateEvidence[] {
   const { nowMs, cluster } = input;
   const facts = collectNodeFacts(node, input);
   if (facts.mapping.kind !== 'mapped') return [{ source: 'names', what: facts.mapping.text, atMs: nowMs }];
 
   const name = facts.mapping.pacemaker;
-  const evidence: Evidence[] = [];
-  const addFact = (source: Evidence['source'], fact: string, atMs = nowMs): void => {
+  const evidence: NodeStateEvidence[] = [];
+  const addFact = (source: NodeStateEvidence['source'], fact: string, atMs = nowMs): void => {
     evidence.push({ source, what: fact, atMs });
   };
 

@@ -2,14 +2,14 @@
 
 import { formatTime } from '../../env/format.ts';
 import type { FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import { findRequesterOf } from '../../pacemaker/fencing.ts';
+import { parseFencingRequester } from '../../pacemaker/fencing.ts';
 import {
-  distrustWatchdog,
-  distrustWatchdogUnlessJustLeft,
-  findWatchdogDoubt,
-  rememberWatchdog,
-  WATCHDOG_DOUBT,
-  type WatchdogMemory,
+  assessWatchdogOfAbsentNode,
+  explainUnprovenWatchdogFencing,
+  type LastKnownWatchdogState,
+  markWatchdogUnarmed,
+  UNPROVEN_WATCHDOG_FENCING_TEXT,
+  updateKnownWatchdogState,
 } from './watchdog-proof.ts';
 
 /**
@@ -39,7 +39,7 @@ interface NodeObservations {
   /** When this host first saw the last fencing after which the node rejoined. */
   readonly rejoinedAfterFencingMs?: number;
   /** Whether sbd was watching the node. The field is set only if Pacemaker relies on a watchdog. */
-  readonly watchdog?: WatchdogMemory;
+  readonly watchdog?: LastKnownWatchdogState;
 }
 
 /**
@@ -144,7 +144,10 @@ export function findFencingEvidence(
   if (doubtful === undefined) return { kind: 'none' };
 
   const { doubt = 'not observed' } = doubtful;
-  const caveat = doubt === WATCHDOG_DOUBT ? doubt : `it is not known whether it has rejoined since: ${doubt}`;
+  const caveat =
+    doubt === UNPROVEN_WATCHDOG_FENCING_TEXT
+      ? doubt
+      : `it is not known whether it has rejoined since: ${doubt}`;
   const text = `the fencing history says ${pacemakerName} was ${describeEvent(doubtful)}, but ${caveat}`;
   return { kind: 'not-observed', events, text };
 }
@@ -266,7 +269,7 @@ const MAX_OLDER_EVENTS = 600;
  * healthy cluster: after a gap in the observations, a fencing may not be accepted as proof that a node is
  * off.
  */
-export function addObservation(
+export function updateFencingObservations(
   previous: FencingObservations | undefined,
   snapshot: FencingSnapshot,
   nowMs: number,
@@ -333,16 +336,19 @@ function updateNode(
 
   // Work out whether a watchdog can be trusted to have reset the node.
   const hasLeftUnseen = memory?.member === true && presence === 'gone' && !isRemote;
-  let lastWatchdog = hasLeftUnseen
-    ? distrustWatchdogUnlessJustLeft(memory.watchdog, snapshot)
-    : memory?.watchdog;
-  if (snapshot.brokenWatchdogs?.includes(name)) lastWatchdog = distrustWatchdog(lastWatchdog);
+  let lastWatchdog = hasLeftUnseen ? assessWatchdogOfAbsentNode(memory.watchdog, snapshot) : memory?.watchdog;
+  if (snapshot.brokenWatchdogs?.includes(name)) lastWatchdog = markWatchdogUnarmed(lastWatchdog);
 
   const knownIds = new Set([...(memory?.olderEvents ?? []), ...keptEvents.map(({ id }) => id)]);
   const newEvents = snapshot.fenceEvents
     .filter((event) => isSuccessfulFencing(event, name) && !knownIds.has(event.id))
     .map((event) => {
-      const watchdogDoubt = findWatchdogDoubt(event, lastWatchdog, snapshot.watchdogSeconds, nowMs);
+      const watchdogDoubt = explainUnprovenWatchdogFencing(
+        event,
+        lastWatchdog,
+        snapshot.watchdogSeconds,
+        nowMs,
+      );
       const doubt = watchdogDoubt ?? rejoinDoubt ?? findAgeDoubt(event, previous, nowMs);
       return toKnownEvent(event, doubt, nowMs);
     });
@@ -352,10 +358,10 @@ function updateNode(
   // timeout has merely expired.
   const isNotified = presence !== 'member' && snapshot.notifiedFenced?.includes(name) === true;
   const events = [...keptEvents, ...newEvents].map((event) =>
-    isNotified && event.doubt !== WATCHDOG_DOUBT ? withoutDoubt(event) : event,
+    isNotified && event.doubt !== UNPROVEN_WATCHDOG_FENCING_TEXT ? withoutDoubt(event) : event,
   );
 
-  const watchdog = rememberWatchdog(name, memory?.watchdog, snapshot, nowMs);
+  const watchdog = updateKnownWatchdogState(name, memory?.watchdog, snapshot, nowMs);
   const next = {
     olderEvents: [],
     ...memory,
@@ -396,7 +402,7 @@ function updateEvents(memory: NodeObservations, presence: Presence, nowMs: numbe
 function toKnownEvent(event: FenceEventSummary, doubt: string | undefined, nowMs: number): RememberedFencing {
   const { completedMs = nowMs } = event;
   const hasEndedEarlier = completedMs >= 0 && completedMs < nowMs;
-  const isPowerCycle = findRequesterOf(event.client ?? '') === 'powercycle';
+  const isPowerCycle = parseFencingRequester(event.client ?? '') === 'powercycle';
 
   return {
     id: event.id,
@@ -438,7 +444,7 @@ function isSuccessfulFencing(event: FenceEventSummary, name: string): boolean {
  * @param names The nodes' names in Pacemaker.
  * @returns The same object if nothing changed.
  */
-export function markAnsweredAfterFencing(
+export function markNodesAliveAfterFencing(
   memory: FencingObservations,
   names: readonly string[],
   askedMs: number,

@@ -1,7 +1,7 @@
 // Collects the facts about a node that are needed to decide whether it may be fenced.
 
-import type { VotesAnswer } from '../../pacemaker/quorum.ts';
-import type { FencingTarget } from '../../permissions/rules/situation.ts';
+import type { QuorumVotesResult } from '../../pacemaker/quorum.ts';
+import type { FencingTarget } from '../../permissions/rules/context.ts';
 import { formatRemedy } from '../../problems/remedy.ts';
 import { findNode } from './node.ts';
 import { keepsQuorumWithout } from './quorum.ts';
@@ -16,7 +16,7 @@ export interface FencingTargetFacts {
    */
   readonly resting: readonly string[];
   /** Corosync's votes. If they are missing, fencing any member is assumed to cost the quorum. */
-  readonly votes?: VotesAnswer;
+  readonly votes?: QuorumVotesResult;
 }
 
 /** Returns what the permissions table must know about a Ganeti node before that node is fenced. */

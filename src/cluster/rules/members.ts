@@ -1,16 +1,16 @@
 // Whether a node is healthy, and since when.
 
-import { GOING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import { SHUTTING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { ClusterNode } from './node.ts';
 
 /** Whether the node is a member, and not joining, leaving, in standby, in maintenance or due for fencing. */
 export function isHealthy(node: ClusterNode): boolean {
   const { standby, maintenance, unclean } = node.pacemaker ?? {};
-  return isFullMember(node) && isStayingInCluster(node) && !(standby || maintenance || unclean);
+  return isFullyJoinedMember(node) && isStayingInCluster(node) && !(standby || maintenance || unclean);
 }
 
 /** Whether the node is a member and has finished joining. */
-export function isFullMember({ state, pacemaker }: ClusterNode): boolean {
+export function isFullyJoinedMember({ state, pacemaker }: ClusterNode): boolean {
   return state === 'member' && pacemaker?.online === true && !pacemaker.pending;
 }
 
@@ -21,7 +21,7 @@ export function isStayingInCluster(node: ClusterNode | undefined): boolean {
 
 /** Whether the node has begun to reboot or power off. Its guests still run, but it must get no new ones. */
 export function isGoingDown(node: ClusterNode | undefined): boolean {
-  return node?.pacemaker?.attributes[GOING_DOWN_ATTRIBUTE] !== undefined;
+  return node?.pacemaker?.attributes[SHUTTING_DOWN_ATTRIBUTE] !== undefined;
 }
 
 /** Since when each node has been healthy, as this host saw it. Plain JSON, lost with a reboot. */

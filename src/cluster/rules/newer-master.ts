@@ -1,7 +1,7 @@
 // Decides from the answers of the master candidates whether another node has become master. The permissions
 // table calls this condition `newer-master`.
 
-import type { ConditionFindings } from '../../permissions/rules/situation.ts';
+import type { ConditionFindings } from '../../permissions/rules/context.ts';
 import { type ConfigSerialPoll, checkPeerAgreement } from './votes.ts';
 
 /**
@@ -11,7 +11,7 @@ import { type ConfigSerialPoll, checkPeerAgreement } from './votes.ts';
  * the middle of a master failover, and its configuration would miss any instance moved now. The node pass
  * asks for `proof` instead, because it must remain able to stop a candidate that has merely appointed itself.
  */
-export function examineMaster(
+export function checkForNewerMaster(
   master: string,
   peers: ConfigSerialPoll | undefined,
   needs: 'any-claim' | 'proof' = 'any-claim',

@@ -1,9 +1,9 @@
 // Determines the state of each node: member, left, fenced, lost or unknown.
 
 import type { Result } from '../../env/attempt.ts';
-import { GOING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import { SHUTTING_DOWN_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import type { ClusterState, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
-import { HOLD_REASON_TEXTS } from '../../pacemaker/holds.ts';
+import { FENCING_DELAY_REASON_TEXTS } from '../../pacemaker/fencing-delays.ts';
 import {
   type FenceEventSummary,
   type FencingEvidence,
@@ -289,7 +289,7 @@ function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
   if (seen.standby && !seen.pending) reasons.push({ rule: 'standby', text: `${name} is in standby` });
   if (seen.maintenance) reasons.push({ rule: 'maintenance', text: `${name} is in maintenance mode` });
   if (seen.shutdown) reasons.push({ rule: 'shutting-down', text: `${name} is shutting down` });
-  if (seen.attributes?.[GOING_DOWN_ATTRIBUTE] !== undefined) {
+  if (seen.attributes?.[SHUTTING_DOWN_ATTRIBUTE] !== undefined) {
     reasons.push({ rule: 'going-down', text: `${name} is about to reboot or power off` });
   }
   if (seen.online && seen.unclean) {
@@ -300,18 +300,18 @@ function additionalReasons(seen: CrmMonNode): readonly StateReason[] {
 }
 
 /** Whether the node left without a clean shutdown. Only `isDead` says whether its guests are gone too. */
-export function hasVanished(state: NodeStateName | undefined): boolean {
+export function isLostOrFenced(state: NodeStateName | undefined): boolean {
   return state === 'fenced' || state === 'lost';
 }
 
 /**
- * The reasons for a node's state that only repeat a Pacemaker flag for display. `hasReason` excludes them,
+ * The reasons for a node's state that only repeat a Pacemaker flag for display. `hasNodeStateReason` excludes them,
  * because code should read the flags from `ClusterNode`.
  */
 type FlagRule = 'online' | 'pending' | 'standby' | 'shutting-down' | 'going-down' | 'unclean-online';
 
 /** Whether any of the given reasons is among the reasons for the node's state. */
-export function hasReason(
+export function hasNodeStateReason(
   { reasons }: ObservedNodeState,
   ...rules: readonly Exclude<NodeStateReasonName, FlagRule>[]
 ): boolean {
@@ -324,10 +324,10 @@ export function explainNodeState({ reasons }: ObservedNodeState): string {
 }
 
 /** Whether the node has vanished without proof that it is off, so it may still run guests and daemons. */
-export function hasVanishedWithoutProof(observed: ObservedNodeState): boolean {
+export function isGoneWithoutFencingProof(observed: ObservedNodeState): boolean {
   if (observed.state !== 'unknown') return observed.state === 'lost';
 
-  return hasReason(
+  return hasNodeStateReason(
     observed,
     'maintenance',
     'gone-without-quorum',
@@ -425,7 +425,10 @@ function findUnfinishedFencing(
   const events = history.filter(({ target }) => target === name);
   const pending = events.find(({ status }) => status === 'pending');
   if (pending?.heldFor !== undefined) {
-    return { kind: 'first-try', text: `its fencing is held back ${HOLD_REASON_TEXTS[pending.heldFor]}` };
+    return {
+      kind: 'first-try',
+      text: `its fencing is held back ${FENCING_DELAY_REASON_TEXTS[pending.heldFor]}`,
+    };
   }
 
   const lastSuccessIndex = events.findIndex(({ status }) => status === 'success');
@@ -442,13 +445,13 @@ function findUnfinishedFencing(
 }
 
 /** The result of checking whether a node is up, by contacting its ConfD and noded. */
-export interface NetworkAnswer {
+export interface NodeLivenessAnswer {
   readonly node: string;
   /**
    * Whether the node answered, or undefined if there was no time to ask. The special cases are:
    * - `stranger`: a program accepts connections at the address, but cannot prove that it is the node.
    * - `shunned`: the node answered until all nodes began to drop its traffic.
-   * - `rebooted`: the node answers, and `hasRebootedEmpty` holds.
+   * - `rebooted`: the node answers, and `hasRebootedWithoutGuests` holds.
    */
   readonly answers: boolean | 'stranger' | 'shunned' | 'rebooted' | undefined;
   /** A description of the answer, for the evidence in the event log. */
@@ -465,9 +468,9 @@ export interface NetworkAnswer {
  * whereas a fenced node's address may have passed to another host. The answers `shunned` and `rebooted` also
  * override only `lost`.
  */
-export function applyNetworkAnswers<Node extends ObservedNodeState>(
+export function markAnsweringNodesUnknown<Node extends ObservedNodeState>(
   states: readonly Node[],
-  nodeAnswers: readonly Pick<NetworkAnswer, 'node' | 'answers'>[],
+  nodeAnswers: readonly Pick<NodeLivenessAnswer, 'node' | 'answers'>[],
 ): readonly Node[] {
   return states.map((state) => {
     const answers = nodeAnswers.find(({ node }) => node === state.node)?.answers;

@@ -3,8 +3,8 @@
 
 import {
   mapGanetiToPacemakerNames,
-  type NameMatch,
   type NodeNameMap,
+  type PacemakerNameMatch,
   pacemakerNameOf,
 } from '../../ganeti/names.ts';
 import type { ClusterStateAnswer, FenceEvent, PacemakerNode } from '../../pacemaker/crm-mon.ts';
@@ -20,7 +20,7 @@ export interface ClusterNode extends ObservedNodeState {
   /** The events of the fencing history that have this node as their target, newest first. */
   readonly fencings: readonly FenceEvent[];
   /** Why `pacemaker` is undefined, and what to do about it. */
-  readonly unmapped?: Exclude<NameMatch, { kind: 'mapped' }>;
+  readonly unmapped?: Exclude<PacemakerNameMatch, { kind: 'mapped' }>;
 }
 
 interface Nodes {

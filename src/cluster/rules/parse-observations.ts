@@ -2,13 +2,13 @@
 
 import { parseJson } from '../../ganeti/json.ts';
 import type { FencingObservations } from './fencing-proof.ts';
-import { isWatchdogMemory } from './watchdog-proof.ts';
+import { isLastKnownWatchdogState } from './watchdog-proof.ts';
 
 /**
  * Parses the JSON of `FencingObservations`. Returns undefined for invalid text or another version. Discarding
  * the observations is safe: at worst, a fenced node is not recognized as fenced.
  */
-export function parseObservations(text: string): FencingObservations | undefined {
+export function parseFencingObservations(text: string): FencingObservations | undefined {
   const value = parseJson(text);
   return isObservations(value) ? value : undefined;
 }
@@ -33,7 +33,7 @@ function isNodeMemory(value: unknown): boolean {
     value.olderEvents.every((id) => typeof id === 'string') &&
     Array.isArray(value.events) &&
     value.events.every(isKnownEvent) &&
-    (value.watchdog === undefined || isWatchdogMemory(value.watchdog)) &&
+    (value.watchdog === undefined || isLastKnownWatchdogState(value.watchdog)) &&
     (value.rejoinedAfterFencingMs === undefined || isValidTime(value.rejoinedAfterFencingMs))
   );
 }

@@ -2,7 +2,7 @@
 // features that observe mode forbids.
 
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
-import { isForbiddenByMode } from '../../permissions/rules/table.ts';
+import { isForbiddenByObserveMode } from '../../permissions/rules/table.ts';
 import { filterTagsOfSetting, listIgnoredTags, readSetting } from './setting-tags.ts';
 
 /**
@@ -15,11 +15,11 @@ export const OFFLINE_LIMIT_WINDOW_MS = 600_000;
  * How many nodes may be marked offline within `OFFLINE_LIMIT_WINDOW_MS`: a number, or a fraction of all
  * nodes.
  */
-export type OfflineLimit =
+export type OfflineNodeLimit =
   | { readonly kind: 'count'; readonly count: number }
   | { readonly kind: 'fraction'; readonly numerator: number; readonly denominator: number };
 
-function parseLimit(text: string | undefined): OfflineLimit | undefined {
+function parseLimit(text: string | undefined): OfflineNodeLimit | undefined {
   const [count, denominator] = text?.split('/').map(Number) ?? [];
   if (count === undefined) return undefined;
   return denominator ? { kind: 'fraction', numerator: count, denominator } : { kind: 'count', count };
@@ -30,7 +30,7 @@ export interface NodePassSettings {
   /** The state that a node must have reached before it is marked offline. */
   readonly evidence: 'fenced' | 'lost';
   /** How many nodes may be marked offline within ten minutes, or undefined for the default. */
-  readonly limit: OfflineLimit | undefined;
+  readonly limit: OfflineNodeLimit | undefined;
   /** How long to stop marking nodes offline after too many nodes have failed at once. */
   readonly cooldownMs: number;
   /** Whether a node that is marked offline is also powered off by Ganeti's out-of-band program. */
@@ -42,29 +42,31 @@ export interface NodePassSettings {
 }
 
 /** Reads the settings for marking nodes offline and readmitting them from the cluster tags. */
-export function resolveSettings(tags: readonly string[], nodeCount: number): NodePassSettings {
+export function resolveNodePassSettings(tags: readonly string[], nodeCount: number): NodePassSettings {
   return {
-    evidence: readRequiredEvidence(tags),
+    evidence: readStateRequiredForOffline(tags),
     limit: parseLimit(readSetting(tags, 'nodes.max-offline', nodeCount)),
     cooldownMs: 1000 * readSetting(tags, 'nodes.cooldown'),
-    usePoweroff: !isForbiddenByMode(tags, 'power-job') && readSetting(tags, 'nodes.use-poweroff'),
-    onReturn: isForbiddenByMode(tags, 'readmit') ? 'offline' : readSetting(tags, 'nodes.on-return'),
+    usePoweroff: !isForbiddenByObserveMode(tags, 'power-job') && readSetting(tags, 'nodes.use-poweroff'),
+    onReturn: isForbiddenByObserveMode(tags, 'readmit') ? 'offline' : readSetting(tags, 'nodes.on-return'),
     readmitAfterMs: 1000 * readSetting(tags, 'nodes.readmit-after'),
   };
 }
 
 /** Returns the state that a failed node must have before it is marked offline: `fenced`, or merely `lost`. */
-export function readRequiredEvidence(tags: readonly string[]): 'fenced' | 'lost' {
+export function readStateRequiredForOffline(tags: readonly string[]): 'fenced' | 'lost' {
   return isObserveOnly(tags) ? 'fenced' : readSetting(tags, 'evidence');
 }
 
 /** Whether an agent runs in full mode, in which it restarts Ganeti's daemons. Observe mode forbids that. */
-export function isFullMode(tags: readonly string[], role: 'master' | 'node'): boolean {
-  return !isForbiddenByMode(tags, 'restart-daemon') && readSetting(tags, `agents.${role}-mode`) === 'full';
+export function isDaemonMonitoringEnabled(tags: readonly string[], role: 'master' | 'node'): boolean {
+  return (
+    !isForbiddenByObserveMode(tags, 'restart-daemon') && readSetting(tags, `agents.${role}-mode`) === 'full'
+  );
 }
 
 /** Returns how long the fencing of a lost node may be delayed to give it time to rejoin. */
-export function readReturnWaitMs(tags: readonly string[]): number {
+export function readNodeRejoinTimeoutMs(tags: readonly string[]): number {
   return 1000 * readSetting(tags, 'nodes.return-wait');
 }
 

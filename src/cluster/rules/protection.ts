@@ -21,7 +21,7 @@ const REPAIRS_OFF: Problem = {
  * `gnt-ha rehearse`, a node in maintenance, or disabled repairs. The first two are read from node tags, which
  * are available only on the master.
  */
-export function listLoweredProtection({
+export function listReducedHaWarnings({
   ganeti,
   ssconf,
 }: Pick<NodesSnapshot, 'ganeti' | 'ssconf'>): readonly Problem[] {

@@ -1,7 +1,7 @@
 // Calculates whether quorum survives the loss of nodes. Nodes in maintenance are assumed to be off already,
 // because an administrator may switch them off at any time.
 
-import type { QuorumVotes, VotesAnswer } from '../../pacemaker/quorum.ts';
+import type { QuorumVotes, QuorumVotesResult } from '../../pacemaker/quorum.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
 import type { ClusterSnapshot, NodesSnapshot } from './snapshot.ts';
 
@@ -47,7 +47,7 @@ export function listNodesThatMayBeOff({
 
 /** Returns how many more nodes may fail in the worst case without a loss of quorum, or null if unknown. */
 export function countTolerableFailures(
-  answer: VotesAnswer,
+  answer: QuorumVotesResult,
   cluster: Voters,
   off: readonly string[],
 ): number | null {

@@ -4,14 +4,14 @@ import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import {
-  OFFLINE_EVIDENCE_SETTING,
+  OFFLINE_WITHOUT_FENCING_SETTING,
   SETTINGS,
   type Setting,
   type SettingKey,
-  type SettingRule,
+  type SettingValueSchema,
 } from './settings.ts';
 
-const ROWS = { ...SETTINGS, evidence: OFFLINE_EVIDENCE_SETTING };
+const ROWS = { ...SETTINGS, evidence: OFFLINE_WITHOUT_FENCING_SETTING };
 
 type RowKey = keyof typeof ROWS;
 
@@ -104,7 +104,7 @@ function formatValues(tags: readonly string[], key: SettingKey): string {
 }
 
 /** Whether the text is a valid value of a setting, or a valid item if the setting is a list. */
-export function isValidValue(row: SettingRule, text: string): boolean {
+export function isValidValue(row: SettingValueSchema, text: string): boolean {
   switch (row.type) {
     case 'flag':
       return text === String(row.default) || text === String(row.tagged);
@@ -120,7 +120,7 @@ export function isValidValue(row: SettingRule, text: string): boolean {
 }
 
 /** Describes the valid values of a setting, as a phrase that follows "must be". */
-export function describeValidValues(row: SettingRule): string {
+export function describeValidValues(row: SettingValueSchema): string {
   switch (row.type) {
     case 'flag':
       return `${row.tagged} or ${row.default}`;

@@ -10,10 +10,10 @@ import { REPAIRS_OFF_TAG } from '../../permissions/rules/conditions.ts';
  * setting different values, the safest applies: the earliest in `values`, or the smaller or larger number as
  * `safer` specifies.
  */
-export type Setting = SettingRule & { readonly tag: string };
+export type Setting = SettingValueSchema & { readonly tag: string };
 
 /** What a setting means, and which values it takes. */
-export type SettingRule = {
+export type SettingValueSchema = {
   readonly description: string;
   /** A description of what applies if the setting has no value and no `default`. */
   readonly unset?: string;
@@ -263,7 +263,7 @@ export type SettingKey = keyof typeof SETTINGS;
  * The setting that allows marking a lost node offline without fencing. It is meant for clusters without fence
  * devices, which are configured by hand, so the configuration file has no key for it.
  */
-export const OFFLINE_EVIDENCE_SETTING = {
+export const OFFLINE_WITHOUT_FENCING_SETTING = {
   tag: 'ocf:node-offline:evidence:',
   type: 'choice',
   values: ['fenced', 'lost'],

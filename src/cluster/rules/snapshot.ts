@@ -2,18 +2,18 @@
 // to do about each node.
 
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { ConfigValues, GanetiNode } from '../../ganeti/queries.ts';
+import type { GanetiNode, MasterNameAndDrainFlag } from '../../ganeti/queries.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
-import type { Overrides } from '../../permissions/rules/overrides.ts';
-import { assessSituation, type SituationFrom } from '../../permissions/rules/situation.ts';
-import type { Purpose } from '../../permissions/rules/table.ts';
-import type { Evidence, LogEntry } from '../../state/event-log.ts';
+import { buildPermissionContext, type PermissionContextFrom } from '../../permissions/rules/context.ts';
+import type { AdminOverrides } from '../../permissions/rules/overrides.ts';
+import type { ActionInitiator } from '../../permissions/rules/table.ts';
+import type { LogEntry, NodeStateEvidence } from '../../state/event-log.ts';
 import type { HealthySinceRecord } from './members.ts';
 import { type ClusterNode, findNode } from './node.ts';
-import type { NetworkAnswer, NodeStateName } from './node-state.ts';
+import type { NodeLivenessAnswer, NodeStateName } from './node-state.ts';
 import type { NodePassSettings } from './pass-settings.ts';
-import type { ConfigSerialPoll, RivalConfiguration } from './votes.ts';
+import type { ConfigNamingOtherMaster, ConfigSerialPoll } from './votes.ts';
 
 /** The cluster at one moment: Pacemaker's answer, and the resulting state of each Ganeti node. */
 export interface ClusterSnapshot {
@@ -27,11 +27,11 @@ export interface ClusterSnapshot {
   /** One record for each Ganeti node. See `findNode`. */
   readonly states: readonly ClusterNode[];
   /** What each source reported about a node and when, by the node's name in Ganeti. */
-  readonly evidence: ReadonlyMap<string, readonly Evidence[]>;
+  readonly evidence: ReadonlyMap<string, readonly NodeStateEvidence[]>;
 }
 
 /** The nodes and jobs according to luxid. Unlike the event log, this data survives a master failover. */
-export interface GanetiSnapshot extends ConfigValues {
+export interface GanetiSnapshot extends MasterNameAndDrainFlag {
   readonly nodes: readonly GanetiNode[];
   /** The unfinished jobs of all users. */
   readonly jobs: readonly UnfinishedJob[];
@@ -76,7 +76,7 @@ export interface NodesSnapshot {
   readonly ssconf: Ssconf;
   readonly settings: NodePassSettings;
   readonly cluster: ClusterSnapshot;
-  readonly overrides: Overrides;
+  readonly overrides: AdminOverrides;
   /** The recent entries of this host's event log. */
   readonly entries: readonly LogEntry[];
   /** Since when each node has been healthy. */
@@ -88,12 +88,12 @@ export interface NodesSnapshot {
    * The configurations on other nodes that name another master, and so may have diverged from the local one.
    * Only the health check on the master fetches them.
    */
-  readonly rivals?: readonly RivalConfiguration[];
+  readonly rivals?: readonly ConfigNamingOtherMaster[];
   /**
    * Whether the master IP is missing here and may be activated. Only the agent's node pass sets this field.
    */
   readonly isMasterIpMissing?: boolean;
-  readonly network: readonly NetworkAnswer[];
+  readonly network: readonly NodeLivenessAnswer[];
   /**
    * The results of checking the daemons, clock and guests of rejoined nodes that are due to be set online.
    */
@@ -103,11 +103,11 @@ export interface NodesSnapshot {
 /**
  * Builds the permission context, which determines what actions are allowed now, from a snapshot of the nodes.
  */
-export function situationFromSnapshot(
+export function permissionContextFromSnapshot(
   { ssconf, cluster, overrides, nowMs }: Pick<NodesSnapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
-  purpose: Purpose = 'automatic',
-): SituationFrom<'cluster' | 'overrides'> {
-  return assessSituation(purpose, {
+  purpose: ActionInitiator = 'automatic',
+): PermissionContextFrom<'cluster' | 'overrides'> {
+  return buildPermissionContext(purpose, {
     clusterTags: ssconf.clusterTags,
     cluster,
     overrides,

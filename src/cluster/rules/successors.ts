@@ -2,16 +2,16 @@
 
 import { isSameNode } from '../../ganeti/names.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
-import type { AgentInstance, ResourceBan, ResourcePlacement } from '../../pacemaker/cib.ts';
+import type { ResourceAgentInstance, ResourceBan, ResourcePlacement } from '../../pacemaker/cib.ts';
 import type { ClusterState, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 import { isObserveOnly } from '../../permissions/rules/observe-only.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
+import { findUnwritableDirectory } from './host-fault-attributes.ts';
 import { findNode } from './node.ts';
-import { findUnwritableDirectory } from './sickness-attributes.ts';
 import type { ClusterSnapshot } from './snapshot.ts';
 
 /** The nodes to which Pacemaker could move the master role if the master failed. Names are Ganeti's. */
-export interface Successors {
+export interface MasterSuccessors {
   readonly able: readonly string[];
   readonly unable: readonly SuccessorObstacle[];
   /** Why the role can run on no node at all; null if nothing prevents it. */
@@ -41,7 +41,7 @@ function isCandidateBan({ constraint }: ResourceBan): boolean {
  * The advice to run `gnt-ha resume`, which clears Pacemaker's failure counts and the settings that keep a
  * resource from starting.
  */
-export const RUN_RESUME_REMEDY = advise('Run', 'gnt-ha resume');
+export const RUN_GNT_HA_RESUME_REMEDY = advise('Run', 'gnt-ha resume');
 
 /**
  * Returns which nodes could take the master role, and why the others could not. The result is undefined if
@@ -51,7 +51,7 @@ export function findMasterSuccessors(
   ssconf: SsconfFacts,
   cluster: Pick<ClusterSnapshot, 'answer' | 'states'>,
   placement: ResourcePlacement | undefined,
-): Successors | undefined {
+): MasterSuccessors | undefined {
   const { answer } = cluster;
   const role = placement?.instances.find(({ type }) => type.startsWith('ganeti-master'));
   if (answer.kind === 'unavailable' || placement === undefined || role === undefined) return undefined;
@@ -82,7 +82,7 @@ export function findMasterSuccessors(
 
   const unable = obstacles.map(({ node, kind, why }) => ({ node, kind, why }));
   const stopped = explainStoppedRole(role, answer.value);
-  if (stopped !== null) return { able: [], unable, stopped, remedy: RUN_RESUME_REMEDY };
+  if (stopped !== null) return { able: [], unable, stopped, remedy: RUN_GNT_HA_RESUME_REMEDY };
   if (able.length > 0) return { able, unable, stopped, remedy: null };
 
   const isMasterUp = findNode(cluster, ssconf.masterNode).state === 'member';
@@ -90,7 +90,10 @@ export function findMasterSuccessors(
 }
 
 /** Returns why Pacemaker would not start the master role on any node, or null if it would. */
-function explainStoppedRole(role: AgentInstance, { maintenanceMode, nodes }: ClusterState): string | null {
+function explainStoppedRole(
+  role: ResourceAgentInstance,
+  { maintenanceMode, nodes }: ClusterState,
+): string | null {
   if (role.disabled) return 'the role is disabled';
   if (maintenanceMode) return 'the cluster is in maintenance mode';
   if (role.unmanaged !== true) return null;
@@ -105,7 +108,7 @@ function explainStoppedRole(role: AgentInstance, { maintenanceMode, nodes }: Clu
  *
  * @param roleHolders The nodes that have the role according to Pacemaker.
  */
-export function isRoleOnGanetiMaster(
+export function doesPacemakerAgreeOnMaster(
   { masterNode }: Pick<Ssconf, 'masterNode'>,
   cluster: Pick<ClusterSnapshot, 'states'>,
   roleHolders: readonly string[] | undefined,
@@ -118,7 +121,7 @@ export function isRoleOnGanetiMaster(
 }
 
 /** Describes why the other nodes cannot take the master role. */
-export function describeSuccessorObstacles({ unable, stopped }: Successors): string {
+export function describeSuccessorObstacles({ unable, stopped }: MasterSuccessors): string {
   const listed = unable.map(({ node, why }) => `${node} ${why}`).join('; ');
   return stopped ?? (listed || 'there is no other node');
 }
@@ -152,7 +155,7 @@ function findNodeObstacle(
 
 function findPlacementObstacle(
   seen: PacemakerNode | undefined,
-  { id, containers }: AgentInstance,
+  { id, containers }: ResourceAgentInstance,
   { bans, instances }: ResourcePlacement,
 ): FoundObstacle {
   const name = seen?.name ?? '';
@@ -170,7 +173,7 @@ function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined):
   // Ignore bans by the location rule that keeps the role on master candidates. `gnt-ha resume` is not needed
   // for them, because the node's own agent updates the attribute that the rule tests.
   const isHeldBack = unable.some(({ ban }) => ban !== undefined && !isCandidateBan(ban));
-  if (isHeldBack) return RUN_RESUME_REMEDY;
+  if (isHeldBack) return RUN_GNT_HA_RESUME_REMEDY;
 
   const nonCandidate = unable.find(({ kind }) => kind === 'no-candidate');
   if (nonCandidate === undefined) return advise('See', 'gnt-ha why GNH347');

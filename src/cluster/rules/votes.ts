@@ -1,15 +1,15 @@
 // Counts the answers of other nodes about the master, and compares their configurations.
 
-import type { CandidateReport, RoleAnswer } from '../../ganeti/confd.ts';
-import type { MasterAnswer } from '../../ganeti/noded.ts';
+import type { ConfdMasterAnswer, ConfdNodeRoleAnswer } from '../../ganeti/confd.ts';
+import type { MasterNameAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 
 /** The master and the configuration serial that ConfD on another master candidate reported. */
-export interface PeerAnswer {
+export interface PeerConfdAnswer {
   /** Node name of the candidate. */
   readonly peer: string;
-  readonly report: CandidateReport;
+  readonly report: ConfdMasterAnswer;
   /**
    * Whether the candidate has never named this node as master since Pacemaker started the master role here.
    */
@@ -30,26 +30,26 @@ export type PeerQuestion = { readonly nodes: readonly string[]; readonly timeout
 
 /** What ConfD and noded on other nodes replied to one batch of `PeerQuestion`s. */
 export interface PeerReplies {
-  readonly peerAnswers: readonly PeerAnswer[];
-  readonly noded: ReadonlyMap<string, MasterAnswer>;
-  readonly role: RoleAnswer;
+  readonly peerAnswers: readonly PeerConfdAnswer[];
+  readonly noded: ReadonlyMap<string, MasterNameAnswer>;
+  readonly role: ConfdNodeRoleAnswer;
 }
 
 /** The answers of ConfD on other nodes, and this node's configuration serial to compare them with. */
 export type ConfigSerialPoll = Pick<PeerAgreementInput, 'peerAnswers' | 'mySerial'>;
 
 /** The answers of other nodes, together with this node's configuration serial. */
-export type PeerPoll = ConfigSerialPoll & PeerReplies;
+export type PeerRepliesWithOwnSerial = ConfigSerialPoll & PeerReplies;
 
 /**
  * A cluster member whose Ganeti configuration names another master, and has never been updated by this one.
  */
-export interface RivalConfiguration {
+export interface ConfigNamingOtherMaster {
   readonly node: string;
   /** How far the rival's configuration serial is above the local one; negative if it is below. */
   readonly lead: number;
   /** The role of this master in the rival's configuration. */
-  readonly role: RoleAnswer;
+  readonly role: ConfdNodeRoleAnswer;
 }
 
 /** The master that noded on `node` names, or undefined if it did not answer, or rejected our certificate. */
@@ -64,7 +64,7 @@ export function findMasterNamedByNoded(
 /**
  * Returns the remedy for nodes whose ConfD is silent, and a clause with the cause if clock skew was found.
  */
-export function explainSilentConfd(silent: readonly PeerAnswer[]): { cause?: string; remedy: Remedy } {
+export function explainSilentConfd(silent: readonly PeerConfdAnswer[]): { cause?: string; remedy: Remedy } {
   const causes: string[] = [];
 
   for (const { peer, report } of silent) {
@@ -92,7 +92,7 @@ export interface PeerAgreementInput {
   /** Serial of this node's own configuration; undefined if it is missing or unreadable. */
   readonly mySerial: number | undefined;
   /** The answers of the candidates. An answer from this node itself is ignored. */
-  readonly peerAnswers: readonly PeerAnswer[];
+  readonly peerAnswers: readonly PeerConfdAnswer[];
 }
 
 interface MasterVotes {
@@ -200,7 +200,7 @@ function countVotes(
   };
 }
 
-// `mayMasterBeReplaced`, `isReplaced` and `isDeposed` all test whether another node has become master. They
+// `isMasterPossiblyReplaced`, `isReplaced` and `isOfflineInNewerConfig` all test whether another node has become master. They
 // demand increasing evidence, because their consequences grow: refusing one job, submitting no more jobs, and
 // stopping the master daemons.
 
@@ -210,7 +210,7 @@ function countVotes(
  * @param rivals The nodes that name another master.
  * @param role The role of this node according to the rivals.
  */
-export function mayMasterBeReplaced(
+export function isMasterPossiblyReplaced(
   rivals: readonly MasterReport[],
   role: PeerReplies['role'],
   mySerial = 0,
@@ -238,7 +238,10 @@ function isReplaced(newer: readonly MasterReport[], isConfirmed: boolean): boole
  * Whether a newer configuration on another node marks this node offline. The master daemons here must then
  * stop, even if they won Ganeti's vote.
  */
-export function isDeposed({ role, mySerial = 0 }: Pick<PeerPoll, 'role' | 'mySerial'>): boolean {
+export function isOfflineInNewerConfig({
+  role,
+  mySerial = 0,
+}: Pick<PeerRepliesWithOwnSerial, 'role' | 'mySerial'>): boolean {
   return role.kind === 'ok' && role.value.role === 'offline' && role.value.serial > mySerial;
 }
 
@@ -249,7 +252,7 @@ export function isDeposed({ role, mySerial = 0 }: Pick<PeerPoll, 'role' | 'mySer
  * cannot descend from this master's, so a higher serial there does not mean that it is newer.
  * Scenario: `the-working-master-keeps-its-role-against-a-returning-master-that-is-still-online`.
  */
-export function listReportedMasters(peerAnswers: readonly PeerAnswer[]): readonly MasterReport[] {
+export function listReportedMasters(peerAnswers: readonly PeerConfdAnswer[]): readonly MasterReport[] {
   const reports: MasterReport[] = [];
 
   for (const { peer, report, isReturning } of peerAnswers) {
@@ -267,7 +270,7 @@ export function listReportedMasters(peerAnswers: readonly PeerAnswer[]): readonl
 export function findNewerConfigurations(
   mySerial: number,
   me: string,
-  peerAnswers: readonly PeerAnswer[],
+  peerAnswers: readonly PeerConfdAnswer[],
 ): readonly MasterReport[] {
   return listReportedMasters(peerAnswers).filter(({ peer, serial }) => peer !== me && serial > mySerial);
 }
@@ -279,7 +282,7 @@ export function findNewerConfigurations(
 export function findNewestConfiguration(
   mySerial: number | undefined,
   me: string,
-  peerAnswers: readonly PeerAnswer[],
+  peerAnswers: readonly PeerConfdAnswer[],
 ): { readonly peer: string; readonly what: string } | undefined {
   const newest = findHighestSerialReport(
     findNewerConfigurations(mySerial ?? Number.NEGATIVE_INFINITY, me, peerAnswers),

@@ -5,7 +5,7 @@
 // `pcs cluster stop` therefore keeps running its instances.
 
 /** What this host last knew about a node's sbd watchdog before the node was fenced. */
-export interface WatchdogMemory {
+export interface LastKnownWatchdogState {
   /** Whether sbd was watching the node: Pacemaker was running there, or was until the node was lost. */
   readonly isArmed: boolean;
   /** When this host last saw that no fencing of the node was under way, by its own clock. */
@@ -28,12 +28,12 @@ interface WatchdogSnapshot {
  *
  * @param name The node's name in Pacemaker.
  */
-export function rememberWatchdog(
+export function updateKnownWatchdogState(
   name: string,
-  before: WatchdogMemory | undefined,
+  before: LastKnownWatchdogState | undefined,
   { nodes, fenceEvents, watchdogSeconds }: WatchdogSnapshot,
   nowMs: number,
-): WatchdogMemory | undefined {
+): LastKnownWatchdogState | undefined {
   if (watchdogSeconds === undefined && before === undefined) return undefined;
 
   const node = nodes.find((seen) => seen.name === name);
@@ -58,18 +58,18 @@ const MONITOR_MS = 25_000;
  * that left less than the watchdog timeout ago is exempt, because only a real fence device succeeds that
  * fast.
  */
-export function distrustWatchdogUnlessJustLeft(
-  before: WatchdogMemory | undefined,
+export function assessWatchdogOfAbsentNode(
+  before: LastKnownWatchdogState | undefined,
   { watchdogSeconds = 0, ringAgeMs = Number.POSITIVE_INFINITY }: WatchdogSnapshot,
-): WatchdogMemory | undefined {
+): LastKnownWatchdogState | undefined {
   const isRecent = ringAgeMs < Math.max(watchdogSeconds * 1_000, MONITOR_MS);
-  return isRecent ? before : distrustWatchdog(before);
+  return isRecent ? before : markWatchdogUnarmed(before);
 }
 
 /**
  * Marks a node's watchdog as unreliable, so that only a fence device or an administrator can prove it off.
  */
-export function distrustWatchdog(before: WatchdogMemory | undefined): WatchdogMemory {
+export function markWatchdogUnarmed(before: LastKnownWatchdogState | undefined): LastKnownWatchdogState {
   return { ...before, isArmed: false };
 }
 
@@ -83,7 +83,7 @@ const ADMINISTRATOR = 'a human';
  * The explanation shown for a fencing that is not trusted, because Pacemaker may only have waited out the
  * timeout of an unarmed watchdog.
  */
-export const WATCHDOG_DOUBT =
+export const UNPROVEN_WATCHDOG_FENCING_TEXT =
   'Pacemaker may only have waited for a watchdog, and sbd did not watch that node';
 
 /**
@@ -97,9 +97,9 @@ const LATE_MS = 10_000;
  * undefined if the fencing can be trusted.
  * Scenario: `the-wait-for-a-watchdog-proves-nothing-after-a-clean-stop`.
  */
-export function findWatchdogDoubt(
+export function explainUnprovenWatchdogFencing(
   { delegate }: { readonly delegate?: string },
-  before: WatchdogMemory | undefined,
+  before: LastKnownWatchdogState | undefined,
   watchdogSeconds: number | undefined,
   nowMs: number,
 ): string | undefined {
@@ -111,10 +111,10 @@ export function findWatchdogDoubt(
   // A fencing that took less than the watchdog timeout must have been done by a device.
   const isQuick =
     before.idleMs !== undefined && Math.abs(nowMs - before.idleMs) < watchdogSeconds * 1_000 - LATE_MS;
-  return isQuick ? undefined : WATCHDOG_DOUBT;
+  return isQuick ? undefined : UNPROVEN_WATCHDOG_FENCING_TEXT;
 }
 
-export function isWatchdogMemory(value: unknown): value is WatchdogMemory {
-  const { isArmed, idleMs = 0 } = { ...(value as Partial<Record<keyof WatchdogMemory, unknown>>) };
+export function isLastKnownWatchdogState(value: unknown): value is LastKnownWatchdogState {
+  const { isArmed, idleMs = 0 } = { ...(value as Partial<Record<keyof LastKnownWatchdogState, unknown>>) };
   return typeof isArmed === 'boolean' && Number.isFinite(idleMs);
 }

@@ -2,8 +2,13 @@
 // write without their peers.
 // See docs/internals/drbd-records.md.
 
+import {
+  type AheadRecord,
+  type DrbdCibState,
+  findAheadRecord,
+  findPeerAheadRecord,
+} from './ahead-records.ts';
 import { type Device, type DeviceSettings, isAheadOfPeer, isConnected, isInSync } from './device.ts';
-import { type AheadRecord, type DrbdRecords, findPeerRecord, findRecord } from './records.ts';
 
 /** A DRBD device on this node that has a backing volume. */
 export interface LocalDevice extends Device, Omit<DeviceSettings, 'volume'> {
@@ -24,7 +29,7 @@ export interface DrbdNodeFacts {
   readonly me: string;
   readonly nowMs: number;
   readonly devices: readonly LocalDevice[];
-  readonly records: DrbdRecords;
+  readonly records: DrbdCibState;
   /**
    * The volumes to which this node has written without its peer, and has not yet recorded that in the CIB.
    */
@@ -32,7 +37,7 @@ export interface DrbdNodeFacts {
 }
 
 /** Whether a device waits for permission to continue without its peer, or to be promoted without it. */
-export function isAwaitingVerdict(device: LocalDevice): boolean {
+export function isAwaitingFencePeerVerdict(device: LocalDevice): boolean {
   const isSuspendedPrimary = device.isSuspended && device.hasPolicy && device.role === 'Primary';
   return !isConnected(device) && (device.hasPendingCall || isSuspendedPrimary);
 }
@@ -53,10 +58,11 @@ export function listUnrecordedWrites({
 
   for (const device of devices) {
     const { volume } = device;
-    const ownRecord = findRecord(records, volume, me);
+    const ownRecord = findAheadRecord(records, volume, me);
     // A consent to discard this copy's writes becomes final only when the peer has written to its own copy.
     // Until then, a guest that keeps writing here gets this copy recorded as ahead again.
-    const isReplaced = ownRecord?.isGivenUp === true && findPeerRecord(records, volume, me) !== undefined;
+    const isReplaced =
+      ownRecord?.isGivenUp === true && findPeerAheadRecord(records, volume, me) !== undefined;
     const isRecorded = ownRecord?.isGivenUp === false && isAheadOfPeer(device);
 
     if (isInSync(device) || isReplaced || isRecorded) {
@@ -68,7 +74,7 @@ export function listUnrecordedWrites({
 
   // A volume without a DRBD device gets no more writes, so its existing ahead record needs no update.
   const hasFinalRecord = (volume: string): boolean =>
-    findRecord(records, volume, me) !== undefined && !devices.some((device) => device.volume === volume);
+    findAheadRecord(records, volume, me) !== undefined && !devices.some((device) => device.volume === volume);
   return Object.fromEntries([...entries].filter(([volume]) => !hasFinalRecord(volume)));
 }
 
@@ -76,7 +82,7 @@ export function listUnrecordedWrites({
  * Returns the volumes for which the CIB rightly says that this node's copy is ahead. The node remembers them,
  * so that it can store the records again if another node's CIB replaces its own.
  */
-export function listOwnRecords({ me, devices, records }: DrbdNodeFacts): AheadSinceByVolume {
+export function listOwnAheadRecords({ me, devices, records }: DrbdNodeFacts): AheadSinceByVolume {
   const isObsolete = (volume: string): boolean =>
     devices.some((device) => device.volume === volume && isInSync(device));
 
@@ -90,7 +96,7 @@ export function listOwnRecords({ me, devices, records }: DrbdNodeFacts): AheadSi
  * Returns the ahead records that this node has to store in the CIB: for the volumes to which it has already
  * written without its peer, and for the `waiting` devices, which are about to do so.
  */
-export function listDueRecords(
+export function listAheadRecordsToStore(
   facts: DrbdNodeFacts,
   waiting: readonly LocalDevice[],
 ): readonly AheadRecord[] {
@@ -100,7 +106,7 @@ export function listDueRecords(
   return [...volumes].map((volume) => ({
     volume,
     node: me,
-    sinceMs: findRecord(records, volume, me)?.sinceMs ?? unrecorded[volume] ?? nowMs,
+    sinceMs: findAheadRecord(records, volume, me)?.sinceMs ?? unrecorded[volume] ?? nowMs,
     isGivenUp: false,
   }));
 }
@@ -112,7 +118,12 @@ const STALE_CONNECTION_MS = 60_000;
  * Returns the ahead records that this node may remove from the CIB, because both copies are in sync again.
  * Scenario: `a-record-ends-with-the-resync`.
  */
-export function listObsoleteRecords({ me, nowMs, devices, records }: DrbdNodeFacts): readonly AheadRecord[] {
+export function listObsoleteAheadRecords({
+  me,
+  nowMs,
+  devices,
+  records,
+}: DrbdNodeFacts): readonly AheadRecord[] {
   return records.ahead.filter(({ volume, node, sinceMs }) => {
     const device = devices.find((candidate) => candidate.volume === volume);
     if (device === undefined || !isInSync(device)) return false;
@@ -134,7 +145,7 @@ export function listObsoleteRecords({ me, nowMs, devices, records }: DrbdNodeFac
  * while Pacemaker is stopped. Without Pacemaker the node cannot see a record being removed from the CIB, so a
  * record is left out once the local copy is in sync or primary.
  */
-export function listBlockingPeerRecords(
+export function listRecordsBlockingPromotion(
   me: string,
   devices: readonly LocalDevice[],
   ahead: readonly AheadRecord[],
@@ -146,7 +157,7 @@ export function listBlockingPeerRecords(
 }
 
 /** The volumes for which this node must store an ahead record before it writes without its DRBD peer. */
-export type GuardScope =
+export type WriteGuardedVolumes =
   | { readonly kind: 'none' }
   | { readonly kind: 'all'; readonly except: readonly string[] };
 
@@ -155,7 +166,10 @@ export type GuardScope =
  * That duty continues while the node's write guard is `releasing`, because the other nodes may not have seen
  * the release yet.
  */
-export function findGuardScope({ siteHelper, guards, exempt }: DrbdRecords, me: string): GuardScope {
+export function findWriteGuardedVolumes(
+  { siteHelper, guards, exempt }: DrbdCibState,
+  me: string,
+): WriteGuardedVolumes {
   return siteHelper !== undefined && guards.has(me) ? { kind: 'all', except: exempt } : { kind: 'none' };
 }
 
@@ -167,8 +181,8 @@ export type FencePeerVerdict =
 /**
  * The input of `decideFencePeerVerdict`: the outcome of this node's attempt to record its copies as ahead.
  */
-export interface VerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'records'> {
-  readonly guardScope: GuardScope;
+export interface FencePeerVerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'records'> {
+  readonly guardScope: WriteGuardedVolumes;
   /**
    * Why the local copy could not be recorded as ahead in the CIB, or undefined if the record was committed.
    */
@@ -182,14 +196,17 @@ export interface VerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'records'> {
  * Scenarios: `a-primary-without-quorum-does-not-write-alone`,
  * `an-outdated-copy-is-not-promoted-whoever-asks`.
  */
-export function decideFencePeerVerdict({ volume, role }: LocalDevice, facts: VerdictFacts): FencePeerVerdict {
-  const { me, records, guardScope: guardScope, failure } = facts;
+export function decideFencePeerVerdict(
+  { volume, role }: LocalDevice,
+  facts: FencePeerVerdictFacts,
+): FencePeerVerdict {
+  const { me, records, guardScope, failure } = facts;
 
   // A primary can wait with its I/O suspended. A promotion is refused instead, because DRBD does not connect
   // to its peer while the fence-peer handler for a promotion runs.
   const denial = role === 'Primary' ? 'wait' : 'refuse';
 
-  const peerRecord = findPeerRecord(records, volume, me);
+  const peerRecord = findPeerAheadRecord(records, volume, me);
   if (peerRecord !== undefined) {
     return { kind: denial, because: `the copy on ${peerRecord.node} has newer writes`, isOutdated: true };
   }

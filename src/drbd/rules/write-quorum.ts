@@ -4,7 +4,7 @@
 import type { ClusterState, PacemakerNode } from '../../pacemaker/crm-mon.ts';
 
 /** This node's partition, as Pacemaker and Corosync report it. */
-export interface PartitionFacts {
+export interface WriteQuorumFacts {
   /** Pacemaker's cluster state, which still shows the old membership for some time after a split. */
   readonly state: ClusterState;
   /** Whether Corosync reports quorum. */
@@ -40,7 +40,7 @@ export function hasMajority(
  * Scenarios: `of-two-nodes-only-the-one-that-has-fenced-the-other-writes-alone`,
  * `one-of-three-nodes-does-not-write-alone-on-a-borrowed-quorum`.
  */
-export function findWhyNoWriteQuorum({ state, hasQuorum, members }: PartitionFacts): string | undefined {
+export function findWhyNoWriteQuorum({ state, hasQuorum, members }: WriteQuorumFacts): string | undefined {
   const isInPartition = ({ name }: PacemakerNode): boolean => members.includes(name);
 
   if (!hasQuorum) return 'this node has no quorum';

@@ -6,7 +6,7 @@ import { runTool } from '../../env/tools.ts';
 import { addressFamily } from '../addresses.ts';
 import { NODED_PORT } from '../noded.ts';
 
-export type CloseResult =
+export type CloseConnectionsResult =
   /** The call has closed `count` connections. */
   | { readonly kind: 'ended'; readonly count: number }
   /** The `ss` command is not installed or not permitted, so jobs that wait for a dead node keep hanging. */
@@ -25,7 +25,7 @@ export async function closeConnections(
   env: Env,
   addresses: readonly string[],
   port = NODED_PORT,
-): Promise<CloseResult> {
+): Promise<CloseConnectionsResult> {
   const localAddresses = new Set(env.host.addresses());
   let count = 0;
 

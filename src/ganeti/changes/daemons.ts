@@ -2,10 +2,10 @@
 
 import { failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
-import { describeOutcome } from '../../env/tools.ts';
+import { describeCommandFailure } from '../../env/tools.ts';
 import {
   type Daemon,
-  type DaemonResult,
+  type DaemonStartStopResult,
   type DaemonState,
   isDaemonProcess,
   isManagedBySystemd,
@@ -61,14 +61,14 @@ export async function runDaemonUtil(
   env: Env,
   args: readonly string[],
   timeoutMs: number,
-): Promise<DaemonResult> {
+): Promise<DaemonStartStopResult> {
   const outcome = await env.run({ program: 'daemon-util', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return { kind: 'done', how: args.join(' ') };
 
   // start-stop-daemon prints some of its errors on standard output.
   const shown =
     'stderr' in outcome ? { ...outcome, stderr: outcome.stderr.trim() || outcome.stdout } : outcome;
-  return failure(`daemon-util ${args.join(' ')}: ${describeOutcome(shown)}`);
+  return failure(`daemon-util ${args.join(' ')}: ${describeCommandFailure(shown)}`);
 }
 
 /**
@@ -76,13 +76,13 @@ export async function runDaemonUtil(
  * It sends signals only to a process that is surely this daemon. The result depends on whether the process is
  * gone, not on the exit code of daemon-util.
  */
-export async function stopDaemon(env: Env, daemon: Daemon, budgetMs = 8000): Promise<DaemonResult> {
+export async function stopDaemon(env: Env, daemon: Daemon, budgetMs = 8000): Promise<DaemonStartStopResult> {
   const result = await stopProcess(env, daemon, budgetMs);
   removeStalePidFile(env, daemon);
   return result;
 }
 
-async function stopProcess(env: Env, daemon: Daemon, budgetMs: number): Promise<DaemonResult> {
+async function stopProcess(env: Env, daemon: Daemon, budgetMs: number): Promise<DaemonStartStopResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const before = readDaemonState(env, daemon);
   const usesSystemd = isManagedBySystemd(env);
@@ -121,7 +121,7 @@ async function killProcess(
   daemon: Daemon,
   endMs: number,
   details: string,
-): Promise<DaemonResult> {
+): Promise<DaemonStartStopResult> {
   if (isDaemonProcess(env, pid, daemon)) env.host.signal(pid, 'SIGKILL');
 
   const untilMs = Math.max(endMs, env.clock.monotonic() + SIGNAL_TIMEOUT_MS);
@@ -140,7 +140,7 @@ export async function startDaemon(
   daemon: Daemon,
   args: readonly string[] = [],
   budgetMs = 15_000,
-): Promise<DaemonResult> {
+): Promise<DaemonStartStopResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const before = readDaemonState(env, daemon);
   // Do not call daemon-util for a running daemon: Debian's start-stop-daemon fails with exit code 2 if the
@@ -158,7 +158,11 @@ export async function startDaemon(
 }
 
 /** Restarts a daemon, even if it is dead or hung. */
-export async function restartDaemon(env: Env, daemon: Daemon, budgetMs = 20_000): Promise<DaemonResult> {
+export async function restartDaemon(
+  env: Env,
+  daemon: Daemon,
+  budgetMs = 20_000,
+): Promise<DaemonStartStopResult> {
   const endMs = env.clock.monotonic() + budgetMs;
 
   const stopped = await stopDaemon(env, daemon, Math.min(8000, budgetMs / 2));

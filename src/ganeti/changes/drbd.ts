@@ -2,7 +2,7 @@
 
 import { type Attempt, DONE, failure, toAttempt } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
-import { describeOutcome, runTool } from '../../env/tools.ts';
+import { describeCommandFailure, runTool } from '../../env/tools.ts';
 
 const TIMEOUT_MS = 5_000;
 
@@ -17,7 +17,7 @@ export async function runDrbdsetup(
   const outcome = await env.run({ program: 'drbdsetup', args, timeoutMs });
   if (outcome.kind === 'exited' && outcome.code === 0) return DONE;
 
-  const message = `drbdsetup ${args.join(' ')}: ${describeOutcome(outcome)}`;
+  const message = `drbdsetup ${args.join(' ')}: ${describeCommandFailure(outcome)}`;
   env.log('warning', message);
   return failure(message);
 }

@@ -1,7 +1,7 @@
 // Resumes a guest on this node, or ends its backup.
 
 import type { Env } from '../../env/env.ts';
-import { readText } from '../../env/process.ts';
+import { readFileOrEmpty } from '../../env/process.ts';
 import { queryQemuState, runQmpCommands } from '../qmp.ts';
 
 /**
@@ -24,7 +24,7 @@ const TRANSFERS_DIR = '/var/run/ganeti/import-export';
  */
 export function abortBackupTransfers({ files, host }: Env, instance: string): void {
   for (const transfer of files.list(TRANSFERS_DIR)) {
-    const pid = Number(readText({ files }, `${TRANSFERS_DIR}/${transfer}/pid`));
+    const pid = Number(readFileOrEmpty({ files }, `${TRANSFERS_DIR}/${transfer}/pid`));
     const words = files.read(`/proc/${pid}/cmdline`).value?.split('\0') ?? [];
 
     // Only an export writes to the directory `INSTANCE.new`, so an import or a move never matches.

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import type { Env, Files } from '../../env/env.ts';
 import { errorMessageOf } from '../../env/format.ts';
 import { GANETI_RUN_DIR } from '../../env/paths.ts';
-import { readText } from '../../env/process.ts';
+import { readFileOrEmpty } from '../../env/process.ts';
 import { waitForJobs } from '../job-wait.ts';
 import {
   type JobOutcome,
@@ -60,7 +60,7 @@ export async function cancelJob(
   env: Pick<Env, 'files' | 'host'>,
   id: number,
 ): Promise<{ readonly done: boolean; readonly message: string }> {
-  const wasKilled = await killIfWaiting(call, env, id);
+  const wasKilled = await killJobIfWaitingForLock(call, env, id);
   if (wasKilled) return { done: true, message: `Job ${id} canceled` };
 
   const answer = await call('CancelJob', [id, false]).catch((error: unknown) => {
@@ -78,7 +78,7 @@ export async function cancelJob(
  * Ganeti acts on a plain cancel only when the wait times out, after up to 75 s. If the lock is granted first,
  * the opcode runs anyway (lib/jqueue/exec.py).
  */
-export async function killIfWaiting(
+export async function killJobIfWaitingForLock(
   call: LuxiCall,
   { files, host }: Pick<Env, 'files' | 'host'>,
   id: number,
@@ -106,7 +106,7 @@ export async function killIfWaiting(
 }
 
 function isProcessOfJob(files: Files, pid: number, id: number): boolean {
-  return readText({ files }, `/proc/${pid}/cmdline`).includes(`/jqueue/exec.py\0${id}\0`);
+  return readFileOrEmpty({ files }, `/proc/${pid}/cmdline`).includes(`/jqueue/exec.py\0${id}\0`);
 }
 
 /**
@@ -155,7 +155,7 @@ const TRIAL_SECONDS = 0.001;
  * Runs a job that does nothing, and returns how far it got within `timeoutMs`. It leaves nothing in the
  * queue, unless luxid refuses to cancel or archive it. Throws LuxiError.
  */
-export async function runTrialJob(call: LuxiCall, env: Env, timeoutMs: number): Promise<JobOutcome> {
+export async function runNoOpTestJob(call: LuxiCall, env: Env, timeoutMs: number): Promise<JobOutcome> {
   const why = { source: 'gnt-ha-check', text: 'shows that jobs start', nowMs: env.clock.now() };
   const id = await sendJob(call, [delay(TRIAL_SECONDS, why)]);
 
@@ -176,7 +176,7 @@ export async function runTrialJob(call: LuxiCall, env: Env, timeoutMs: number): 
 }
 
 /** A job filter that holds all jobs with the opcode `opId` in the queue. */
-export interface PausingFilter {
+export interface PausingJobFilter {
   readonly id: string;
   readonly opId: string;
   /** Ganeti's reason trail. */
@@ -184,7 +184,10 @@ export interface PausingFilter {
 }
 
 /** Adds or replaces a filter that keeps new jobs with one opcode in the queue. Throws LuxiError. */
-export async function addPausingFilter(call: LuxiCall, { id, opId, reason }: PausingFilter): Promise<void> {
+export async function addPausingJobFilter(
+  call: LuxiCall,
+  { id, opId, reason }: PausingJobFilter,
+): Promise<void> {
   await call('ReplaceFilter', [id, 0, [['opcode', ['=', 'OP_ID', opId]]], 'PAUSE', reason]);
 }
 

@@ -2,10 +2,10 @@
 
 import { failure } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
-import { readText } from '../../env/process.ts';
+import { readFileOrEmpty } from '../../env/process.ts';
 import { runTool } from '../../env/tools.ts';
 import {
-  type DaemonResult,
+  type DaemonStartStopResult,
   findGanetiProcesses,
   isManagedBySystemd,
   isRootProcess,
@@ -31,7 +31,7 @@ const UNKNOWN_MASTER_IP = failure(`the master IP is unknown: ${MASTER_IP_FILE} i
  * interface: ssconf_master_netmask may have been changed without effect on the interface. An address that
  * ssconf also gives to a node is not removed.
  */
-export async function deactivateMasterIp(env: Env, budgetMs = 5000): Promise<DaemonResult> {
+export async function deactivateMasterIp(env: Env, budgetMs = 5000): Promise<DaemonStartStopResult> {
   const ip = readMasterIp(env);
   if (ip === undefined) return UNKNOWN_MASTER_IP;
   if (!env.host.addresses().includes(ip)) return { kind: 'done', how: '' };
@@ -54,7 +54,7 @@ export async function deactivateMasterIp(env: Env, budgetMs = 5000): Promise<Dae
  * Activates the master IP with a job of Ganeti. Ganeti's script first checks that no other host has the
  * address, and the hooks run. This needs a working luxid. When luxid starts, it activates the address itself.
  */
-export async function activateMasterIp(env: Env, budgetMs = 15_000): Promise<DaemonResult> {
+export async function activateMasterIp(env: Env, budgetMs = 15_000): Promise<DaemonStartStopResult> {
   const ip = readMasterIp(env);
   if (ip === undefined) return UNKNOWN_MASTER_IP;
   if (env.host.addresses().includes(ip)) return { kind: 'done', how: '' };
@@ -67,7 +67,7 @@ export async function activateMasterIp(env: Env, budgetMs = 15_000): Promise<Dae
 }
 
 /** Waits until this host has the master IP. That takes some seconds after the start of luxid. */
-export async function awaitMasterIp(env: Env, timeoutMs: number): Promise<DaemonResult> {
+export async function awaitMasterIp(env: Env, timeoutMs: number): Promise<DaemonStartStopResult> {
   const endMs = env.clock.monotonic() + timeoutMs;
   const ip = readMasterIp(env);
 
@@ -102,13 +102,13 @@ function readIpAssignments(text: string, ip: string): readonly IpAssignment[] {
 
 function isNodeAddress(env: Env, ip: string): boolean {
   const lines = ['node_primary_ips', 'node_secondary_ips'].flatMap((key) =>
-    readText(env, ssconfPath(key)).split('\n'),
+    readFileOrEmpty(env, ssconfPath(key)).split('\n'),
   );
   return lines.some((line) => line.split(' ')[1] === ip);
 }
 
 function readMasterIp(env: Env): string | undefined {
-  const text = readText(env, MASTER_IP_FILE).trim();
+  const text = readFileOrEmpty(env, MASTER_IP_FILE).trim();
   return text === '' || /\s/.test(text) ? undefined : text;
 }
 
@@ -123,7 +123,7 @@ export const MASTER_IP_TIMEOUT_MS = 8000;
 /**
  * Stops the master daemons on this host and removes the master IP. If one step fails, the others still run.
  */
-export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<DaemonResult> {
+export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<DaemonStartStopResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const luxid = readDaemonState(env, 'ganeti-luxid');
   const ageMs = luxid.kind === 'running' ? readProcessAgeMs(env, luxid.pid) : undefined;
@@ -143,8 +143,8 @@ export async function stopMasterDaemons(env: Env, budgetMs = 20_000): Promise<Da
  * Stops luxid, rapi, wconfd and the local jobs, but keeps the master IP. The result's description (`how`) is
  * empty if no daemon was running.
  */
-export async function stopLeftoverMasterDaemons(env: Env, budgetMs = 16_000): Promise<DaemonResult> {
-  const results: DaemonResult[] = [];
+export async function stopLeftoverMasterDaemons(env: Env, budgetMs = 16_000): Promise<DaemonStartStopResult> {
+  const results: DaemonStartStopResult[] = [];
   for (const daemon of MASTER_DAEMONS) {
     results.push(await stopDaemon(env, daemon, budgetMs / MASTER_DAEMONS.length));
   }
@@ -168,7 +168,7 @@ export function remainingMs(env: Env, endMs: number): number {
  * Merges the results of several daemon starts or stops. Returns a failure with all error messages if any has
  * failed, and otherwise a success that lists everything that was done.
  */
-export function combineDaemonResults(results: readonly DaemonResult[]): DaemonResult {
+export function combineDaemonResults(results: readonly DaemonStartStopResult[]): DaemonStartStopResult {
   const failures = results.filter((result) => result.kind === 'failed').map(({ message }) => message);
   if (failures.length > 0) return failure(failures.join('; '));
 
@@ -190,7 +190,7 @@ const START_ARGUMENT = /\0(?:start|restart|force-reload)\0/;
  * run are not stopped. The result's description (`how`) is empty if none was starting.
  * Scenario: `an-old-master-in-standby-that-boots-during-a-failover-starts-no-luxid`.
  */
-export async function stopStartingDaemons(env: Env, budgetMs: number): Promise<DaemonResult> {
+export async function abortMasterDaemonStartups(env: Env, budgetMs: number): Promise<DaemonStartStopResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const stopRequested = new Map<number, VotingDaemon>();
 
@@ -271,7 +271,7 @@ function findStartingDaemons(env: Env): StartingDaemons {
     ({ pid, name }) =>
       INIT_SCRIPT.test(name) &&
       isRootProcess(env, pid) &&
-      START_ARGUMENT.test(readText(env, `/proc/${pid}/cmdline`)),
+      START_ARGUMENT.test(readFileOrEmpty(env, `/proc/${pid}/cmdline`)),
   );
   return { voters, isInitScriptRunning, isComplete };
 }

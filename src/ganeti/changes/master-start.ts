@@ -2,9 +2,9 @@
 
 import type { CommandOutput, Env } from '../../env/env.ts';
 import { GANETI_DATA_DIR } from '../../env/paths.ts';
-import { describeOutcome } from '../../env/tools.ts';
+import { describeCommandFailure } from '../../env/tools.ts';
 import {
-  type DaemonResult,
+  type DaemonStartStopResult,
   isManagedBySystemd,
   isProcessSuspended,
   type MasterDaemon,
@@ -41,7 +41,7 @@ const HUNG_STOP_TIMEOUT_MS = 6000;
 export async function startMasterDaemons(
   env: Env,
   { noVoting, budgetMs }: StartOptions,
-): Promise<DaemonResult> {
+): Promise<DaemonStartStopResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const stopped = await stopLeftoverMasterDaemons(env, budgetMs / 2);
   if (stopped.kind === 'failed') return stopped;
@@ -50,7 +50,7 @@ export async function startMasterDaemons(
   if (started.kind === 'failed') return started;
 
   // Upstream's ganeti-master.target must be active too, or stopping it later would not stop the daemons.
-  const target: DaemonResult = isManagedBySystemd(env)
+  const target: DaemonStartStopResult = isManagedBySystemd(env)
     ? await runDaemonUtil(env, ['start-master'], remainingMs(env, endMs))
     : { kind: 'done', how: '' };
 
@@ -66,11 +66,11 @@ export async function startMasterDaemons(
 export async function startMissingMasterDaemons(
   env: Env,
   { noVoting, budgetMs }: StartOptions,
-): Promise<DaemonResult> {
+): Promise<DaemonStartStopResult> {
   const endMs = env.clock.monotonic() + budgetMs;
   const states = await Promise.all(START_ORDER.map((daemon) => probeMasterDaemon(env, daemon)));
 
-  const ended: DaemonResult[] = [];
+  const ended: DaemonStartStopResult[] = [];
   for (const daemon of START_ORDER.filter((_, index) => states[index] === 'hung')) {
     ended.push(await stopDaemon(env, daemon, Math.min(HUNG_STOP_TIMEOUT_MS, remainingMs(env, endMs))));
   }
@@ -110,8 +110,8 @@ async function startDaemons(
   daemons: readonly MasterDaemon[],
   noVoting: boolean,
   endMs: number,
-): Promise<DaemonResult> {
-  const results: DaemonResult[] = [];
+): Promise<DaemonStartStopResult> {
+  const results: DaemonStartStopResult[] = [];
 
   for (const daemon of daemons) {
     const args = noVoting && VOTING_DAEMONS.some((voting) => voting === daemon) ? NO_VOTING_ARGS : [];
@@ -163,7 +163,7 @@ async function probeMasterDaemon(env: Env, daemon: MasterDaemon): Promise<Daemon
  * The command can return 1 after a successful failover, and 0 is no proof of success
  * (lib/bootstrap.py:1007-1135). Callers must read the new master from Ganeti's files.
  */
-export interface FailoverRun {
+export interface MasterFailoverOutcome {
   /** A short description of the outcome for messages, such as `exit 1` or `timed-out`. */
   readonly end: string;
   readonly output: string;
@@ -187,10 +187,13 @@ export interface FailoverOptions {
  * would ask for confirmation on /dev/tty. Without a terminal it would exit with 1 and no message. `output` is
  * one line in quotes, with at most 1000 characters.
  */
-export async function masterFailover(env: Pick<Env, 'run'>, options: FailoverOptions): Promise<FailoverRun> {
+export async function masterFailover(
+  env: Pick<Env, 'run'>,
+  options: FailoverOptions,
+): Promise<MasterFailoverOutcome> {
   const args = ['master-failover', ...(options.noVoting ? NO_VOTING_ARGS : [])];
   const outcome = await env.run({ program: 'gnt-cluster', args, timeoutMs: options.timeoutMs });
-  if (!('stdout' in outcome)) return { end: 'not-started', output: describeOutcome(outcome) };
+  if (!('stdout' in outcome)) return { end: 'not-started', output: describeCommandFailure(outcome) };
 
   return {
     end: outcome.kind === 'exited' ? `exit ${outcome.code}` : outcome.kind,

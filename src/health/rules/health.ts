@@ -1,51 +1,55 @@
 // Assesses the health of the cluster. `gnt-ha status`, the web page, the metrics and the notifications all
 // display this one assessment.
 
-import { isSymptomOfFork, listForks, rejectsOwnMaster } from '../../cluster/rules/forks.ts';
+import {
+  isMasterMissingFromCandidates,
+  isSymptomOfFork,
+  listConfigForkProblems,
+} from '../../cluster/rules/config-forks.ts';
 import { findNode, ganetiNameOf } from '../../cluster/rules/node.ts';
 import { describeDrainedQueue, findFencingModeMismatch } from '../../cluster/rules/protection.ts';
 import { listIgnoredTags } from '../../cluster/rules/setting-tags.ts';
 import { findNodeState, findNodesWithState, hasQuorum, isFencingOn } from '../../cluster/rules/snapshot.ts';
-import type { Successors } from '../../cluster/rules/successors.ts';
+import type { MasterSuccessors } from '../../cluster/rules/successors.ts';
 import { formatTruncatedList } from '../../env/format.ts';
 import type { ConfiguredDevice } from '../../fencing/devices.ts';
 import { mayDeviceFenceNode } from '../../fencing/rules.ts';
-import { isAgentSource } from '../../ganeti/jobs.ts';
-import { listSickNodeProblems } from '../../master/rules/handover.ts';
+import { isOcfAgentJobSource } from '../../ganeti/jobs.ts';
+import { listHostFaultProblems } from '../../master/rules/handover.ts';
 import { listNodesCountedAgainstLimit } from '../../nodes/rules/offline.ts';
-import type { NodeDecision } from '../../nodes/rules/plan.ts';
+import type { OfflineOrReadmitDecision } from '../../nodes/rules/plan.ts';
 import {
-  describeNoSuccessor,
-  describeSilentPacemaker,
+  describeNoMasterSuccessor,
+  describeUnresponsivePacemaker,
+  listHaPauseWarnings,
   listNodeProblems,
-  listPauseProblems,
 } from '../../nodes/rules/problems.ts';
-import { findWorkingMasters, type ResourcePlacement } from '../../pacemaker/cib.ts';
+import { listNodesWithHealthyMasterRole, type ResourcePlacement } from '../../pacemaker/cib.ts';
 import {
-  type DistrustedDevice,
-  describeDistrust,
-  formatDistrustConstraintId,
-} from '../../pacemaker/distrust.ts';
+  describeFenceDeviceBan,
+  type FenceDeviceBan,
+  formatFenceDeviceBanId,
+} from '../../pacemaker/fence-device-bans.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { matchReason } from '../../problems/reasons.ts';
+import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { toProblemKey } from '../../state/problems.ts';
-import { isOverdue, type RepairState } from '../../state/repair-state.ts';
-import type { Inspection } from '../inspect.ts';
+import { isRecoveryOverdue, type RepairState } from '../../state/repair-state.ts';
+import type { ClusterInspection } from '../inspect.ts';
 import {
-  addProtections,
-  type CheckVerdict,
+  addFailoverProtectionStatus,
   type InstanceHealth,
   type InstanceList,
   isInstanceDown,
+  type LastClusterCheckResult,
 } from './instances.ts';
 import {
   dropRedundantProblems,
+  listNodesWithoutHealthReport,
   listPublishedProblems,
-  listUnreportedNodes,
-  type PublishedFacts,
-} from './published.ts';
+  type PublishedProblemFacts,
+} from './published-problems.ts';
 
 /** The states of a monitoring plugin, in the order of their exit codes. */
 export const HEALTH_STATES = ['ok', 'warning', 'critical', 'unknown'] as const;
@@ -64,11 +68,13 @@ export interface ClusterHealth {
 }
 
 /** The input of `assessHealth`. A field is null if its value is unknown. */
-export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, PublishedFacts {
+export interface HealthAssessmentFacts
+  extends Pick<ClusterInspection, 'snapshot' | 'plan'>,
+    PublishedProblemFacts {
   readonly isSetUp: boolean;
   /** Pacemaker's names of the nodes with the master role. */
   readonly roleHolders: readonly string[] | null;
-  readonly successors: Successors | null;
+  readonly successors: MasterSuccessors | null;
   /** How many more nodes may fail before quorum is lost. */
   readonly mayFail: number | null;
   /** Whether this host is a remote node of Pacemaker. */
@@ -78,17 +84,17 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, Publ
   /** The fence devices that Pacemaker has stopped. */
   readonly brokenDevices: readonly Pick<ConfiguredDevice, 'id' | 'options'>[];
   /** The fence devices that ganeti-ha has banned as faulty. */
-  readonly distrusted: readonly DistrustedDevice[];
+  readonly distrusted: readonly FenceDeviceBan[];
   /** The recurring monitors that Pacemaker may have stopped running. */
   readonly lostMonitors: readonly string[] | null;
   readonly repairs: Pick<RepairState, 'open' | 'reasons' | 'waits'> | undefined;
   readonly instanceList: InstanceList | null;
   /** The result of the last `gnt-ha check` on this master, or null if it has expired. */
-  readonly checked: CheckVerdict | null;
+  readonly checked: LastClusterCheckResult | null;
   /** The problems that this host finds in its own files, such as a missing daemon. */
   readonly found: readonly Problem[];
   /** The command that is waiting for a healthy cluster, or undefined if the health is only displayed. */
-  readonly caller: WaitingCommand | undefined;
+  readonly caller: CommandAwaitingHealthyCluster | undefined;
 }
 
 /**
@@ -96,7 +102,7 @@ export interface HealthFacts extends Pick<Inspection, 'snapshot' | 'plan'>, Publ
  * service. Two problems do not make it wait: disabled automatic repairs, and the maintenance of `node`, on
  * which the command itself is working.
  */
-export interface WaitingCommand {
+export interface CommandAwaitingHealthyCluster {
   readonly node?: string;
 }
 
@@ -105,7 +111,10 @@ function publicProblem(code: ReasonCode, text: string, remedy?: Remedy): Problem
 }
 
 /** The only problem that is reported for a cluster on which ganeti-ha has not been set up. */
-export const NOT_SET_UP = publicProblem(Reason.notSetUp, 'This cluster is not highly available yet.');
+export const HA_NOT_SET_UP_PROBLEM = publicProblem(
+  Reason.notSetUp,
+  'This cluster is not highly available yet.',
+);
 
 /**
  * The warning that one more node failure would cost the quorum. It is listed last, because it results from
@@ -129,29 +138,32 @@ const DIFFERENT_MASTERS = publicProblem(
 );
 
 /** Returns the health of the cluster, its problems, and the state and the protection of each instance. */
-export function assessHealth(facts: HealthFacts): ClusterHealth {
+export function assessHealth(facts: HealthAssessmentFacts): ClusterHealth {
   const { snapshot, checked, caller, instanceList } = facts;
-  if (!facts.isSetUp) return { state: 'unknown', isActing: false, problems: [NOT_SET_UP], instances: null };
+  if (!facts.isSetUp) {
+    return { state: 'unknown', isActing: false, problems: [HA_NOT_SET_UP_PROBLEM], instances: null };
+  }
 
   const current = listProblems(facts);
-  const instances = instanceList && addProtections(instanceList, checked, fingerprintCluster(facts, current));
+  const instances =
+    instanceList && addFailoverProtectionStatus(instanceList, checked, fingerprintCluster(facts, current));
   const problems =
     caller === undefined
       ? [...current, ...(checked?.problems ?? [])]
       : current.filter((problem) => isBlocking(problem, caller));
 
-  const isCritical = problems.some(matchReason('critical'));
+  const isCritical = problems.some(createReasonCodeFilter('critical'));
   if (snapshot.cluster.answer.kind === 'unavailable') {
     return { state: isCritical ? 'critical' : 'unknown', isActing: false, problems, instances };
   }
 
-  // An instance that should run but does not is listed as a problem only after a grace period (`isOverdue`).
+  // An instance that should run but does not is listed as a problem only after a grace period (`isRecoveryOverdue`).
   // Until then, the cluster is shown as waiting for that instance.
   const isWaiting = problems.length === 0 && instances?.some(({ isAbsent }) => isAbsent) === true;
   const health = { isActing: isWaiting || isActing(facts, problems), problems, instances };
   if (isCritical || instances?.some(isInstanceDown)) return { ...health, state: 'critical' };
 
-  const isWarning = problems.length > 0 || isWaiting || facts.plan.nodes.some(isNodeChanging);
+  const isWarning = problems.length > 0 || isWaiting || facts.plan.nodes.some(isNodeStateChangePending);
   if (isWarning) return { ...health, state: 'warning' };
 
   const doubt = findDoubt(facts);
@@ -164,7 +176,7 @@ export function assessHealth(facts: HealthFacts): ClusterHealth {
  * Whether part of the cluster's state is unknown, so that the list of problems may be incomplete. Testing for
  * the state `unknown` is not enough, because `critical` takes precedence over it.
  */
-export function isIncomplete({ state, problems }: ClusterHealth): boolean {
+export function isHealthPartlyUnknown({ state, problems }: ClusterHealth): boolean {
   return (
     state === 'unknown' ||
     problems.some(({ code, node }) => code === Reason.clusterStateUnknown && node === undefined)
@@ -175,7 +187,7 @@ export function isIncomplete({ state, problems }: ClusterHealth): boolean {
  * Returns all problems except those that the last `gnt-ha check` found, with causes before their
  * consequences.
  */
-function listProblems(facts: HealthFacts): readonly Problem[] {
+function listProblems(facts: HealthAssessmentFacts): readonly Problem[] {
   const { snapshot, plan, repairs, found } = facts;
   const { answer } = snapshot.cluster;
   const blocked = listBlockedAgents(facts);
@@ -185,22 +197,22 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
 
   // An instance that runs twice is listed first, because every second may damage its data.
   const secondCopies = reasons.filter(({ code }) => code === Reason.instanceRunsTwice);
-  if (answer.kind === 'unavailable') return [...secondCopies, describeSilentPacemaker(answer.message)];
+  if (answer.kind === 'unavailable') return [...secondCopies, describeUnresponsivePacemaker(answer.message)];
 
   const { quorum } = answer.value;
   const isDrained = snapshot.ganeti?.queueDrained === true;
-  const overdue = (repairs?.waits ?? []).filter((wait) => isOverdue(wait, snapshot.nowMs));
-  const forks = quorum ? listForks(snapshot, facts.me, listWorkingHolders(facts)) : [];
+  const overdue = (repairs?.waits ?? []).filter((wait) => isRecoveryOverdue(wait, snapshot.nowMs));
+  const forks = quorum ? listConfigForkProblems(snapshot, facts.me, listWorkingHolders(facts)) : [];
   // After a split brain, a node that has yielded to the other master still has the ssconf of the losing side.
   // The node flags in that ssconf are wrong, so no node problems are derived from them.
-  const areNodesKnown = quorum && !rejectsOwnMaster(snapshot.ssconf);
+  const areNodesKnown = quorum && !isMasterMissingFromCandidates(snapshot.ssconf);
 
   const all = [
     ...secondCopies,
     ...forks,
     // If an unhealthy node has reported the same problem itself, use its version, which contains the error
     // message.
-    ...listSickNodeProblems(snapshot, facts.successors).map(
+    ...listHostFaultProblems(snapshot, facts.successors).map(
       (sick) => reasons.find((reason) => toProblemKey(reason) === toProblemKey(sick)) ?? sick,
     ),
     ...listDistrusted(facts),
@@ -209,7 +221,7 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
     ...findLostMonitors(facts),
     ...blocked,
     ...listUnmanagedNodes(snapshot),
-    ...listPauseProblems(snapshot.overrides, snapshot.nowMs),
+    ...listHaPauseWarnings(snapshot.overrides, snapshot.nowMs),
     ...(isDrained ? [describeDrainedQueue()] : []),
     ...(areNodesKnown ? listNodeProblems(snapshot, plan) : []),
     ...reasons,
@@ -222,8 +234,10 @@ function listProblems(facts: HealthFacts): readonly Problem[] {
 }
 
 /** Returns Ganeti's names of the nodes on which the master role runs and has not failed. */
-function listWorkingHolders({ snapshot, placement }: HealthFacts): readonly string[] {
-  return findWorkingMasters(placement).map((name) => ganetiNameOf(snapshot.cluster, name) ?? name);
+function listWorkingHolders({ snapshot, placement }: HealthAssessmentFacts): readonly string[] {
+  return listNodesWithHealthyMasterRole(placement).map(
+    (name) => ganetiNameOf(snapshot.cluster, name) ?? name,
+  );
 }
 
 /**
@@ -231,9 +245,11 @@ function listWorkingHolders({ snapshot, placement }: HealthFacts): readonly stri
  * neither a wrong tag on one instance nor a broken mail server can stop the work on all nodes.
  * Scenario: `a-wrong-tag-of-one-instance-stops-no-rolling-maintenance`.
  */
-function isBlocking(problem: Problem, caller: WaitingCommand): boolean {
-  if (matchReason('chosen')(problem)) return problem.node !== undefined && problem.node !== caller.node;
-  return !matchReason('harmless', 'event')(problem);
+function isBlocking(problem: Problem, caller: CommandAwaitingHealthyCluster): boolean {
+  if (createReasonCodeFilter('chosen')(problem)) {
+    return problem.node !== undefined && problem.node !== caller.node;
+  }
+  return !createReasonCodeFilter('harmless', 'event')(problem);
 }
 
 /**
@@ -241,7 +257,7 @@ function isBlocking(problem: Problem, caller: WaitingCommand): boolean {
  * fingerprint invalidates the check's predictions of which instances would fail over.
  */
 export function fingerprintCluster(
-  { snapshot, plan, placement, mayFail, lostMonitors }: Omit<HealthFacts, 'checked'>,
+  { snapshot, plan, placement, mayFail, lostMonitors }: Omit<HealthAssessmentFacts, 'checked'>,
   problems: readonly Problem[],
 ): string {
   const { cluster, ssconf, peers } = snapshot;
@@ -257,7 +273,9 @@ export function fingerprintCluster(
     [listNodesCountedAgainstLimit(plan.input), plan.input.massFailure.kind],
     [ssconf.masterNode, ssconf.masterCandidates, ssconf.offlineNodes, ssconf.clusterTags],
     silentPeers?.map(({ peer }) => peer),
-    problems.filter(matchReason('fails-check', 'stops-repairs', 'chosen', 'monitor')).map(toProblemKey),
+    problems
+      .filter(createReasonCodeFilter('fails-check', 'stops-repairs', 'chosen', 'monitor'))
+      .map(toProblemKey),
   ]);
 }
 
@@ -277,7 +295,7 @@ export function markMasterUnreachable(health: ClusterHealth, master: string): Cl
  * maintenance daemon or a node has not reported. No report is expected from Corosync on a remote node, nor
  * from luxid and the daemon on a node that is not the master.
  */
-function findDoubt(facts: HealthFacts): Problem | undefined {
+function findDoubt(facts: HealthAssessmentFacts): Problem | undefined {
   const { snapshot, mayFail, isRemote, lostMonitors, instanceList, checked, caller } = facts;
   if (snapshot.onMaster && snapshot.ganeti === undefined) return NO_LUXID;
   if (mayFail === null && !isRemote) return NO_VOTES;
@@ -292,7 +310,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
     publicProblem(code, `${text} yet. With a new master or node, this soon clears by itself.`, remedy);
   if (instanceList === null) return notYet(Reason.repairsUnknown, 'ganeti-maintd has not seen the instances');
 
-  const silent = listUnreportedNodes(facts);
+  const silent = listNodesWithoutHealthReport(facts);
   if (silent.length > 0) {
     return notYet(Reason.monitorNotRunning, `The monitor on ${formatTruncatedList(silent)} has not reported`);
   }
@@ -305,7 +323,7 @@ function findDoubt(facts: HealthFacts): Problem | undefined {
   );
 }
 
-function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Problem[] {
+function findLostMonitors({ lostMonitors, caller }: HealthAssessmentFacts): readonly Problem[] {
   if (lostMonitors === null || lostMonitors.length === 0 || caller !== undefined) return [];
 
   const text = `Pacemaker no longer monitors ${formatTruncatedList(lostMonitors)}, so a failure may not be handled.`;
@@ -317,7 +335,7 @@ function findLostMonitors({ lostMonitors, caller }: HealthFacts): readonly Probl
  * this, because the blocked agent no longer runs and its last report may look healthy.
  * Scenario: `a-failed-stop-of-the-node-agent-costs-no-power`.
  */
-function listBlockedAgents({ placement, snapshot }: HealthFacts): readonly Problem[] {
+function listBlockedAgents({ placement, snapshot }: HealthAssessmentFacts): readonly Problem[] {
   const { cluster } = snapshot;
   const agents = placement?.instances.filter(({ type, blocked }) => type === 'ganeti-node' && blocked) ?? [];
   const problems: Problem[] = [];
@@ -335,7 +353,7 @@ function listBlockedAgents({ placement, snapshot }: HealthFacts): readonly Probl
 }
 
 /** Returns a problem for each member that is in Pacemaker's maintenance mode. */
-function listUnmanagedNodes({ cluster, ssconf }: Inspection['snapshot']): readonly Problem[] {
+function listUnmanagedNodes({ cluster, ssconf }: ClusterInspection['snapshot']): readonly Problem[] {
   const unmanaged = ssconf.nodeList.filter((node) => {
     const { state, pacemaker } = findNode(cluster, node);
     return state === 'member' && pacemaker?.maintenance === true;
@@ -352,20 +370,20 @@ function listUnmanagedNodes({ cluster, ssconf }: Inspection['snapshot']): readon
 }
 
 /** Returns a problem for each fence device that is banned as faulty, even while the device's node is down. */
-function listDistrusted({ snapshot, distrusted }: HealthFacts): readonly Problem[] {
+function listDistrusted({ snapshot, distrusted }: HealthAssessmentFacts): readonly Problem[] {
   if (!isFencingOn(snapshot.cluster)) return [];
 
   return distrusted.map((record) => ({
     ...publicProblem(
       Reason.fenceDeviceWrong,
-      `Fencing may fail: ${describeDistrust(record)}, so it does not count.`,
+      `Fencing may fail: ${describeFenceDeviceBan(record)}, so it does not count.`,
     ),
-    topic: formatDistrustConstraintId(record),
+    topic: formatFenceDeviceBanId(record),
   }));
 }
 
 /** Returns the problems with fencing being off, and with fence devices that Pacemaker has stopped. */
-function listFencingProblems({ snapshot, brokenDevices }: HealthFacts): readonly Problem[] {
+function listFencingProblems({ snapshot, brokenDevices }: HealthAssessmentFacts): readonly Problem[] {
   const { cluster, settings, ssconf } = snapshot;
   const off = findFencingModeMismatch(cluster.answer, settings.evidence, ssconf.clusterTags).map(
     (problem): Problem => ({ ...problem, isPublic: true }),
@@ -373,7 +391,7 @@ function listFencingProblems({ snapshot, brokenDevices }: HealthFacts): readonly
 
   // Report stopped fence devices only for nodes that are cluster members. For a node that is down, a stopped
   // device is expected, because its BMC may have lost power too.
-  const listBroken = (node: string): HealthFacts['brokenDevices'] =>
+  const listBroken = (node: string): HealthAssessmentFacts['brokenDevices'] =>
     brokenDevices.filter((device) =>
       mayDeviceFenceNode(device, findNode(cluster, node).pacemaker?.name ?? node),
     );
@@ -387,7 +405,7 @@ function listFencingProblems({ snapshot, brokenDevices }: HealthFacts): readonly
 }
 
 /** Returns the problems with quorum and the master role. Lost quorum is reported alone, as it causes the rest. */
-function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
+function listRedundancyProblems(facts: HealthAssessmentFacts): readonly Problem[] {
   const { snapshot, plan, mastersAgree, roleHolders, successors } = facts;
   const { masterNode } = snapshot.ssconf;
 
@@ -403,7 +421,7 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
   }
 
   const isMasterLost = findNodeState(snapshot.cluster, masterNode) === 'lost';
-  const noSuccessor = successors?.able.length === 0 ? [describeNoSuccessor(successors)] : [];
+  const noSuccessor = successors?.able.length === 0 ? [describeNoMasterSuccessor(successors)] : [];
   if (mastersAgree !== false && !isMasterLost) return noSuccessor;
 
   const hasNoMaster = roleHolders?.length === 0 || isMasterLost;
@@ -415,32 +433,33 @@ function listRedundancyProblems(facts: HealthFacts): readonly Problem[] {
  * overdue.
  */
 function isActing(
-  { plan, snapshot, repairs, lostMonitors }: HealthFacts,
+  { plan, snapshot, repairs, lostMonitors }: HealthAssessmentFacts,
   problems: readonly Problem[],
 ): boolean {
   // The resource agents make their planned changes during the monitor action, so work is also stuck if
   // Pacemaker has cancelled a recurring monitor.
-  const isStuck = problems.some(matchReason('stalls')) || (lostMonitors ?? []).length > 0;
+  const isStuck = problems.some(createReasonCodeFilter('stalls')) || (lostMonitors ?? []).length > 0;
   if (isStuck) return false;
 
-  const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isAgentSource(source)) === true;
+  const hasJob = snapshot.ganeti?.jobs.some(({ source }) => isOcfAgentJobSource(source)) === true;
   // A planned node change is not work in progress during `gnt-ha pause`, because the pause delays the fencing
   // that the change waits for.
   const isPaused = problems.some(({ code }) => code === Reason.paused);
-  if (hasJob || (!isPaused && plan.nodes.some(isNodeChanging))) return true;
+  if (hasJob || (!isPaused && plan.nodes.some(isNodeStateChangePending))) return true;
 
   const isOfflineBlocked = plan.offline.some(({ kind }) => kind === 'blocked');
   if (repairs?.open !== true || isOfflineBlocked) return false;
 
-  const isLate = repairs.waits.length > 0 && repairs.waits.every((wait) => isOverdue(wait, snapshot.nowMs));
-  return !isLate && !problems.some(matchReason('stops-repairs'));
+  const isLate =
+    repairs.waits.length > 0 && repairs.waits.every((wait) => isRecoveryOverdue(wait, snapshot.nowMs));
+  return !isLate && !problems.some(createReasonCodeFilter('stops-repairs'));
 }
 
 /**
  * Whether the resource agents are about to change this node's state in Ganeti, for example to offline, or are
  * waiting for its fencing in order to do so.
  */
-export function isNodeChanging(decision: NodeDecision): boolean {
+export function isNodeStateChangePending(decision: OfflineOrReadmitDecision): boolean {
   if (decision.kind === 'nothing') return decision.rule === 'job-pending';
   return decision.kind === 'blocked' ? decision.rule === 'fencing' : decision.kind !== 'wait';
 }

@@ -3,19 +3,19 @@
 
 import type { InstanceState } from '../../instances/facts.ts';
 import { isGuestAbsent, toShownState } from '../../instances/rules/health.ts';
-import { findRefusal } from '../../permissions/rules/table.ts';
+import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import type { Severity } from '../../problems/meanings/meaning.ts';
 import type { Problem } from '../../problems/problem.ts';
 import type { RepairFacts, RepairHealthState } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
-import { createRiskLookup, RISKS } from '../../repair/rules/prediction.ts';
+import { createFailoverRiskLookup, FAILOVER_RISK_TEXTS } from '../../repair/rules/prediction.ts';
 
 /**
  * Why an instance would not come back after a failure of its node. The keys also appear as label values in
  * the Prometheus metrics.
  */
-export const ALL_RISKS = {
-  ...RISKS,
+export const ALL_FAILOVER_RISK_TEXTS = {
+  ...FAILOVER_RISK_TEXTS,
   'no-quorum': 'the next failure would cost the quorum',
   'no-fencing': 'its node could not be fenced',
   'no-master': 'no other node would become the master',
@@ -24,7 +24,7 @@ export const ALL_RISKS = {
 } as const;
 
 /** A reason why an instance would stay down after a failure of its node. */
-export type ProtectionRisk = keyof typeof ALL_RISKS;
+export type NoFailoverReason = keyof typeof ALL_FAILOVER_RISK_TEXTS;
 
 /**
  * Whether an instance would come back after a failure of its node, and if not, why.
@@ -32,13 +32,13 @@ export type ProtectionRisk = keyof typeof ALL_RISKS;
  * - `not-needed`: it is not running.
  * - `accepted`: it would stay down, and one of its tags accepts that.
  */
-export type Protection =
+export type FailoverProtectionStatus =
   | 'protected'
   | 'after-recover'
   | 'not-needed'
   | 'accepted'
   | 'not-checked'
-  | ProtectionRisk;
+  | NoFailoverReason;
 
 /**
  * The state of one instance, its repair status, and whether it would be restarted after a failure of its
@@ -51,7 +51,7 @@ export interface InstanceHealth {
   readonly state: InstanceState['kind'];
   /** Whether the instance should run, but no node reports it as running. */
   readonly isAbsent: boolean;
-  readonly protection: Protection;
+  readonly protection: FailoverProtectionStatus;
   readonly repair: RepairHealthState;
 }
 
@@ -71,11 +71,11 @@ interface ListedInstance extends Omit<InstanceHealth, 'protection'> {
    * Why the instance would stay down after a failure of its node, as estimated by the maintenance daemon. The
    * estimate is shown while there is no up-to-date result of `gnt-ha check`.
    */
-  readonly risk?: ProtectionRisk | 'accepted' | undefined;
+  readonly risk?: NoFailoverReason | 'accepted' | undefined;
 }
 
 /** The stored result of a complete `gnt-ha check` on the master. */
-export interface CheckVerdict {
+export interface LastClusterCheckResult {
   /**
    * The fingerprints of the cluster and of its instances at the time of the check. The failover predictions
    * apply only while both still match.
@@ -93,7 +93,7 @@ export interface CheckVerdict {
   /**
    * The name of each instance that should run, and whether it would be restarted after a failure of its node.
    */
-  readonly protections: readonly (readonly [string, Protection])[];
+  readonly protections: readonly (readonly [string, FailoverProtectionStatus])[];
   /** The result of each check, for the status page. */
   readonly results: readonly { readonly id: string; readonly status: Severity | 'ok' | 'unknown' }[];
 }
@@ -118,8 +118,10 @@ export function isInstanceDown({ state, isAbsent, repair }: InstanceHealth): boo
  * Whether an instance would stay down after a failure of its node, and no administrator has accepted that
  * with a tag.
  */
-export function isAtRisk(protection: Protection): protection is ProtectionRisk {
-  return Object.hasOwn(ALL_RISKS, protection);
+export function hasUnacceptedFailoverRisk(
+  protection: FailoverProtectionStatus,
+): protection is NoFailoverReason {
+  return Object.hasOwn(ALL_FAILOVER_RISK_TEXTS, protection);
 }
 
 /** Returns the state of every instance that a repair pass has seen, sorted by name. */
@@ -128,7 +130,7 @@ export function listInstances({
   plan,
 }: Pick<RepairSnapshot, 'facts' | 'plan'>): InstanceList['instances'] {
   const repairs = new Map(plan.instances.map(({ instance, state }) => [instance, state]));
-  const riskOf = createRiskLookup(facts);
+  const riskOf = createFailoverRiskLookup(facts);
 
   const instances = facts.instances.map((instance) => {
     const { name, primary, adminState, observed } = instance;
@@ -149,9 +151,9 @@ export function listInstances({
  * Adds to each instance whether it would be restarted after a failure of its node. An instance is `protected`
  * only if `gnt-ha check` has said so, and the cluster has not changed since.
  */
-export function addProtections(
+export function addFailoverProtectionStatus(
   { basis, instances }: InstanceList,
-  checked: CheckVerdict | null,
+  checked: LastClusterCheckResult | null,
   clusterBasis: string,
 ): readonly InstanceHealth[] {
   const isCurrent = checked?.basis.cluster === clusterBasis && checked.basis.instances === basis;
@@ -195,7 +197,7 @@ export function fingerprintInstances(facts: RepairFacts): string {
     [...nodes.values()].map(({ name, state }) => name + state),
     [...groups.values()].map(({ tags }) => tags),
     clusterTags,
-    findRefusal(situation, 'move-instance'),
+    findPermissionRefusal(situation, 'move-instance'),
     hasLastingExport,
   ]);
 }

@@ -1,7 +1,7 @@
 // When a node that reports a fault may be emptied, and what has to happen first.
 
 import { formatTruncatedList } from '../../env/format.ts';
-import { countAllowedOfflineNodes } from '../../nodes/rules/limits.ts';
+import { countAllowedOfflineNodes } from '../../nodes/rules/offline-limit.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
@@ -10,12 +10,12 @@ import type { RepairSnapshot } from '../../repair/load.ts';
 import { getStorageKind } from '../../repair/rules/diagnose.ts';
 import type { FaultReport } from '../../state/incident-tags.ts';
 import { isInMaintenance } from '../../state/maintenance-tags.ts';
-import { findCommonFaults, type NodeDiagnoses } from './faults.ts';
+import { findFaultsOnMostNodes, type NodeDiagnoses } from './faults.ts';
 
 /**
  * Why the reaction to a fault cannot proceed. A `wait` ends by itself, but `blocked` needs an administrator.
  */
-export type IncidentBlocker =
+export type FaultHandlingBlocker =
   | { readonly kind: 'wait'; readonly text: string }
   | ({ readonly kind: 'blocked' } & Problem);
 
@@ -37,11 +37,15 @@ export interface FaultyNode {
  * Blocks an evacuation while most nodes report the same fault. The message is the same for all these nodes,
  * so that the problem is reported only once.
  */
-export function findCommonFaultBlocker({ node, snapshot, answers }: FaultyNode): IncidentBlocker | undefined {
+export function blockEvacuationOnMajorityFault({
+  node,
+  snapshot,
+  answers,
+}: FaultyNode): FaultHandlingBlocker | undefined {
   const asked = snapshot.living
     .map((name) => snapshot.facts.nodes.get(name))
     .filter((entry) => entry !== undefined);
-  const common = findCommonFaults(asked, answers).find(({ held }) => held.includes(node.name));
+  const common = findFaultsOnMostNodes(asked, answers).find(({ held }) => held.includes(node.name));
   if (common === undefined) return undefined;
 
   const { script, reporting, doubtful } = common;
@@ -54,7 +58,10 @@ export function findCommonFaultBlocker({ node, snapshot, answers }: FaultyNode):
  * Returns why the faulty node must not be evacuated now. Only one node is evacuated at a time, and fewer than
  * half of all nodes may be out of service, although one always may.
  */
-export function findEvacuationBlocker(faulty: FaultyNode, report: FaultReport): IncidentBlocker | undefined {
+export function findEvacuationBlocker(
+  faulty: FaultyNode,
+  report: FaultReport,
+): FaultHandlingBlocker | undefined {
   const { node, emptied, snapshot } = faulty;
   const { name, state } = node;
   const { nodes } = snapshot.facts;

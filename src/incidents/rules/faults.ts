@@ -49,7 +49,7 @@ export function mergeFaultReports(
 }
 
 /** A fault that most nodes share. Its cause lies outside the nodes, so moving instances would not help. */
-export interface CommonFault {
+export interface FaultOnMostNodes {
   readonly script: string;
   readonly reporting: readonly string[];
   /**
@@ -66,20 +66,23 @@ export interface CommonFault {
  * group. Reports from the same script count as the same fault, whichever action they ask for.
  * Scenario: `nothing-moves-if-most-nodes-report-the-same`.
  */
-export function findCommonFaults(
+export function findFaultsOnMostNodes(
   nodes: readonly RepairNode[],
   answers: NodeDiagnoses,
-): readonly CommonFault[] {
+): readonly FaultOnMostNodes[] {
   const groups = Map.groupBy(nodes, ({ group }) => group).values();
   return [nodes, ...groups].flatMap((scope) => findMajorityFaults(scope, answers));
 }
 
-function findMajorityFaults(nodes: readonly RepairNode[], answers: NodeDiagnoses): readonly CommonFault[] {
+function findMajorityFaults(
+  nodes: readonly RepairNode[],
+  answers: NodeDiagnoses,
+): readonly FaultOnMostNodes[] {
   const names = nodes.map(({ name }) => name);
   const isMajority = (count: number): boolean => count > 1 && 2 * count > names.length;
   const scripts = new Set(names.flatMap((node) => listEvacuatingScripts(node, answers)));
 
-  const faults: CommonFault[] = [];
+  const faults: FaultOnMostNodes[] = [];
   for (const script of scripts) {
     const reporting = names.filter((node) => listEvacuatingScripts(node, answers).includes(script));
     const doubtful = names.filter((node) => !reporting.includes(node) && mayHideFault(node, script, answers));

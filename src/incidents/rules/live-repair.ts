@@ -10,8 +10,8 @@ import {
   isLiveRepairId,
   readIncidentTags,
 } from '../../state/incident-tags.ts';
-import { findPlannedWork } from '../../state/maintenance-tags.ts';
-import type { FaultyNode, IncidentBlocker } from './evacuation.ts';
+import { describeOngoingMaintenance } from '../../state/maintenance-tags.ts';
+import type { FaultHandlingBlocker, FaultyNode } from './evacuation.ts';
 
 /**
  * Returns why the node's repair command must not start now. Commands run on one node at a time, because a
@@ -22,9 +22,9 @@ export function findLiveRepairBlocker({
   repaired,
   snapshot,
   answers,
-}: FaultyNode): IncidentBlocker | undefined {
+}: FaultyNode): FaultHandlingBlocker | undefined {
   const { facts, living, tagging } = snapshot;
-  const planned = findPlannedWork(facts.nodes.values(), facts.nowMs);
+  const planned = describeOngoingMaintenance(facts.nodes.values(), facts.nowMs);
   if (planned !== undefined) return { kind: 'wait', text: `it waits, because ${planned}` };
 
   for (const other of facts.nodes.values()) {
@@ -60,13 +60,13 @@ function checkEarlierRepair(
   other: RepairNode,
   isUp: boolean,
   reports: readonly FaultReport[] | undefined,
-): IncidentBlocker | undefined {
+): FaultHandlingBlocker | undefined {
   const ended = readIncidentTags(other.tags).filter(
     ({ status, uuid }) => isLiveRepairId(uuid) && (status === 'completed' || status === 'failed'),
   );
   if (ended.length === 0) return undefined;
 
-  const blocked = (why: string): IncidentBlocker => ({
+  const blocked = (why: string): FaultHandlingBlocker => ({
     kind: 'blocked',
     text: `${name} reports a fault, but its repair command waits: ${why}`,
     code: Reason.nodeFault,

@@ -4,7 +4,7 @@
 import { Reason } from '../../problems/codes.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { readIncidentTags } from '../../state/incident-tags.ts';
-import type { FaultyNode, IncidentBlocker } from './evacuation.ts';
+import type { FaultHandlingBlocker, FaultyNode } from './evacuation.ts';
 import type { NodeDiagnoses } from './faults.ts';
 
 /**
@@ -45,10 +45,10 @@ export function decideSwitchover(
   faulty: FaultyNode,
   pacemaker: SwitchoverFacts | undefined,
   isUrgent: boolean,
-): SwitchoverStep | IncidentBlocker {
+): SwitchoverStep | FaultHandlingBlocker {
   const { snapshot, answers } = faulty;
   const master = faulty.node.name;
-  const blocked = (why: string): IncidentBlocker => ({
+  const blocked = (why: string): FaultHandlingBlocker => ({
     kind: 'blocked',
     code: Reason.masterFault,
     text: `${master} reports a fault, but stays the master: ${why}. Nothing was moved`,

@@ -1,13 +1,13 @@
 // Decides the next step for each node that reports a fault.
 
 import { formatTruncatedList } from '../../env/format.ts';
-import { findRefusal } from '../../permissions/rules/table.ts';
+import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, formatRemedy } from '../../problems/remedy.ts';
-import type { BlockReason, InstancePlan, RepairNode } from '../../repair/facts.ts';
+import type { InstanceRepairPlan, RepairBlockReason, RepairNode } from '../../repair/facts.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
-import { describeCause } from '../../repair/rules/problems.ts';
+import { describeInstanceProblemCause } from '../../repair/rules/problems.ts';
 import {
   describeIncidentProgress,
   type FaultReport,
@@ -27,10 +27,10 @@ import {
 } from '../../state/incident-tags.ts';
 import type { StoredFaultReport } from '../report-store.ts';
 import {
+  blockEvacuationOnMajorityFault,
+  type FaultHandlingBlocker,
   type FaultyNode,
-  findCommonFaultBlocker,
   findEvacuationBlocker,
-  type IncidentBlocker,
 } from './evacuation.ts';
 import type { NodeDiagnoses } from './faults.ts';
 import { findLiveRepairBlocker } from './live-repair.ts';
@@ -92,18 +92,18 @@ export type IncidentStep =
     }
   | { readonly kind: 'fence'; readonly text: string; readonly incident: OpenIncident }
   | SwitchoverStep
-  | IncidentBlocker;
+  | FaultHandlingBlocker;
 
 /** A step that starts or ends incidents with a job that changes the node's tags. */
-export type IncidentTagStep = Extract<IncidentStep, { kind: 'tag' }>;
+export type IncidentTagChange = Extract<IncidentStep, { kind: 'tag' }>;
 
 /**
  * The last job that was submitted to change each node's incident tags. The map is kept only in memory,
  * because submitting such a job again after a restart is harmless.
  */
-export type LastIncidentJobs = Map<
+export type LastIncidentJobByNode = Map<
   string,
-  { readonly step: IncidentTagStep; readonly job: number; readonly atMs: number }
+  { readonly step: IncidentTagChange; readonly job: number; readonly atMs: number }
 >;
 
 /**
@@ -202,7 +202,7 @@ function listIncidents(
   });
 }
 
-function wait(text: string): IncidentBlocker {
+function wait(text: string): FaultHandlingBlocker {
   return { kind: 'wait', text };
 }
 
@@ -210,9 +210,9 @@ function wait(text: string): IncidentBlocker {
  * Returns why the handling of the node's faults has to wait: it is not permitted now, a job is changing the
  * node, or the node's state is unknown.
  */
-function findWait({ node, snapshot }: NodeCase): IncidentBlocker | undefined {
+function findWait({ node, snapshot }: NodeCase): FaultHandlingBlocker | undefined {
   const { name, state } = node;
-  const refusal = findRefusal(snapshot.facts.situation, 'react-to-fault');
+  const refusal = findPermissionRefusal(snapshot.facts.situation, 'react-to-fault');
   if (refusal !== undefined) return wait(`nothing new starts: ${refusal.text}`);
 
   if (snapshot.tagging.has(`node ${name}`)) return wait(`a job changes ${name}`);
@@ -264,7 +264,7 @@ function decideOnNewFault(nodeCase: NodeCase, report: FaultReport): IncidentStep
   const { node, snapshot } = nodeCase;
   const isLiveRepair = report.action === 'live-repair';
 
-  const commonBlock = isLiveRepair ? undefined : findCommonFaultBlocker(nodeCase);
+  const commonBlock = isLiveRepair ? undefined : blockEvacuationOnMajorityFault(nodeCase);
   if (commonBlock !== undefined) return commonBlock;
   if (!report.isConfirmed) return wait(`${node.name} is asked again before anything is done`);
 
@@ -333,7 +333,7 @@ function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentSt
       : endIncidents([incident], 'failed', `${name} was fenced, but is still in service`);
   }
 
-  const block = findCommonFaultBlocker(nodeCase) ?? findObstacle(nodeCase, report);
+  const block = blockEvacuationOnMajorityFault(nodeCase) ?? findObstacle(nodeCase, report);
   return block ?? { kind: 'fence', incident, text: `Pacemaker fences ${name}` };
 }
 
@@ -348,7 +348,7 @@ function startIncident(
     return endIncidents([{ uuid }], 'failed', text);
   }
 
-  const step: IncidentTagStep = {
+  const step: IncidentTagChange = {
     kind: 'tag',
     outcome: 'started',
     uuids: [uuid],
@@ -372,7 +372,7 @@ function endIncidents(
   tags: readonly { readonly uuid: string; readonly tag?: string }[],
   outcome: 'completed' | 'failed' | 'canceled' | 'forgotten',
   text: string,
-): IncidentTagStep {
+): IncidentTagChange {
   const words = { completed: 'repairready', failed: 'repairfailed', canceled: 'repaircanceled' } as const;
   const uuids = tags.map(({ uuid }) => uuid);
   const set = outcome === 'forgotten' ? [] : uuids.map((uuid) => formatFinalTag(words[outcome], uuid));
@@ -402,7 +402,9 @@ function continueEvacuation(nodeCase: NodeCase, open: readonly OpenIncident[]): 
     );
   }
 
-  const causes = blocked.map((instancePlan) => `${instancePlan.instance} (${describeCause(instancePlan)})`);
+  const causes = blocked.map(
+    (instancePlan) => `${instancePlan.instance} (${describeInstanceProblemCause(instancePlan)})`,
+  );
   return endIncidents(
     open,
     'failed',
@@ -453,7 +455,7 @@ function findRemainingGuest(name: string, { instancesSnapshot }: RepairSnapshot)
 }
 
 /** The reasons for a blocked repair that clear without an administrator. */
-const TEMPORARY_BLOCKS: readonly BlockReason[] = [
+const TEMPORARY_BLOCKS: readonly RepairBlockReason[] = [
   'node-unknown',
   'not-observed',
   'node-off',
@@ -464,7 +466,7 @@ const TEMPORARY_BLOCKS: readonly BlockReason[] = [
 ];
 
 /** Whether the instance cannot move until an administrator intervenes. */
-function isBlocked({ state, diagnosis, policy }: InstancePlan): boolean {
+function isBlocked({ state, diagnosis, policy }: InstanceRepairPlan): boolean {
   if (policy.kind === 'suspended') return policy.untilMs === undefined;
   if (diagnosis.kind === 'blocked') return !TEMPORARY_BLOCKS.includes(diagnosis.rule);
   return state === 'failed' || state === 'unclear' || state === 'not-allowed';
@@ -493,9 +495,9 @@ function continueLiveRepair({ node, answers }: NodeCase, incident: OpenIncident)
  * Returns the node for which a job that starts an evacuation or a live repair has just been submitted, but
  * whose incident tag luxid does not show yet.
  */
-export function findNodeWithStartingIncident(
+export function findNodeAwaitingIncidentTag(
   { facts }: RepairSnapshot,
-  submitted: LastIncidentJobs,
+  submitted: LastIncidentJobByNode,
   isOfKind: (tags: readonly string[]) => boolean,
 ): string | undefined {
   for (const [node, { step, atMs }] of submitted) {

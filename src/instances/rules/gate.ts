@@ -5,13 +5,13 @@ import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { ObservedInstance } from '../facts.ts';
-import { describeBadCopy, findBadCopy, isUsableWithConsent } from './mirror.ts';
+import { describeUnusableDrbdCopy, findUnusableDrbdCopy, isUsableIfDataLossAccepted } from './mirror.ts';
 
 /** What an opcode does with a guest. `failover` is any change of the primary node other than a migration. */
 export type GuestOperation = 'start' | 'failover' | 'migrate' | 'cleanup';
 
 /** Returns what an opcode does with its guest, or undefined if it neither starts nor moves one. */
-export function readOperation(op: Opcode): GuestOperation | undefined {
+export function toGuestOperation(op: Opcode): GuestOperation | undefined {
   if (op.cleanup === true) return 'cleanup';
 
   switch (op.OP_ID) {
@@ -33,7 +33,7 @@ export function readOperation(op: Opcode): GuestOperation | undefined {
 }
 
 /** An operation on an instance, with what the nodes report about that instance. */
-export interface GateFacts extends Omit<ObservedInstance, 'state'> {
+export interface GuestOperationFacts extends Omit<ObservedInstance, 'state'> {
   readonly operation: GuestOperation;
   readonly instance: Pick<ConfiguredInstance, 'name' | 'primary' | 'secondaries'>;
   /** Whether Ganeti proceeds without stopping the guest, as it does for an offline primary or on request. */
@@ -41,7 +41,7 @@ export interface GateFacts extends Omit<ObservedInstance, 'state'> {
 }
 
 /** A reason to refuse starting or moving a guest, such as the risk of running it twice. */
-export interface Danger {
+export interface GuestOperationRisk {
   /** Why the operation is unsafe, as a clause for the administrator that does not name the instance. */
   readonly because: string;
   /** The unreachable node that may still run the guest. Fencing this node would remove that risk. */
@@ -57,7 +57,7 @@ export interface Danger {
  * Returns why an operation is dangerous, or undefined if it may run. Ganeti's own checks are not repeated.
  * Scenario: `nobody-starts-a-guest-whose-migration-was-interrupted`.
  */
-export function findDanger(facts: GateFacts): Danger | undefined {
+export function findGuestOperationRisk(facts: GuestOperationFacts): GuestOperationRisk | undefined {
   const secondWriter = findSecondWriter(facts, facts.unseenOn);
   if (secondWriter !== undefined) return secondWriter;
 
@@ -71,7 +71,10 @@ export function findDanger(facts: GateFacts): Danger | undefined {
  * Scenario: `the-gate-refuses-a-second-copy-without-pacemaker`.
  * Scenario: `without-pacemaker-the-gate-waits-for-the-silent-target-of-a-migration`.
  */
-export function findDangerWithoutPacemaker(facts: GateFacts, offline: readonly string[]): Danger | undefined {
+export function findOperationRiskWithoutPacemaker(
+  facts: GuestOperationFacts,
+  offline: readonly string[],
+): GuestOperationRisk | undefined {
   return findSecondWriter(facts, excludeNodes(facts.unseenOn, facts.instance.primary, ...offline));
 }
 
@@ -79,7 +82,10 @@ export function findDangerWithoutPacemaker(facts: GateFacts, offline: readonly s
  * Finds a reason why the guest could run twice. `unseenOn` lists the unreachable nodes that may be running
  * it.
  */
-function findSecondWriter(facts: GateFacts, unseenOn: readonly string[]): Danger | undefined {
+function findSecondWriter(
+  facts: GuestOperationFacts,
+  unseenOn: readonly string[],
+): GuestOperationRisk | undefined {
   if (facts.operation === 'cleanup') {
     return findCleanupDanger(facts);
   }
@@ -87,7 +93,7 @@ function findSecondWriter(facts: GateFacts, unseenOn: readonly string[]): Danger
   return findProcessDanger(facts) ?? findSilentNode({ ...facts, unseenOn });
 }
 
-function findSilentNode(facts: GateFacts): Danger | undefined {
+function findSilentNode(facts: GuestOperationFacts): GuestOperationRisk | undefined {
   const unproven = facts.unseenOn.find((node) => !isHandledByGaneti(node, facts));
   if (unproven === undefined) {
     return undefined;
@@ -99,7 +105,7 @@ function findSilentNode(facts: GateFacts): Danger | undefined {
  * Finds a reason to refuse the operation in the guest's existing processes: one that Ganeti would overlook,
  * or one with stale memory.
  */
-function findProcessDanger(facts: GateFacts): Danger | undefined {
+function findProcessDanger(facts: GuestOperationFacts): GuestOperationRisk | undefined {
   const { operation, instance, guests } = facts;
 
   const other = guests.find(({ node, isUnlisted }) => !isHandledByGaneti(node, facts) || isUnlisted);
@@ -114,7 +120,10 @@ function findProcessDanger(facts: GateFacts): Danger | undefined {
 }
 
 /** Whether Ganeti itself looks for the guest on `node` before it proceeds. */
-function isHandledByGaneti(node: string, { operation, instance, skipsPrimary }: GateFacts): boolean {
+function isHandledByGaneti(
+  node: string,
+  { operation, instance, skipsPrimary }: GuestOperationFacts,
+): boolean {
   return node === instance.primary && (operation === 'start' || !skipsPrimary);
 }
 
@@ -123,7 +132,7 @@ function isHandledByGaneti(node: string, { operation, instance, skipsPrimary }: 
  * Ganeti finds two processes, it kills the target and resumes the stale source (instance_migration.py,
  * _ExecCleanup).
  */
-function findCleanupDanger({ guests, instance }: GateFacts): Danger | undefined {
+function findCleanupDanger({ guests, instance }: GuestOperationFacts): GuestOperationRisk | undefined {
   const { primary } = instance;
   const mayHaveArrived = guests.some(({ node, activity }) =>
     node === primary ? ['sending', 'sent', 'postcopy'].includes(activity) : activity === 'running',
@@ -140,7 +149,7 @@ function findCleanupDanger({ guests, instance }: GateFacts): Danger | undefined 
  * primary node first, and only then finds that DRBD refuses the promotion.
  * Scenario: `the-gate-refuses-a-failover-to-an-outdated-copy`.
  */
-function findCopyDanger(facts: GateFacts): Danger | undefined {
+function findCopyDanger(facts: GuestOperationFacts): GuestOperationRisk | undefined {
   const { operation, instance, mirror, guests } = facts;
 
   // Leave a live migration to Ganeti, which always checks the mirror first. `gnt-ha maintenance` retries a
@@ -148,28 +157,31 @@ function findCopyDanger(facts: GateFacts): Danger | undefined {
   // Scenario: `a-rehearsal-fences-a-node-and-repairs-nothing`.
   if (operation === 'migrate' && guests.length > 0) return undefined;
 
-  const bad = findBadCopy(facts, operation === 'start' ? instance.primary : instance.secondaries[0]);
+  const bad = findUnusableDrbdCopy(facts, operation === 'start' ? instance.primary : instance.secondaries[0]);
   if (bad === undefined) return undefined;
 
   // Allow a start on an inconsistent, diskless or syncing copy, because DRBD then reads from the peer. If the
   // peer is unreachable, DRBD refuses the promotion and no harm is done.
-  if (operation === 'start' && (!isUsableWithConsent(bad) || mirror === 'syncing')) return undefined;
+  if (operation === 'start' && (!isUsableIfDataLossAccepted(bad) || mirror === 'syncing')) return undefined;
 
   const update = advise(
     'To update that copy while both nodes are online',
     `gnt-instance activate-disks ${instance.name}`,
   );
-  const accept = isUsableWithConsent(bad)
+  const accept = isUsableIfDataLossAccepted(bad)
     ? advise('To give up these writes', `gnt-ha repair --accept-old-copy ${instance.name}`)
     : [];
-  return { because: describeBadCopy(bad), remedy: [...update, ...accept] };
+  return { because: describeUnusableDrbdCopy(bad), remedy: [...update, ...accept] };
 }
 
 /**
  * Whether starting or moving the instance may be unsafe even if Ganeti can check its primary node: a process
  * is in an unexpected place or state, a possible host does not answer, or a DRBD copy may be outdated.
  */
-export function needsGateCheck({ guests, unseenOn, mirror }: ObservedInstance, primary: string): boolean {
+export function mayBeUnsafeToStartOrMove(
+  { guests, unseenOn, mirror }: ObservedInstance,
+  primary: string,
+): boolean {
   const hasUnexpectedProcess = guests.some(
     ({ node, activity, isUnlisted }) =>
       node !== primary || isUnlisted || !['running', 'listed', 'paused'].includes(activity),

@@ -61,6 +61,6 @@ export function isObservedHealthy(state: InstanceState['kind'], mirror: Observed
 }
 
 /** Returns the command that stops the copy on `node` of an instance that runs twice. */
-export function formatStopCopyCommand(instance: string, node: string): string {
+export function formatStopDuplicateCommand(instance: string, node: string): string {
   return `gnt-ha repair --stop-copy ${node} ${instance}`;
 }

@@ -1,7 +1,7 @@
 // Decides whether an opcode on an instance may skip the full safety check (the gate), which is expensive
 // because it queries the nodes.
 
-import { findBrokenCondition, type LockedInstance } from '../../ganeti/conditions.ts';
+import { findViolatedPrecondition, type InstanceStateInHook } from '../../ganeti/job-preconditions.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
 
 /**
@@ -11,7 +11,7 @@ import type { Opcode } from '../../ganeti/opcodes.ts';
 const MAX_ASSESSMENT_AGE_SECONDS = 360;
 
 /** What the last repair pass of the running maintenance daemon concluded about one instance. */
-export interface DaemonAssessment {
+export interface CachedInstanceAssessment {
   /** The host's uptime when the repair pass that made this assessment began. */
   readonly beganSeconds: number;
   /** Whether the guest might run on another node, or one of its disk copies might be outdated. */
@@ -20,11 +20,11 @@ export interface DaemonAssessment {
   readonly isPrimaryDead: boolean;
 }
 
-/** The input of `decideHook`. */
+/** The input of `decideIfOpcodeNeedsCheck`. */
 export interface InstanceHookFacts {
   /** The opcode for which Ganeti called the hook, or undefined if its job does not run on this node. */
   readonly op: Opcode | undefined;
-  readonly instance: LockedInstance;
+  readonly instance: InstanceStateInHook;
   /** Whether the opcode would put the guest on this node, which is about to reboot or power off. */
   readonly isTargetGoingDown: boolean;
   /**
@@ -36,7 +36,7 @@ export interface InstanceHookFacts {
    * What the maintenance daemon last concluded about the instance, or undefined if the current daemon process
    * has not published that yet.
    */
-  readonly assessment: DaemonAssessment | undefined;
+  readonly assessment: CachedInstanceAssessment | undefined;
   /** The host's uptime when the instance last began to migrate, if it has migrated since the boot. */
   readonly migratedSeconds: number | undefined;
   readonly uptimeSeconds: number;
@@ -46,16 +46,16 @@ export interface InstanceHookFacts {
 export type InstanceHookDecision =
   /** The opcode runs without any further check. */
   | 'pass'
-  /** `runGate` must check the opcode, but need not ask the nodes where the guest runs. */
+  /** `runOpcodeSafetyGate` must check the opcode, but need not ask the nodes where the guest runs. */
   | 'ask'
-  /** `runGate` must check the opcode, and must first ask the nodes where the guest runs. */
+  /** `runOpcodeSafetyGate` must check the opcode, and must first ask the nodes where the guest runs. */
   | 'ask-in-doubt';
 
 /**
- * Decides whether our Ganeti pre-hook has to run the full safety check, `runGate`, for an opcode. This
+ * Decides whether our Ganeti pre-hook has to run the full safety check, `runOpcodeSafetyGate`, for an opcode. This
  * function never refuses an opcode itself.
  */
-export function decideHook(facts: InstanceHookFacts): InstanceHookDecision {
+export function decideIfOpcodeNeedsCheck(facts: InstanceHookFacts): InstanceHookDecision {
   const { op, instance, masterRole, isTargetGoingDown } = facts;
 
   if (op !== undefined) {
@@ -66,8 +66,8 @@ export function decideHook(facts: InstanceHookFacts): InstanceHookDecision {
     if (masterRole === 'held' && !isBeyondDoubt(op, facts)) return 'ask-in-doubt';
 
     // A ganeti-ha job states what it expects of the instance. If the instance has changed while the job was
-    // queued, `runGate` must refuse the job.
-    if (findBrokenCondition(op, instance) !== undefined) return 'ask';
+    // queued, `runOpcodeSafetyGate` must refuse the job.
+    if (findViolatedPrecondition(op, instance) !== undefined) return 'ask';
   }
 
   return isTargetGoingDown ? 'ask' : 'pass';
@@ -95,7 +95,7 @@ function isBeyondDoubt(op: Opcode, facts: InstanceHookFacts): boolean {
 /**
  * Whether the daemon's assessment of the instance is recent, and newer than the instance's last migration.
  */
-function isCurrent({ beganSeconds }: DaemonAssessment, facts: InstanceHookFacts): boolean {
+function isCurrent({ beganSeconds }: CachedInstanceAssessment, facts: InstanceHookFacts): boolean {
   const isRecent = facts.uptimeSeconds - beganSeconds < MAX_ASSESSMENT_AGE_SECONDS;
   const isAfterMigration = facts.migratedSeconds === undefined || facts.migratedSeconds < beganSeconds;
   return isRecent && isAfterMigration;

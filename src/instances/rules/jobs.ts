@@ -1,15 +1,15 @@
 // Infers from an instance's jobs whether its guest was moved, stopped or left paused.
 
-import { MAINTD_JOB_MARK } from '../../ganeti/conditions.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
-import { isOwnSource } from '../../ganeti/jobs.ts';
+import { MAINTD_REASON_TRAIL_TEXT } from '../../ganeti/job-preconditions.ts';
+import { isGanetiHaJobSource } from '../../ganeti/jobs.ts';
 import { OPCODES_ENDING_WITH_RESYNC } from '../../ganeti/resync-jobs.ts';
 import type { Guest } from '../facts.ts';
-import { formatReconcileSource } from './reconnect.ts';
-import type { InstanceStateFacts, JobBehindPause } from './state.ts';
+import { formatReconcileReasonSource } from './reconnect.ts';
+import type { InstanceStateFacts, JobThatLeftGuestPaused } from './state.ts';
 
 /** The last moment at which a guest was seen running on its primary node. */
-export interface LastSeen {
+export interface GuestLastSeenRunning {
   /** The id of Ganeti's newest job just before the query that found the guest running. */
   readonly job: number;
   /** The time just before the query that found the guest running, in milliseconds since the epoch. */
@@ -41,8 +41,8 @@ const SHUTDOWN_MS = 180_000;
  * be set back, and a new master may reuse the last ids.
  * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
  */
-export function listJobsSince(
-  seen: LastSeen | undefined,
+export function listJobsSinceGuestLastSeen(
+  seen: GuestLastSeenRunning | undefined,
   jobs: readonly InstanceJob[],
 ): readonly InstanceJob[] {
   if (seen === undefined) return jobs;
@@ -101,7 +101,7 @@ const POWER_OPCODES = [...START_OPCODES, 'OP_INSTANCE_SHUTDOWN', 'OP_INSTANCE_RE
  */
 export function isUnrelatedWaitingJob({ isWaiting, source, opcodes, tagsOnly }: InstanceJob): boolean {
   const startsOrStops = opcodes.some((id) => POWER_OPCODES.includes(id));
-  return isWaiting === true && !tagsOnly && !startsOrStops && !isOwnSource(source);
+  return isWaiting === true && !tagsOnly && !startsOrStops && !isGanetiHaJobSource(source);
 }
 
 /**
@@ -157,10 +157,10 @@ const WAKE_WITHIN_MS = 600_000;
  * @param oldestFirst The instance's jobs since the guest was last seen running.
  * @param nowMs The current time in milliseconds since the epoch.
  */
-export function findJobBehindPause(
+export function findJobThatLeftGuestPaused(
   oldestFirst: readonly InstanceJob[],
   nowMs: number,
-): JobBehindPause | undefined {
+): JobThatLeftGuestPaused | undefined {
   const last = oldestFirst.findLast(mayHaveReplacedProcess);
   if (last === undefined || !isOwnJob(last) || last.wantsPause === true) return undefined;
   const { id: job, opcodes, status, error = '', endedMs = nowMs } = last;
@@ -180,7 +180,7 @@ const REPLACING_OPCODES = [...MOVE_OPCODES, 'OP_INSTANCE_REBOOT', 'OP_INSTANCE_S
 function mayHaveReplacedProcess(job: InstanceJob): boolean {
   const { opcodes, status, source, untouched, wantsPause } = job;
   const hasDoneNothing = status === 'canceled' || untouched || wasRefused(job);
-  if (hasDoneNothing || source === formatReconcileSource('cleanup')) return false;
+  if (hasDoneNothing || source === formatReconcileReasonSource('cleanup')) return false;
 
   // Consider a start by ganeti-ha only if it has failed. A successful start need not have created a process,
   // because Ganeti also reports success if it finds an existing one.
@@ -191,7 +191,7 @@ function mayHaveReplacedProcess(job: InstanceJob): boolean {
 
 /** Whether ganeti-ha submitted the job, either directly or through hbal while balancing. */
 function isOwnJob({ source, reasons = [] }: InstanceJob): boolean {
-  return isOwnSource(source) || (source === 'hbal' && reasons.includes(MAINTD_JOB_MARK));
+  return isGanetiHaJobSource(source) || (source === 'hbal' && reasons.includes(MAINTD_REASON_TRAIL_TEXT));
 }
 
 /**

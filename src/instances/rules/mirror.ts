@@ -2,6 +2,12 @@
 // records of which copy is ahead.
 // See docs/internals/drbd-records.md.
 
+import {
+  type AheadRecord,
+  type DrbdCibState,
+  findAheadRecord,
+  mustRecordBeforeWritingAlone,
+} from '../../drbd/rules/ahead-records.ts';
 import { hasConnectedSinceBoot } from '../../drbd/rules/connection-history.ts';
 import {
   type Device,
@@ -11,9 +17,14 @@ import {
   isInSync,
   isResyncing,
 } from '../../drbd/rules/device.ts';
-import { type AheadRecord, type DrbdRecords, findRecord, isGuarded } from '../../drbd/rules/records.ts';
 import { formatTime } from '../../env/format.ts';
-import type { BadCopy, DrbdEnd, MirrorState, NodeAnswer, ObservedMirror } from '../facts.ts';
+import type {
+  DrbdDiskStateOnNode,
+  MirrorState,
+  NodeGuestsReport,
+  ObservedMirror,
+  UnusableDrbdCopy,
+} from '../facts.ts';
 
 /** All that is known about the mirror of one instance. */
 export interface MirrorFacts {
@@ -24,9 +35,9 @@ export interface MirrorFacts {
   /** Whether Ganeti has activated the disks, and has not deactivated them since. */
   readonly isActive: boolean;
   /** The answer of each node, by node name. */
-  readonly answers: ReadonlyMap<string, NodeAnswer>;
+  readonly answers: ReadonlyMap<string, NodeGuestsReport>;
   /** The CIB's records of which DRBD copies are ahead of their peers, or undefined if they cannot be read. */
-  readonly records: DrbdRecords | undefined;
+  readonly records: DrbdCibState | undefined;
   /**
    * Whether more than half of the cluster's nodes are present. If not, all present nodes may have been down
    * when a DRBD copy was recorded as ahead, so their CIB may lack that record.
@@ -35,7 +46,9 @@ export interface MirrorFacts {
 }
 
 /** The state of one DRBD copy, which is `unknown` if its node does not answer or the CIB cannot be read. */
-type CopyState = Omit<BadCopy, 'node'> | { readonly kind: 'good' | 'unknown'; readonly sinceMs?: never };
+type CopyState =
+  | Omit<UnusableDrbdCopy, 'node'>
+  | { readonly kind: 'good' | 'unknown'; readonly sinceMs?: never };
 
 const GOOD = { kind: 'good' } as const;
 
@@ -53,7 +66,7 @@ const RANKS: readonly CopyState['kind'][] = [
  * Judges whether the guest could run on the copy on `node` alone without losing an acknowledged write.
  * A copy is only as good as its worst disk.
  */
-export function judgeCopy(facts: MirrorFacts, node: string): CopyState {
+export function assessDrbdCopy(facts: MirrorFacts, node: string): CopyState {
   const states = facts.volumes.map((volume) => judgeDisk(facts, volume, node));
 
   // Pick the disk in the worst state, and among equals the one that has lacked writes the longest. An unknown
@@ -85,7 +98,7 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   const areBothConnected = [local, peer].every((end) => end?.device && isConnected(end.device));
   if (areBothConnected && disk === 'UpToDate') return GOOD;
 
-  const peerRecord = records && findRecord(records, volume, peerNode);
+  const peerRecord = records && findAheadRecord(records, volume, peerNode);
   if (disk === 'Outdated' || isPeerAhead(local, peer, peerRecord)) {
     // Use the earliest known time. The mirror may have broken long before the peer was recorded as ahead, for
     // example before our fence-peer handler was enabled.
@@ -108,8 +121,8 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
  * `a-stopped-guest-does-not-fail-over-to-a-copy-that-lacks-unrecorded-writes`.
  */
 function isPeerAhead(
-  local: DrbdEnd | undefined,
-  peer: DrbdEnd | undefined,
+  local: DrbdDiskStateOnNode | undefined,
+  peer: DrbdDiskStateOnNode | undefined,
   peerRecord: AheadRecord | undefined,
 ): boolean {
   const isRecordedAhead = peerRecord !== undefined && !peerRecord.isGivenUp;
@@ -128,20 +141,20 @@ function findEarliest(...timesMs: readonly (number | undefined)[]): number | und
 /** One copy of a disk whose node has answered, and whose peer is not known to be ahead. */
 interface DiskCopyFacts {
   readonly volume: string;
-  readonly local: DrbdEnd;
-  readonly records: DrbdRecords;
+  readonly local: DrbdDiskStateOnNode;
+  readonly records: DrbdCibState;
   readonly hasPeerAnswered: boolean;
 }
 
 /**
  * Judges the DRBD copy on the instance's primary node. That copy is normally good, because the guest writes
- * there and `judgeCopy` approved each move to that node. It is doubtful only if the node was down, and the
+ * there and `assessDrbdCopy` approved each move to that node. It is doubtful only if the node was down, and the
  * instance may have failed over meanwhile without this partition knowing.
  */
 function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
   const { volume, local, records, hasPeerAnswered } = copy;
 
-  const isRecordedAhead = findRecord(records, volume, facts.primary)?.isGivenUp === false;
+  const isRecordedAhead = findAheadRecord(records, volume, facts.primary)?.isGivenUp === false;
   if (local.device?.role === 'Primary' || isRecordedAhead) return GOOD;
 
   const hasHandler = records.siteHelper !== undefined;
@@ -157,7 +170,9 @@ function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState 
 
   // The primary node has promised to record in the CIB that it is ahead before it writes without its peer.
   // There is no such record, so the secondary copy is current.
-  if (isGuarded(records, volume, facts.primary) && hasAllRecords(facts, facts.secondary)) return GOOD;
+  if (mustRecordBeforeWritingAlone(records, volume, facts.primary) && hasAllRecords(facts, facts.secondary)) {
+    return GOOD;
+  }
 
   return hasStayedConnected(local, facts.isActive, hasPeerAnswered) ? GOOD : doubtful;
 }
@@ -167,7 +182,7 @@ function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState 
  * A. Such writes are lost while DRBD is still connected, so no ahead record shows them.
  * Scenario: `an-asynchronous-mirror-fails-over-only-with-consent`.
  */
-function mayLackUnsentWrites(end: DrbdEnd, isActive: boolean): boolean {
+function mayLackUnsentWrites(end: DrbdDiskStateOnNode, isActive: boolean): boolean {
   const wasStoppedCleanly = !isActive && end.history?.end === undefined;
   const usesProtocolA = isAsynchronous(end.device) || end.history?.wasAsynchronous === true;
   return usesProtocolA && !wasStoppedCleanly;
@@ -190,7 +205,7 @@ function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boo
  * the only evidence that the copy is current if the primary was free to write alone without recording that.
  * Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
  */
-function hasStayedConnected(end: DrbdEnd, isActive: boolean, hasPeerAnswered: boolean): boolean {
+function hasStayedConnected(end: DrbdDiskStateOnNode, isActive: boolean, hasPeerAnswered: boolean): boolean {
   const { device } = end;
   const history = end.history;
 
@@ -207,7 +222,7 @@ function hasStayedConnected(end: DrbdEnd, isActive: boolean, hasPeerAnswered: bo
   return isConnected(device) || isIdleSinceFencing;
 }
 
-function findEnd({ answers }: MirrorFacts, volume: string, node: string): DrbdEnd | undefined {
+function findEnd({ answers }: MirrorFacts, volume: string, node: string): DrbdDiskStateOnNode | undefined {
   const answer = answers.get(node);
   return answer?.kind === 'answered' ? answer.drbd.get(volume) : undefined;
 }
@@ -223,8 +238,10 @@ export function summarizeMirror(facts: MirrorFacts, isRunning: boolean): Observe
   const ends = nodes.flatMap((node) => volumes.map((volume) => findEnd(facts, volume, node)));
   const devices = ends.map((end) => end?.device);
 
-  const copies = nodes.map((node) => ({ node, ...judgeCopy(facts, node) }));
-  const badCopies = copies.filter((copy): copy is BadCopy => copy.kind !== 'good' && copy.kind !== 'unknown');
+  const copies = nodes.map((node) => ({ node, ...assessDrbdCopy(facts, node) }));
+  const badCopies = copies.filter(
+    (copy): copy is UnusableDrbdCopy => copy.kind !== 'good' && copy.kind !== 'unknown',
+  );
   const givenUp = findGivenUpWrites(facts);
   const isBehind = badCopies.length > 0 || givenUp !== undefined;
 
@@ -258,7 +275,7 @@ function decideMirrorState(
   const { primary, secondary, answers } = facts;
   const mayNeedSecondary =
     answers.get(primary)?.kind !== 'answered' && answers.get(secondary)?.kind !== 'dead';
-  return mayNeedSecondary && judgeCopy(facts, secondary).kind === 'unknown' ? 'unknown' : 'none';
+  return mayNeedSecondary && assessDrbdCopy(facts, secondary).kind === 'unknown' ? 'unknown' : 'none';
 }
 
 function findGivenUpWrites({ primary, secondary, volumes, records }: MirrorFacts): ObservedMirror['givenUp'] {
@@ -284,7 +301,7 @@ function findResyncPercent(facts: MirrorFacts): number | undefined {
  * Returns why DRBD will not reconnect a mirror by itself, provided that both nodes have answered.
  * Two devices that wait for each other need no help: they connect as soon as the network allows it.
  */
-function findBreak(ends: readonly (DrbdEnd | undefined)[]): ObservedMirror['apart'] {
+function findBreak(ends: readonly (DrbdDiskStateOnNode | undefined)[]): ObservedMirror['apart'] {
   if (!ends.every((end) => end !== undefined)) return undefined;
   if (ends.some(({ device }) => device === undefined)) return 'no-device';
 
@@ -292,20 +309,20 @@ function findBreak(ends: readonly (DrbdEnd | undefined)[]): ObservedMirror['apar
 }
 
 /** Returns what is wrong with the copy on `node`, or undefined if that copy is not known to be bad. */
-export function findBadCopy(
+export function findUnusableDrbdCopy(
   { badCopies }: Pick<ObservedMirror, 'badCopies'>,
   node: string | undefined,
-): BadCopy | undefined {
+): UnusableDrbdCopy | undefined {
   return badCopies?.find((copy) => copy.node === node);
 }
 
 /** Whether a guest can run on this DRBD copy if an administrator accepts losing the writes that it lacks. */
-export function isUsableWithConsent({ kind }: BadCopy): boolean {
+export function isUsableIfDataLossAccepted({ kind }: UnusableDrbdCopy): boolean {
   return kind === 'outdated' || kind === 'doubtful';
 }
 
 /** Describes a bad copy as a clause for the administrator, such as "its copy on node2 is incomplete". */
-export function describeBadCopy({ node, kind, sinceMs }: BadCopy): string {
+export function describeUnusableDrbdCopy({ node, kind, sinceMs }: UnusableDrbdCopy): string {
   const since = sinceMs === undefined ? `before the last boot of ${node}` : formatTime(sinceMs);
 
   switch (kind) {
@@ -324,6 +341,6 @@ export function describeBadCopy({ node, kind, sinceMs }: BadCopy): string {
  * Describes the writes whose loss was accepted, and names the DRBD copy that still has them. The text is
  * shown as a warning before any advice that would overwrite that copy.
  */
-export function describeGivenUpWrites({ node, sinceMs }: NonNullable<ObservedMirror['givenUp']>): string {
+export function describeAcceptedDataLoss({ node, sinceMs }: NonNullable<ObservedMirror['givenUp']>): string {
   return `its writes since ${formatTime(sinceMs)} were given up, and only its old copy on ${node} has them`;
 }

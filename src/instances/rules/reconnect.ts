@@ -2,10 +2,10 @@
 
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import type { ObservedInstance } from '../facts.ts';
-import { findBadCopy, isUsableWithConsent } from './mirror.ts';
+import { findUnusableDrbdCopy, isUsableIfDataLossAccepted } from './mirror.ts';
 
 /** The kinds of job that bring Ganeti in line with the real state of an instance. */
-export type ReconcileKind =
+export type ReconcileJobKind =
   /** Activates the disks, which reconnects the mirror. */
   | 'reconnect'
   /** Tells Ganeti where an interrupted migration has ended. */
@@ -16,12 +16,12 @@ export type ReconcileKind =
 const SOURCE_PREFIX = 'gnt-ha:instances:';
 
 /** Returns the source for a job's reason trail, by which later repair passes recognize the job. */
-export function formatReconcileSource(kind: ReconcileKind): string {
+export function formatReconcileReasonSource(kind: ReconcileJobKind): string {
   return SOURCE_PREFIX + kind;
 }
 
-/** Whether the source in a job's reason trail is one that `formatReconcileSource` returns. */
-export function isReconcileSource(source: string | undefined): boolean {
+/** Whether the source in a job's reason trail is one that `formatReconcileReasonSource` returns. */
+export function isReconcileReasonSource(source: string | undefined): boolean {
   return source?.startsWith(SOURCE_PREFIX) === true;
 }
 
@@ -43,7 +43,7 @@ export interface MirrorJobFacts
  * to DRBD.
  * Scenario: `a-mirror-is-connected-before-its-guest-starts-on-an-outdated-copy`.
  */
-export function decideMirrorJob(facts: MirrorJobFacts): ReconcileKind | undefined {
+export function decideMirrorJob(facts: MirrorJobFacts): ReconcileJobKind | undefined {
   const { state, mirror, apart, badCopies = [], primary } = facts;
   const isRunning = state.kind === 'running';
 
@@ -67,12 +67,12 @@ export function decideMirrorJob(facts: MirrorJobFacts): ReconcileKind | undefine
   if (isRunning) return 'reconnect';
   if (state.kind !== 'down') return undefined;
 
-  const badPrimaryCopy = findBadCopy(facts, primary);
+  const badPrimaryCopy = findUnusableDrbdCopy(facts, primary);
   if (badPrimaryCopy === undefined) return undefined;
 
   // When activating disks, Ganeti promotes the primary node's copy before DRBD has connected. If that copy
   // may be outdated, activating is safe only with our fence-peer handler, which refuses the promotion.
-  const isSafeToActivate = facts.hasHandler || !isUsableWithConsent(badPrimaryCopy);
+  const isSafeToActivate = facts.hasHandler || !isUsableIfDataLossAccepted(badPrimaryCopy);
   return isSafeToActivate ? 'reconnect' : undefined;
 }
 

@@ -2,7 +2,13 @@
 
 import type { ConfiguredInstance } from '../../ganeti/instances.ts';
 import type { QemuState } from '../../ganeti/qmp.ts';
-import type { CleanupPlan, Guest, GuestActivity, InstanceState, NodeAnswer } from '../facts.ts';
+import type {
+  Guest,
+  GuestActivity,
+  InstanceState,
+  MigrationCleanupPlan,
+  NodeGuestsReport,
+} from '../facts.ts';
 
 /** Everything that is known about one instance. */
 export interface InstanceStateFacts {
@@ -10,7 +16,7 @@ export interface InstanceStateFacts {
   /** The instance's processes on all nodes that answered. */
   readonly guests: readonly Guest[];
   /** The answer of each node, by node name. */
-  readonly answers: ReadonlyMap<string, NodeAnswer>;
+  readonly answers: ReadonlyMap<string, NodeGuestsReport>;
   /** The nodes with `no-reply` in `answers`. */
   readonly unanswered: readonly string[];
   /** The nodes that are offline in Ganeti, which no job reaches. */
@@ -32,12 +38,12 @@ export interface InstanceStateFacts {
    * may have been sent to any node.
    */
   readonly failedMigration: { readonly job: number; readonly target: string | undefined } | undefined;
-  /** The ganeti-ha job that may have left the guest paused. See `findJobBehindPause`. */
-  readonly unfinished?: JobBehindPause | undefined;
+  /** The ganeti-ha job that may have left the guest paused. See `findJobThatLeftGuestPaused`. */
+  readonly unfinished?: JobThatLeftGuestPaused | undefined;
 }
 
 /** A migration or failed start by ganeti-ha that may have left the guest paused. */
-export interface JobBehindPause {
+export interface JobThatLeftGuestPaused {
   readonly kind: 'migration' | 'failed-start';
   readonly job: number;
 }
@@ -45,7 +51,7 @@ export interface JobBehindPause {
 const TRANSFER_STATUSES = ['setup', 'active', 'pre-switchover', 'device', 'cancelling', 'wait-unplug'];
 
 /** Maps QEMU's run state and migration status to an activity (qapi/run-state.json, qapi/migration.json). */
-export function toActivity({ status, migration = '' }: QemuState): GuestActivity {
+export function toGuestActivity({ status, migration = '' }: QemuState): GuestActivity {
   if (migration.startsWith('postcopy')) return 'postcopy';
   if (status === 'inmigrate') return 'receiving';
   if (status === 'finish-migrate' || TRANSFER_STATUSES.includes(migration)) return 'sending';
@@ -194,7 +200,11 @@ function findOpenMirror(
  * Returns the state `interrupted` with the cleanup `plan`. The plan is left out while an online node does not
  * answer, because Ganeti's migration cleanup would then fail.
  */
-function planCleanup(because: string, plan: CleanupPlan, silentNodes: readonly string[]): InstanceState {
+function planCleanup(
+  because: string,
+  plan: MigrationCleanupPlan,
+  silentNodes: readonly string[],
+): InstanceState {
   const [node] = silentNodes;
   if (node === undefined) return { kind: 'interrupted', because, remedy: plan };
 
@@ -235,7 +245,7 @@ function findMissingAnswer(facts: InstanceStateFacts, owners: readonly Guest[]):
 function explainSilentNode(
   { guests, failedMigration }: InstanceStateFacts,
   node: string,
-  answer: Extract<NodeAnswer, { kind: 'no-reply' }>,
+  answer: Extract<NodeGuestsReport, { kind: 'no-reply' }>,
 ): InstanceState {
   if (answer.servesOtherMaster === true) {
     return { kind: 'unknown', because: `it may run on ${node}, which rejects this master`, rejectedBy: node };
@@ -255,7 +265,7 @@ function explainSilentNode(
  * included even if the instance is marked as down, because `shutdown --ignore-offline` sets that state
  * without stopping the guest.
  */
-export function listSilentPossibleHosts(facts: InstanceStateFacts): readonly string[] {
+export function listUnreachablePossibleHosts(facts: InstanceStateFacts): readonly string[] {
   const possible = listPossibleNodes(facts, listOwners(facts));
   return facts.unanswered.filter((node) => node === facts.instance.primary || possible.includes(node));
 }
@@ -267,7 +277,9 @@ export function listSilentPossibleHosts(facts: InstanceStateFacts): readonly str
  * Scenario: `a-node-that-may-serve-another-master-ends-the-protection`.
  */
 export function mayRunOnSilentNode(facts: InstanceStateFacts): boolean {
-  return listSilentPossibleHosts({ ...facts, guests: [] }).some((node) => node !== facts.instance.primary);
+  return listUnreachablePossibleHosts({ ...facts, guests: [] }).some(
+    (node) => node !== facts.instance.primary,
+  );
 }
 
 /** Returns the nodes that must answer before the state of the instance is known. */

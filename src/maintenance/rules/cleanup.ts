@@ -3,7 +3,7 @@
 import { findNode } from '../../cluster/rules/node.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { CommandLine } from '../../env/tools.ts';
-import { isWaitDevice } from '../../fencing/devices.ts';
+import { isFenceDelayDevice } from '../../fencing/devices.ts';
 import {
   type ConfiguredResource,
   INFINITY,
@@ -15,8 +15,8 @@ import {
 import { buildCibDeleteCommand, childOf, childrenOf, type XmlElement } from '../../pacemaker/xml.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 
-/** The input of `listBlockingSettings`. */
-export interface CleanupFacts {
+/** The input of `listCibSettingsBlockingHa`. */
+export interface CibCleanupFacts {
   readonly configuration: XmlElement;
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'notInGaneti' | 'states'>;
   /** Ganeti's name of the master. */
@@ -31,7 +31,7 @@ export interface CleanupFacts {
 }
 
 /** A Pacemaker setting that keeps ganeti-ha from working. */
-export interface BlockingSetting {
+export interface CibSettingBlockingHa {
   /** The description of the setting for the administrator. */
   readonly text: string;
   /** The command that removes the setting. */
@@ -44,7 +44,7 @@ export interface BlockingSetting {
  * Returns the blocking settings in the order in which to remove them. Ignores the settings of resources that
  * are neither our agents nor fence devices.
  */
-export function listBlockingSettings(facts: CleanupFacts): readonly BlockingSetting[] {
+export function listCibSettingsBlockingHa(facts: CibCleanupFacts): readonly CibSettingBlockingHa[] {
   return [
     ...listOldEntries(facts),
     ...listBans(facts),
@@ -81,11 +81,11 @@ function filterEnabled(pairs: readonly Pair[], name: string): readonly Pair[] {
   return pairs.filter((pair) => pair.name === name && isTrue(pair.value));
 }
 
-function planRemoval({ id }: Pair, text: string): BlockingSetting {
+function planRemoval({ id }: Pair, text: string): CibSettingBlockingHa {
   return { text, change: buildCibDeleteCommand('nvpair', id) };
 }
 
-function listProperties(facts: CleanupFacts): readonly BlockingSetting[] {
+function listProperties(facts: CibCleanupFacts): readonly CibSettingBlockingHa[] {
   const pairs = listPairs(childOf(facts.configuration, 'crm_config'), 'cluster_property_set');
   const found = pairs
     .filter(isUnsafeProperty)
@@ -108,7 +108,7 @@ function isUnsafeProperty({ name, value }: Pair): boolean {
  * master. Pacemaker leaves unmanaged resources running when it stops, so managing the role again would start
  * a second master.
  */
-function findUnwatchedMaster({ cluster, master }: CleanupFacts): string | undefined {
+function findUnwatchedMaster({ cluster, master }: CibCleanupFacts): string | undefined {
   const { state, pacemaker } = findNode(cluster, master);
   const isPacemakerStopped = state === 'left' || pacemaker?.pending === true;
   if (!isPacemakerStopped) return undefined;
@@ -119,11 +119,11 @@ function findUnwatchedMaster({ cluster, master }: CleanupFacts): string | undefi
   );
 }
 
-function listNodeSettings(facts: CleanupFacts): readonly BlockingSetting[] {
+function listNodeSettings(facts: CibCleanupFacts): readonly CibSettingBlockingHa[] {
   const { configuration, cluster, master, inService } = facts;
   const entries = childrenOf(childOf(configuration, 'nodes'), 'node');
 
-  const found: BlockingSetting[] = [];
+  const found: CibSettingBlockingHa[] = [];
   for (const { node, pacemaker } of cluster.states) {
     const entry = entries.find(({ attributes }) => attributes.uname === pacemaker?.name);
     const pairs = listPairs(entry, 'instance_attributes');
@@ -142,13 +142,13 @@ function listNodeSettings(facts: CleanupFacts): readonly BlockingSetting[] {
   return found;
 }
 
-function listResourceSettings(facts: CleanupFacts): readonly BlockingSetting[] {
+function listResourceSettings(facts: CibCleanupFacts): readonly CibSettingBlockingHa[] {
   const { configuration } = facts;
   const obstacle = findUnwatchedMaster(facts);
   const resources = [...listConfiguredAgents(configuration), ...listDevices(configuration)];
   const elements = new Set(resources.flatMap(({ settings, containers }) => [...containers, settings]));
 
-  const found: BlockingSetting[] = [];
+  const found: CibSettingBlockingHa[] = [];
   for (const element of elements) {
     const { id } = element.attributes;
     const pairs = listPairs(element, 'meta_attributes');
@@ -177,18 +177,19 @@ function isUnmanagedSetting({ name, value }: Pair): boolean {
  * `cli-`), or that ban a resource from a node which needs it. Other bans may be intended: of a fence device
  * from its own node, or of our agents from a host that is not in Ganeti.
  */
-function listBans({ configuration, cluster }: CleanupFacts): readonly BlockingSetting[] {
+function listBans({ configuration, cluster }: CibCleanupFacts): readonly CibSettingBlockingHa[] {
   const agents = listConfiguredAgents(configuration).flatMap(({ id, containers }) => [
     id,
     ...containers.map(({ attributes }) => attributes.id),
   ]);
   const devices = listDevices(configuration).map(({ id }) => id);
 
-  const found: BlockingSetting[] = [];
+  const found: CibSettingBlockingHa[] = [];
   for (const { attributes } of childrenOf(childOf(configuration, 'constraints'), 'rsc_location')) {
     const { id = '', rsc = '', node = '', score } = attributes;
     const isLeftOver = id.startsWith('cli-') && [...agents, ...devices].includes(rsc);
-    const isNeededThere = isWaitDevice(rsc) || (agents.includes(rsc) && !cluster.notInGaneti.includes(node));
+    const isNeededThere =
+      isFenceDelayDevice(rsc) || (agents.includes(rsc) && !cluster.notInGaneti.includes(node));
     const isBan = parseScore(score) <= -INFINITY;
 
     if (isLeftOver || (isNeededThere && isBan)) {
@@ -203,7 +204,10 @@ function listBans({ configuration, cluster }: CleanupFacts): readonly BlockingSe
  * Returns Pacemaker's entries for node IDs that corosync.conf no longer has. A node that was reinstalled with
  * a new ID has two entries, and only the ID distinguishes them (observed with Pacemaker 2.1.5 and 3.0).
  */
-function listOldEntries({ cluster: { answer }, memberIds }: CleanupFacts): readonly BlockingSetting[] {
+function listOldEntries({
+  cluster: { answer },
+  memberIds,
+}: CibCleanupFacts): readonly CibSettingBlockingHa[] {
   const nodes = answer.kind === 'ok' && memberIds.length > 0 ? answer.value.nodes : [];
   return nodes
     .filter(({ type, id }) => type === 'member' && !memberIds.includes(id))

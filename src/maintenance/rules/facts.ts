@@ -3,12 +3,12 @@
 import type { Attempt } from '../../env/attempt.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
 import type { InstanceState, ObservedInstance } from '../../instances/facts.ts';
-import type { Situation } from '../../permissions/rules/table.ts';
+import type { PermissionContext } from '../../permissions/rules/table.ts';
 import type { PlacementFacts } from '../../placement/facts.ts';
 import type { InstanceResyncProgress } from './resync.ts';
 
 /** The state of the node whose maintenance begins or ends. */
-export interface MaintainedNode extends Omit<ConfiguredNode, 'vmCapable' | 'changedMs'> {
+export interface NodeUnderMaintenance extends Omit<ConfiguredNode, 'vmCapable' | 'changedMs'> {
   readonly isMaster: boolean;
   readonly standby: boolean;
   /** The state of Pacemaker's connection to a remote node. `closing` means disabled, but not yet stopped. */
@@ -23,7 +23,9 @@ export interface MaintainedNode extends Omit<ConfiguredNode, 'vmCapable' | 'chan
 }
 
 /** The configuration and the observed state of an instance, as the maintenance rules need them. */
-export interface MaintainedInstance extends InstanceResyncProgress, Pick<ObservedInstance, 'badCopies'> {
+export interface InstanceMaintenanceFacts
+  extends InstanceResyncProgress,
+    Pick<ObservedInstance, 'badCopies'> {
   /** Where the instance's data is: on two nodes, on shared storage, or only on its primary node. */
   readonly storage: 'mirrored' | 'shared' | 'local';
   /** The state of the guest according to the nodes. A maintenance moves only running instances. */
@@ -38,7 +40,7 @@ export interface MaintainedInstance extends InstanceResyncProgress, Pick<Observe
 
 /** The input of `decideEnterMaintenance` and `decideLeaveMaintenance`. */
 export interface MaintenanceFacts {
-  readonly node: MaintainedNode;
+  readonly node: NodeUnderMaintenance;
   /**
    * The nodes that can take instances and have reported their free memory. The node under maintenance may be
    * one of them.
@@ -48,7 +50,7 @@ export interface MaintenanceFacts {
    * The nodes to which each instance's latest migration has failed, oldest failure first, by instance name.
    */
   readonly tried?: ReadonlyMap<string, readonly string[]>;
-  readonly instances: readonly MaintainedInstance[];
+  readonly instances: readonly InstanceMaintenanceFacts[];
   /**
    * A description of what the maintenance has to wait for, if anything: a job on the node or its instances,
    * or a drained queue.
@@ -58,7 +60,7 @@ export interface MaintenanceFacts {
   readonly isNeeded: boolean;
   /** Whether another master candidate is a member, and not in standby. */
   readonly hasSuccessor: boolean;
-  readonly situation: Situation;
+  readonly situation: PermissionContext;
   /** The result of each instance that this command has already handled. */
   readonly settled: ReadonlyMap<string, Attempt>;
   /** Whether an instance that cannot migrate may be stopped (`--failover`). */

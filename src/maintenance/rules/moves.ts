@@ -2,14 +2,19 @@
 
 import { isStopped } from '../../instances/rules/health.ts';
 import type { Placement, PlacementFacts, PlacementRequest } from '../../placement/facts.ts';
-import { breaksInstancePolicy, describeBrokenRules } from '../../placement/rules/broken.ts';
-import { findObjectionsToReturn, placeInstances } from '../../placement/rules/place.ts';
-import type { InstanceMove, MaintainedInstance, MaintainedNode, MaintenanceFacts } from './facts.ts';
+import { breaksInstancePolicy, describeBrokenRules } from '../../placement/rules/broken-rules.ts';
+import { findReasonsNotToMigrateBack, placeInstances } from '../../placement/rules/place.ts';
+import type {
+  InstanceMaintenanceFacts,
+  InstanceMove,
+  MaintenanceFacts,
+  NodeUnderMaintenance,
+} from './facts.ts';
 import {
   findTemporaryMoveTags,
-  formatStoppedTag,
+  formatInstanceStoppedTag,
   formatTemporaryMoveTags,
-  parseTemporaryMove,
+  parseTemporaryMoveTags,
 } from './tags.ts';
 
 /** The moves that empty a node as far as possible. */
@@ -19,7 +24,7 @@ interface DeparturePlan {
   readonly left: readonly string[];
 }
 
-function listRunningOnNode({ node, instances }: MaintenanceFacts): readonly MaintainedInstance[] {
+function listRunningOnNode({ node, instances }: MaintenanceFacts): readonly InstanceMaintenanceFacts[] {
   return instances.filter(({ state, primary }) => state.kind === 'running' && primary === node.name);
 }
 
@@ -72,7 +77,7 @@ function hasTargetNode(placement: Placement | undefined): boolean {
  * Returns the move that migrates the instance to its chosen target node, or stops it if no target was found.
  */
 function planDeparture(
-  instance: MaintainedInstance,
+  instance: InstanceMaintenanceFacts,
   placement: Placement | undefined,
   places: PlacementFacts,
 ): InstanceMove {
@@ -82,7 +87,7 @@ function planDeparture(
 
   // If the instance is here only because of another node's maintenance, it should still return to that other
   // node in the end.
-  const earlier = parseTemporaryMove(tags);
+  const earlier = parseTemporaryMoveTags(tags);
   const home = earlier?.at === primary ? earlier.home : primary;
   const set = formatTemporaryMoveTags({ home, at: place?.node ?? primary });
 
@@ -105,7 +110,7 @@ function planDeparture(
 
 /** Returns why the instance cannot migrate. */
 export function explainNoMigration(
-  { storage, secondary }: MaintainedInstance,
+  { storage, secondary }: InstanceMaintenanceFacts,
   placement: Placement | undefined,
   { targets }: PlacementFacts,
 ): string {
@@ -132,7 +137,7 @@ export function planMovesBack({
   // Check that the instances still fit on their original node. Other instances may have been placed there
   // meanwhile, or the node's tags may have changed.
   const migrating = moves.filter(({ kind }) => kind === 'migrate').map(({ instance }) => instance);
-  const objections = findObjectionsToReturn(places, migrating, node.name);
+  const objections = findReasonsNotToMigrateBack(places, migrating, node.name);
 
   return moves.map((move) => {
     const objection = objections.get(move.instance);
@@ -146,12 +151,15 @@ export function planMovesBack({
 }
 
 /** Returns the move that undoes the maintenance for one instance, or undefined if none is needed or safe. */
-function planMoveBack(instance: MaintainedInstance, node: MaintainedNode): InstanceMove | undefined {
+function planMoveBack(
+  instance: InstanceMaintenanceFacts,
+  node: NodeUnderMaintenance,
+): InstanceMove | undefined {
   const { name, storage, state, primary, secondary, tags } = instance;
   const isRunning = state.kind === 'running';
   if (!isRunning && !isStopped(state)) return undefined;
 
-  const isHomeNode = parseTemporaryMove(tags)?.home === node.name;
+  const isHomeNode = parseTemporaryMoveTags(tags)?.home === node.name;
   const hasMirrorOnNode = storage === 'mirrored' && [primary, secondary].includes(node.name);
   const connects = hasMirrorOnNode && isRunning;
   const move = {
@@ -163,7 +171,8 @@ function planMoveBack(instance: MaintainedInstance, node: MaintainedNode): Insta
   };
 
   // Scenario: `an-instance-that-a-second-maintenance-has-stopped-starts-again`.
-  const wasStoppedHere = !isRunning && primary === node.name && node.tags.includes(formatStoppedTag(name));
+  const wasStoppedHere =
+    !isRunning && primary === node.name && node.tags.includes(formatInstanceStoppedTag(name));
   if (wasStoppedHere) return { ...move, kind: 'start', text: 'starts again' };
 
   if (!isHomeNode) return connects ? { ...move, kind: 'connect', text: 'connects its mirror' } : undefined;
@@ -174,9 +183,9 @@ function planMoveBack(instance: MaintainedInstance, node: MaintainedNode): Insta
 }
 
 /** Whether the instance still runs where the maintenance has put it, and its home node can take it. */
-function mayMigrateBack(instance: MaintainedInstance, home: MaintainedNode): boolean {
+function mayMigrateBack(instance: InstanceMaintenanceFacts, home: NodeUnderMaintenance): boolean {
   const { storage, state, primary, secondary, tags } = instance;
-  const isWhereItWasPut = primary === parseTemporaryMove(tags)?.at && primary !== home.name;
+  const isWhereItWasPut = primary === parseTemporaryMoveTags(tags)?.at && primary !== home.name;
   const hasMirrorMoved = storage === 'mirrored' && secondary !== home.name;
   return state.kind === 'running' && isWhereItWasPut && !hasMirrorMoved && !home.drained;
 }

@@ -3,7 +3,7 @@
 import { DONE, type Failure, failure } from '../../env/attempt.ts';
 import { placeInstances } from '../../placement/rules/place.ts';
 import { MAINTENANCE_TAG, REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
-import type { InstanceMove, MaintainedNode, MaintenanceFacts } from './facts.ts';
+import type { InstanceMove, MaintenanceFacts, NodeUnderMaintenance } from './facts.ts';
 import { explainNoMigration, listMigrationRequests } from './moves.ts';
 import { decideEnterMaintenance, type MaintenanceStep } from './steps.ts';
 
@@ -22,10 +22,10 @@ interface PredictedSteps {
  * node would not be empty.
  * Scenario: `a-maintenance-leaves-guests-that-do-not-run-and-fails-at-a-paused-one`.
  */
-export function predictEmptying(
+export function predictNodeEvacuation(
   first: MaintenanceFacts,
 ): { readonly kind: 'emptied'; readonly facts: MaintenanceFacts } | Failure {
-  const { facts, last } = predictSteps(predictWaits(first), decideEnterMaintenance);
+  const { facts, last } = predictMaintenanceSteps(predictWaits(first), decideEnterMaintenance);
   if (last.kind === 'refuse') return failure(`${first.node.name} could not be emptied: ${last.text}`);
   if (last.kind !== 'done' || last.left.length === 0) return { kind: 'emptied', facts };
 
@@ -37,7 +37,10 @@ export function predictEmptying(
 /**
  * Simulates the steps that `decide` chooses, assuming that each succeeds, until it ends, waits or refuses.
  */
-export function predictSteps(first: MaintenanceFacts, decide: typeof decideEnterMaintenance): PredictedSteps {
+export function predictMaintenanceSteps(
+  first: MaintenanceFacts,
+  decide: typeof decideEnterMaintenance,
+): PredictedSteps {
   const lines: string[] = [];
   let facts = first;
 
@@ -52,7 +55,7 @@ export function predictSteps(first: MaintenanceFacts, decide: typeof decideEnter
     } else {
       lines.push(`${facts.node.name}: ${step.text}`);
     }
-    facts = predictStep(facts, step);
+    facts = predictFactsAfterStep(facts, step);
   }
 }
 
@@ -81,9 +84,9 @@ function predictWaits(facts: MaintenanceFacts): MaintenanceFacts {
 /**
  * Returns the state of the node and its instances as it will be after this maintenance step has succeeded.
  */
-export function predictStep(facts: MaintenanceFacts, step: MaintenanceStep): MaintenanceFacts {
+export function predictFactsAfterStep(facts: MaintenanceFacts, step: MaintenanceStep): MaintenanceFacts {
   const { node } = facts;
-  const after = (change: Partial<MaintainedNode>): MaintenanceFacts => ({
+  const after = (change: Partial<NodeUnderMaintenance>): MaintenanceFacts => ({
     ...facts,
     node: { ...node, ...change },
   });

@@ -1,27 +1,27 @@
 // Decides whether `gnt-ha recover` may confirm that nodes are off, before anything is changed.
 
 import { findNode, withAssumedState } from '../../cluster/rules/node.ts';
-import { explainNodeState, hasReason } from '../../cluster/rules/node-state.ts';
-import { describeDrainedQueue, listLoweredProtection } from '../../cluster/rules/protection.ts';
+import { explainNodeState, hasNodeStateReason } from '../../cluster/rules/node-state.ts';
+import { describeDrainedQueue, listReducedHaWarnings } from '../../cluster/rules/protection.ts';
 import { findNodeState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import { findMasterSuccessors } from '../../cluster/rules/successors.ts';
 import { failure, type Result } from '../../env/attempt.ts';
 import { decideNoVoting } from '../../master/rules/no-voting.ts';
-import { buildOfflineFacts, decideOffline } from '../../nodes/rules/offline.ts';
+import { buildOfflineDecisionFacts, decideOffline } from '../../nodes/rules/offline.ts';
 import {
-  describeBlockedOffline,
-  describeNoSuccessor,
-  describeSilentPacemaker,
+  describeNodeNotMarkedOffline,
+  describeNoMasterSuccessor,
+  describeUnresponsivePacemaker,
 } from '../../nodes/rules/problems.ts';
 import type { ResourcePlacement } from '../../pacemaker/cib.ts';
-import { assessSituation } from '../../permissions/rules/situation.ts';
-import { isAllowed, type Situation } from '../../permissions/rules/table.ts';
+import { buildPermissionContext } from '../../permissions/rules/context.ts';
+import { isAllowed, type PermissionContext } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import { formatProblemForTerminal } from '../../problems/problem.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 
 /** The input of `listRecoveryObstacles`. */
-export interface RecoveryFacts {
+export interface DeadNodeRecoveryFacts {
   readonly snapshot: NodesSnapshot;
   /** Where Pacemaker runs our resources, or undefined if Pacemaker did not answer. */
   readonly placement: ResourcePlacement | undefined;
@@ -39,14 +39,17 @@ export interface RecoveryFacts {
 }
 
 /** Returns everything that would stop the recovery of these Ganeti nodes, each with its remedy. */
-export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
+export function listRecoveryObstacles(
+  nodes: readonly string[],
+  facts: DeadNodeRecoveryFacts,
+): readonly string[] {
   const { snapshot, isQueueDrained } = facts;
   const { answer } = snapshot.cluster;
   if (answer.kind === 'unavailable') {
-    return [formatProblemForTerminal(describeSilentPacemaker(answer.message))];
+    return [formatProblemForTerminal(describeUnresponsivePacemaker(answer.message))];
   }
 
-  const situation = assessSituation('person', {
+  const situation = buildPermissionContext('person', {
     ...snapshot,
     clusterTags: snapshot.ssconf.clusterTags,
     observedMs: snapshot.cluster.observedMs,
@@ -66,9 +69,9 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
     .filter((text) => text !== undefined);
   if (nodeObstacles.length > 0) return nodeObstacles;
 
-  const clusterObstacles = [...listPauseObstacles(situation)];
+  const clusterObstacles = [...explainRecoveryBlockedByPause(situation)];
   if (isQueueDrained) clusterObstacles.push(formatProblemForTerminal(describeDrainedQueue()));
-  for (const problem of listLoweredProtection(snapshot)) {
+  for (const problem of listReducedHaWarnings(snapshot)) {
     if (problem.code === Reason.repairsOff) clusterObstacles.push(formatProblemForTerminal(problem));
   }
   if (clusterObstacles.length > 0) return clusterObstacles;
@@ -81,7 +84,7 @@ export function listRecoveryObstacles(nodes: readonly string[], facts: RecoveryF
  * Returns a reason to refuse the recovery if an administrator has paused ganeti-ha, because that
  * administrator may be about to boot the node.
  */
-export function listPauseObstacles({ conditions }: Situation<'pause'>): readonly string[] {
+export function explainRecoveryBlockedByPause({ conditions }: PermissionContext<'pause'>): readonly string[] {
   const pause = conditions.find(({ kind }) => kind === 'pause');
   return pause
     ? [
@@ -93,13 +96,13 @@ export function listPauseObstacles({ conditions }: Situation<'pause'>): readonly
     : [];
 }
 
-type AgentFacts = Pick<RecoveryFacts, 'snapshot' | 'placement'>;
+type AgentFacts = Pick<DeadNodeRecoveryFacts, 'snapshot' | 'placement'>;
 
 /**
  * Returns whether none, some or all of the cluster members run `ganeti-node`. Nodes that have dropped out are
  * ignored, although Pacemaker still shows the agent as started there.
  */
-export function countRunningAgents({ snapshot, placement }: AgentFacts): 'none' | 'some' | 'all' {
+export function summarizeRunningNodeAgents({ snapshot, placement }: AgentFacts): 'none' | 'some' | 'all' {
   const started = placement?.instances.filter(
     ({ type, role }) => type === 'ganeti-node' && role === 'Started',
   );
@@ -119,7 +122,7 @@ export function countRunningAgents({ snapshot, placement }: AgentFacts): 'none' 
 export function areAgentsWaitingForFencing(nodes: readonly string[], facts: AgentFacts): boolean {
   const unclean = facts.snapshot.cluster.states.filter(({ pacemaker }) => pacemaker?.unclean);
   const areOnlyTheseUnclean = unclean.length > 0 && unclean.every(({ node }) => nodes.includes(node));
-  return areOnlyTheseUnclean && facts.placement !== undefined && countRunningAgents(facts) === 'none';
+  return areOnlyTheseUnclean && facts.placement !== undefined && summarizeRunningNodeAgents(facts) === 'none';
 }
 
 function findNodeObstacle(node: string, { cluster }: NodesSnapshot): string | undefined {
@@ -129,12 +132,12 @@ function findNodeObstacle(node: string, { cluster }: NodesSnapshot): string | un
     return `${node} is up: ${why}. If you have just switched it off, wait ten seconds`;
   }
 
-  const isUnmanaged = hasReason(observed, 'maintenance') || observed.pacemaker === undefined;
+  const isUnmanaged = hasNodeStateReason(observed, 'maintenance') || observed.pacemaker === undefined;
   return isUnmanaged ? formatWithRemedy(why, advise('See', 'gnt-ha check')) : undefined;
 }
 
 /** Predicts what would block the master role or the offline jobs once the nodes count as fenced. */
-function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): readonly string[] {
+function listLaterObstacles(nodes: readonly string[], facts: DeadNodeRecoveryFacts): readonly string[] {
   const { snapshot } = facts;
   const states = snapshot.cluster.states.map((state) =>
     nodes.includes(state.node)
@@ -150,16 +153,16 @@ function listLaterObstacles(nodes: readonly string[], facts: RecoveryFacts): rea
   );
   if (nextMaster.kind === 'failed') return [nextMaster.message];
 
-  return decideOffline({ ...buildOfflineFacts(after, states), master: nextMaster.value })
+  return decideOffline({ ...buildOfflineDecisionFacts(after, states), master: nextMaster.value })
     .filter((decision) => decision.kind === 'blocked')
     .filter(({ node }) => nodes.includes(node))
-    .map((decision) => formatProblemForTerminal(describeBlockedOffline(decision, after.cluster)));
+    .map((decision) => formatProblemForTerminal(describeNodeNotMarkedOffline(decision, after.cluster)));
 }
 
 /** Returns the node that will be the master after the recovery, or why there will be no working master. */
 function findNextMaster(
   nodes: readonly string[],
-  facts: RecoveryFacts,
+  facts: DeadNodeRecoveryFacts,
   areAgentsHeld: boolean,
 ): Result<string> {
   const master = facts.snapshot.ssconf.masterNode;
@@ -184,7 +187,11 @@ function findNextMaster(
 }
 
 /** Returns why a master that is still a member could not carry out the recovery. */
-function findMasterObstacle({ snapshot, placement, mastersAgree }: RecoveryFacts): string | undefined {
+function findMasterObstacle({
+  snapshot,
+  placement,
+  mastersAgree,
+}: DeadNodeRecoveryFacts): string | undefined {
   const { ssconf, cluster, onMaster, ganeti } = snapshot;
 
   // An unresponsive luxid is acceptable on the lone survivor of two nodes. That node cannot win Ganeti's
@@ -210,7 +217,10 @@ function findMasterObstacle({ snapshot, placement, mastersAgree }: RecoveryFacts
 }
 
 /** Returns the node that will take over from a fenced master, or why none can. */
-function findSuccessor({ snapshot, placement }: RecoveryFacts, areAgentsHeld: boolean): Result<string> {
+function findSuccessor(
+  { snapshot, placement }: DeadNodeRecoveryFacts,
+  areAgentsHeld: boolean,
+): Result<string> {
   const { ssconf, cluster } = snapshot;
 
   // Judge the successors by the state after the recovery, in which failed starts are cleared, and the agents
@@ -226,7 +236,7 @@ function findSuccessor({ snapshot, placement }: RecoveryFacts, areAgentsHeld: bo
   }
 
   const [next] = successors.able;
-  if (next === undefined) return failure(formatProblemForTerminal(describeNoSuccessor(successors)));
+  if (next === undefined) return failure(formatProblemForTerminal(describeNoMasterSuccessor(successors)));
 
   const vote = decideNoVoting(cluster, ssconf, next);
   return vote.kind === 'refused'

@@ -2,8 +2,8 @@
 
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import { isInMaintenance, ROLLING_DONE_TAG_PREFIX } from '../../state/maintenance-tags.ts';
-import type { MaintainedNode } from './facts.ts';
-import { formatRollingTag } from './tags.ts';
+import type { NodeUnderMaintenance } from './facts.ts';
+import { formatRollingMaintenanceTag } from './tags.ts';
 
 /** Returns the tag which records that the rolling maintenance `run` has finished a node at this time. */
 export function formatRollingDoneTag(run: string, nowMs: number): string {
@@ -11,7 +11,7 @@ export function formatRollingDoneTag(run: string, nowMs: number): string {
 }
 
 /** Returns the node's tags which say that the rolling maintenance `run` has finished it. */
-export function findDoneTags(tags: readonly string[], run: string): readonly string[] {
+export function findRollingDoneTags(tags: readonly string[], run: string): readonly string[] {
   return tags.filter((tag) => tag.startsWith(`${ROLLING_DONE_TAG_PREFIX}${run}:`));
 }
 
@@ -21,9 +21,13 @@ const ABANDONED_AFTER_MS = 7 * 86_400_000;
  * Whether an interrupted rolling maintenance has made no progress for over a week. Running the same command
  * again then starts with the first node, because it is probably meant as a new upgrade of all nodes.
  */
-export function isRunAbandoned(nodes: readonly RollingNode[], run: string, nowMs: number): boolean {
+export function isRollingMaintenanceAbandoned(
+  nodes: readonly RollingMaintenanceNode[],
+  run: string,
+  nowMs: number,
+): boolean {
   const finishedSeconds = nodes
-    .flatMap(({ tags }) => findDoneTags(tags, run))
+    .flatMap(({ tags }) => findRollingDoneTags(tags, run))
     .map((tag) => Number(tag.split(':').at(-1)));
   if (finishedSeconds.length === 0) return false;
 
@@ -40,17 +44,17 @@ export function isRebootCommand([program = '', ...args]: readonly string[]): boo
 }
 
 /** The fields of a node that determine its turn in a rolling maintenance. */
-export type RollingNode = Pick<MaintainedNode, 'name' | 'tags' | 'isMaster'>;
+export type RollingMaintenanceNode = Pick<NodeUnderMaintenance, 'name' | 'tags' | 'isMaster'>;
 
 type RollingChoice =
-  | { readonly kind: 'next'; readonly node: RollingNode }
+  | { readonly kind: 'next'; readonly node: RollingMaintenanceNode }
   | { readonly kind: 'all-done' }
   | { readonly kind: 'refused'; readonly text: string };
 
 /**
  * Chooses the next node of a rolling maintenance. The master is the last one, so its role moves only once.
  */
-export function chooseNextNode(nodes: readonly RollingNode[], run: string): RollingChoice {
+export function chooseNextNode(nodes: readonly RollingMaintenanceNode[], run: string): RollingChoice {
   const [begun, second] = nodes.filter(({ tags }) => isInMaintenance(tags));
   if (begun !== undefined && second !== undefined) {
     return {
@@ -63,7 +67,7 @@ export function chooseNextNode(nodes: readonly RollingNode[], run: string): Roll
   }
 
   if (begun !== undefined) {
-    const isPartOfThisRun = begun.tags.includes(formatRollingTag('rolling', run));
+    const isPartOfThisRun = begun.tags.includes(formatRollingMaintenanceTag('rolling', run));
     if (isPartOfThisRun) return { kind: 'next', node: begun };
 
     return {
@@ -75,7 +79,7 @@ export function chooseNextNode(nodes: readonly RollingNode[], run: string): Roll
     };
   }
 
-  const remaining = nodes.filter(({ tags }) => findDoneTags(tags, run).length === 0);
+  const remaining = nodes.filter(({ tags }) => findRollingDoneTags(tags, run).length === 0);
   const node = remaining.find(({ isMaster }) => !isMaster) ?? remaining[0];
   return node === undefined ? { kind: 'all-done' } : { kind: 'next', node };
 }

@@ -63,7 +63,7 @@ export function listDisconnectableMinors(devices: readonly Device[]): readonly n
 }
 
 /** What the master needs to know about a node to handle its shutdown and its return. */
-export interface ShutdownNode {
+export interface NodeShutdownState {
   readonly name: string;
   /** Whether the node is shutting down, and waits until the master has migrated its instances. */
   readonly isWaiting: boolean;
@@ -89,7 +89,7 @@ export interface ShutdownAction {
  * Scenario: `a-plain-reboot-does-not-end-the-maintenance-of-an-administrator`.
  */
 export function planShutdownActions(
-  nodes: readonly ShutdownNode[],
+  nodes: readonly NodeShutdownState[],
   isPaused: boolean,
 ): readonly ShutdownAction[] {
   const duties: ShutdownAction[] = [];

@@ -3,10 +3,14 @@
 import { parenthesize } from '../../env/format.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import { describeState } from '../../instances/rules/health.ts';
-import { describeBadCopy, findBadCopy } from '../../instances/rules/mirror.ts';
-import { MASTER_MOVE_REFUSAL } from '../../permissions/rules/observe-only.ts';
-import { adviseOnRefusal } from '../../permissions/rules/situation.ts';
-import { findRefusal, predictRefusal, type Refusal } from '../../permissions/rules/table.ts';
+import { describeUnusableDrbdCopy, findUnusableDrbdCopy } from '../../instances/rules/mirror.ts';
+import { adviseOnRefusal } from '../../permissions/rules/context.ts';
+import { MASTER_MOVE_REFUSED_MESSAGE } from '../../permissions/rules/observe-only.ts';
+import {
+  findPermissionRefusal,
+  type PermissionRefusal,
+  predictPermissionRefusal,
+} from '../../permissions/rules/table.ts';
 import { formatRemedy } from '../../problems/remedy.ts';
 import { findEvacuationMode } from '../../state/incident-tags.ts';
 import {
@@ -16,14 +20,22 @@ import {
   WAS_DRAINED_TAG,
   WAS_STANDBY_TAG,
 } from '../../state/maintenance-tags.ts';
-import type { InstanceMove, MaintainedInstance, MaintainedNode, MaintenanceFacts } from './facts.ts';
+import type {
+  InstanceMaintenanceFacts,
+  InstanceMove,
+  MaintenanceFacts,
+  NodeUnderMaintenance,
+} from './facts.ts';
 import { planMovesBack, planMovesOffNode } from './moves.ts';
 import { describeResyncs } from './resync.ts';
-import { formatRollingTag, formatStoppedTag, parseTemporaryMove } from './tags.ts';
+import { formatInstanceStoppedTag, formatRollingMaintenanceTag, parseTemporaryMoveTags } from './tags.ts';
 
 /** Whether the instance has disks on the node, or returns to it after the maintenance. */
-export function belongsToNode({ primary, secondary, tags }: MaintainedInstance, node: string): boolean {
-  return primary === node || secondary === node || parseTemporaryMove(tags)?.home === node;
+export function isInstanceOnOrMovedFromNode(
+  { primary, secondary, tags }: InstanceMaintenanceFacts,
+  node: string,
+): boolean {
+  return primary === node || secondary === node || parseTemporaryMoveTags(tags)?.home === node;
 }
 
 /**
@@ -97,8 +109,8 @@ function findEmptyingObstacle(facts: MaintenanceFacts): MaintenanceStep | undefi
   if (problem !== undefined) return { kind: 'refuse', text: problem };
   if (isNeeded && !isShutdown) return { kind: 'refuse', text: `without ${name} the cluster has no quorum` };
 
-  const switchoverRefusal = isMaster ? findRefusal(situation, 'move-master-role') : undefined;
-  const refusal = switchoverRefusal ?? findRefusal(situation, 'drain');
+  const switchoverRefusal = isMaster ? findPermissionRefusal(situation, 'move-master-role') : undefined;
+  const refusal = switchoverRefusal ?? findPermissionRefusal(situation, 'drain');
   if (refusal !== undefined) return refuseOrWait(refusal, node);
 
   if (isMaster && !facts.hasSuccessor) {
@@ -136,8 +148,8 @@ function decideStandby(
  * Decides whether a maintenance fails or waits when its next action is not permitted. If ganeti-ha is paused,
  * a new maintenance fails, but one that has begun waits, so that no node is left half emptied.
  */
-function refuseOrWait(refusal: Refusal, { tags, isMaster }: MaintainedNode): MaintenanceStep {
-  if (refusal.kind === 'observe-only') return { kind: 'refuse', text: MASTER_MOVE_REFUSAL };
+function refuseOrWait(refusal: PermissionRefusal, { tags, isMaster }: NodeUnderMaintenance): MaintenanceStep {
+  if (refusal.kind === 'observe-only') return { kind: 'refuse', text: MASTER_MOVE_REFUSED_MESSAGE };
 
   // During the master's own maintenance, a report of a newer master is expected, because the maintenance has
   // moved the role. Wait then, as the local ssconf names the new master a moment later.
@@ -152,7 +164,7 @@ function refuseOrWait(refusal: Refusal, { tags, isMaster }: MaintainedNode): Mai
 }
 
 function planMark(
-  { isMaster, drained, standby, tags }: MaintainedNode,
+  { isMaster, drained, standby, tags }: NodeUnderMaintenance,
   isShutdown: boolean,
 ): MaintenanceStep {
   const before: string[] = [];
@@ -170,7 +182,7 @@ function planMark(
  * Returns a `wait` step if an instance has a running job or an interrupted migration. Migrating it now could
  * resume a stale guest process that the earlier migration has left behind.
  */
-function findWait(instances: readonly MaintainedInstance[]): MaintenanceStep | undefined {
+function findWait(instances: readonly InstanceMaintenanceFacts[]): MaintenanceStep | undefined {
   const busy = instances.find(({ state }) => state.kind === 'busy' || state.kind === 'interrupted');
   if (busy === undefined) return undefined;
 
@@ -184,7 +196,7 @@ function findWait(instances: readonly MaintainedInstance[]): MaintenanceStep | u
  * Whether the instance runs twice, is paused, or has an unknown state. Moving it is unsafe then, and waiting
  * does not help.
  */
-function isInDoubt({ state }: MaintainedInstance): boolean {
+function isInDoubt({ state }: InstanceMaintenanceFacts): boolean {
   return state.kind === 'twice' || state.kind === 'unknown' || state.kind === 'paused';
 }
 
@@ -222,13 +234,13 @@ function findNeededCopy({ node, instances, settled }: MaintenanceFacts): Mainten
   const running = instances.filter(({ state }) => state.kind === 'running');
   const leaving = running.filter(({ name, primary }) => primary === node.name && !settled.has(name));
 
-  const dependent: MaintainedInstance[] = [];
+  const dependent: InstanceMaintenanceFacts[] = [];
   const reasons: string[] = [];
   for (const instance of running.filter(({ secondary }) => secondary === node.name)) {
-    const badCopy = findBadCopy(instance, instance.primary);
+    const badCopy = findUnusableDrbdCopy(instance, instance.primary);
     if (badCopy !== undefined) {
       dependent.push(instance);
-      reasons.push(`${instance.name} needs ${node.name}: ${describeBadCopy(badCopy)}`);
+      reasons.push(`${instance.name} needs ${node.name}: ${describeUnusableDrbdCopy(badCopy)}`);
     }
   }
 
@@ -285,14 +297,14 @@ export function decideLeaveMaintenance(facts: MaintenanceFacts): MaintenanceStep
   if (tags.includes(REHEARSAL_TAG)) return { kind: 'end-rehearsal', text: 'its rehearsal ends' };
   if (!isInMaintenance(tags)) return { kind: 'done', left: [] };
 
-  const refusal = findRefusal(situation, 'drain');
+  const refusal = findPermissionRefusal(situation, 'drain');
   if (refusal !== undefined) return refuseOrWait(refusal, node);
 
   return decideRestore(node) ?? decideMovesBack(facts) ?? decideEnd(facts);
 }
 
 /** Returns the next step that undoes the maintenance's own standby or drain, if one is left. */
-function decideRestore({ standby, drained, tags }: MaintainedNode): MaintenanceStep | undefined {
+function decideRestore({ standby, drained, tags }: NodeUnderMaintenance): MaintenanceStep | undefined {
   if (standby && !tags.includes(WAS_STANDBY_TAG)) return { kind: 'unstandby', text: 'its standby ends' };
 
   // Keep the node drained if it was drained before the maintenance or reports a fault, because it may be
@@ -323,16 +335,16 @@ function decideMovesBack(facts: MaintenanceFacts): MaintenanceStep | undefined {
  */
 function isWaitingInVain({ situation, node }: MaintenanceFacts): boolean {
   const isPartOfRun = node.tags.some(
-    (tag) => tag === REHEARSAL_TAG || tag.startsWith(formatRollingTag('rolling', '')),
+    (tag) => tag === REHEARSAL_TAG || tag.startsWith(formatRollingMaintenanceTag('rolling', '')),
   );
-  return !isPartOfRun && predictRefusal(situation, 'standby')?.kind === 'maintenance-mode';
+  return !isPartOfRun && predictPermissionRefusal(situation, 'standby')?.kind === 'maintenance-mode';
 }
 
 /** Decides whether the maintenance tag can be removed, after all moves back to the node. */
 function decideEnd({ node, instances, settled }: MaintenanceFacts): MaintenanceStep {
   const away = instances.filter(
     ({ name, tags }) =>
-      parseTemporaryMove(tags)?.home === node.name || node.tags.includes(formatStoppedTag(name)),
+      parseTemporaryMoveTags(tags)?.home === node.name || node.tags.includes(formatInstanceStoppedTag(name)),
   );
   const wait = findWait(away);
   if (wait !== undefined) return wait;

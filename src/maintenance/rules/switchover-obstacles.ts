@@ -1,8 +1,12 @@
 // Decides whether the master role can move now, by running in advance the checks that the successor makes
 // when it starts the role.
 
-import { describeSuccessorObstacles, type Successors } from '../../cluster/rules/successors.ts';
-import { explainSilentConfd, findMasterNamedByNoded, type PeerPoll } from '../../cluster/rules/votes.ts';
+import { describeSuccessorObstacles, type MasterSuccessors } from '../../cluster/rules/successors.ts';
+import {
+  explainSilentConfd,
+  findMasterNamedByNoded,
+  type PeerRepliesWithOwnSerial,
+} from '../../cluster/rules/votes.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
 import { formatWithRemedy } from '../../problems/remedy.ts';
 
@@ -13,7 +17,7 @@ export interface PlannedSwitchoverFacts {
   readonly wanted: string | undefined;
   /** Whether Pacemaker runs the role on the master, and is not starting, stopping or fencing anything. */
   readonly isAtRest: boolean;
-  readonly successors: Successors;
+  readonly successors: MasterSuccessors;
   /** The nodes of `successors.able` to which Pacemaker can be asked to move the role. */
   readonly preferable: readonly string[];
   /**
@@ -22,7 +26,7 @@ export interface PlannedSwitchoverFacts {
    */
   readonly hasRule: boolean;
   /** The answers of confd on the other living candidates, and of noded on each possible successor. */
-  readonly poll: PeerPoll;
+  readonly poll: PeerRepliesWithOwnSerial;
   readonly jobs: readonly Pick<UnfinishedJob, 'id' | 'status'>[];
 }
 
@@ -86,7 +90,7 @@ function findObstacle({ wanted, successors, hasRule, poll }: PlannedSwitchoverFa
   );
 }
 
-function hasNewestConfiguration(node: string, { peerAnswers, mySerial }: PeerPoll): boolean {
+function hasNewestConfiguration(node: string, { peerAnswers, mySerial }: PeerRepliesWithOwnSerial): boolean {
   const report = peerAnswers.find(({ peer }) => peer === node)?.report;
   return report?.kind === 'answered' && mySerial !== undefined && report.serial >= mySerial;
 }

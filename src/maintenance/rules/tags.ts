@@ -13,7 +13,7 @@ import {
  * Returns a node tag of a rolling maintenance. The `rolling` tag marks the current node, and holds the ID of
  * the command. The `boot` tag holds the node's boot ID at the time when the command was started.
  */
-export function formatRollingTag(kind: 'rolling' | 'boot', value: string): string {
+export function formatRollingMaintenanceTag(kind: 'rolling' | 'boot', value: string): string {
   return `${MAINTENANCE_TAG_PREFIX}${kind}:${value}`;
 }
 
@@ -21,10 +21,10 @@ export function formatRollingTag(kind: 'rolling' | 'boot', value: string): strin
 export function findNodeMaintenanceTags(tags: readonly string[]): readonly string[] {
   const fixedTags = [MAINTENANCE_TAG, SHUTDOWN_TAG, WAS_DRAINED_TAG, WAS_STANDBY_TAG];
   const prefixes = [
-    formatRollingTag('rolling', ''),
-    formatRollingTag('boot', ''),
-    formatMovedTag(''),
-    formatStoppedTag(''),
+    formatRollingMaintenanceTag('rolling', ''),
+    formatRollingMaintenanceTag('boot', ''),
+    formatInstanceMovedTag(''),
+    formatInstanceStoppedTag(''),
   ];
   return tags.filter((tag) => fixedTags.includes(tag) || prefixes.some((prefix) => tag.startsWith(prefix)));
 }
@@ -52,7 +52,7 @@ export function findTemporaryMoveTags(tags: readonly string[]): readonly string[
 }
 
 /** Parses the tags of `formatTemporaryMoveTags`. Returns undefined unless the instance has both. */
-export function parseTemporaryMove(tags: readonly string[]): Away | undefined {
+export function parseTemporaryMoveTags(tags: readonly string[]): Away | undefined {
   const readName = (key: string): string | undefined =>
     tags
       .find((tag) => tag.startsWith(`${MAINTENANCE_TAG_PREFIX}${key}:`))
@@ -64,7 +64,7 @@ export function parseTemporaryMove(tags: readonly string[]): Away | undefined {
 }
 
 /** Returns the node tag which records that the node's maintenance has moved or stopped this instance. */
-export function formatMovedTag(instance: string): string {
+export function formatInstanceMovedTag(instance: string): string {
   return `${MAINTENANCE_TAG_PREFIX}moved:${instance}`.slice(0, MAX_TAG_LENGTH);
 }
 
@@ -72,7 +72,7 @@ export function formatMovedTag(instance: string): string {
  * Returns the node tag which records that the node's maintenance has stopped this instance. The tag lets the
  * end of this maintenance restart the instance, even if it came here from another node's maintenance.
  */
-export function formatStoppedTag(instance: string): string {
+export function formatInstanceStoppedTag(instance: string): string {
   return `${MAINTENANCE_TAG_PREFIX}stopped:${instance}`.slice(0, MAX_TAG_LENGTH);
 }
 
@@ -81,14 +81,14 @@ export function formatStoppedTag(instance: string): string {
  * matching tag. Instance tags alone are not trusted, because less privileged users may be allowed to set
  * them.
  */
-export function dropForgedTags(
+export function dropUnverifiedInstanceMoveTags(
   { name, tags }: { readonly name: string; readonly tags: readonly string[] },
   tagsOfNode: (node: string) => readonly string[] | undefined,
 ): readonly string[] {
-  const away = parseTemporaryMove(tags);
+  const away = parseTemporaryMoveTags(tags);
   if (away === undefined) return tags;
 
-  const isConfirmed = tagsOfNode(away.home)?.includes(formatMovedTag(name)) === true;
+  const isConfirmed = tagsOfNode(away.home)?.includes(formatInstanceMovedTag(name)) === true;
   if (isConfirmed) return tags;
 
   const forged = new Set(findTemporaryMoveTags(tags));

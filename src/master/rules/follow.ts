@@ -4,7 +4,7 @@
 // may have diverged, and the serials are not comparable. The node on which Pacemaker runs the master role
 // wins.
 
-import { rejectsOwnMaster } from '../../cluster/rules/forks.ts';
+import { isMasterMissingFromCandidates } from '../../cluster/rules/config-forks.ts';
 import { listReportedMasters, type PeerReplies } from '../../cluster/rules/votes.ts';
 import type { OwnNodeIdentity } from './role.ts';
 
@@ -17,7 +17,7 @@ import type { OwnNodeIdentity } from './role.ts';
 export type FollowMasterTrigger = 'claim' | 'join' | 'routine';
 
 /** The other node on which Pacemaker runs the master role, and what its ConfD and noded have answered. */
-export interface RoleHolder extends PeerReplies {
+export interface MasterRoleHolder extends PeerReplies {
   readonly node: string;
   /** Whether Pacemaker monitors the role. In maintenance mode it does not, and misses manual failovers. */
   readonly isMonitored: boolean;
@@ -27,7 +27,7 @@ export interface RoleHolder extends PeerReplies {
  * Whether this node is marked offline in the configuration of the node on which Pacemaker runs the master
  * role.
  */
-function isOfflineThere({ role }: RoleHolder): boolean {
+function isOfflineThere({ role }: MasterRoleHolder): boolean {
   return role.kind === 'ok' && role.value.role === 'offline';
 }
 
@@ -36,9 +36,9 @@ function isOfflineThere({ role }: RoleHolder): boolean {
  * own master daemons.
  * Scenario: `a-returning-master-with-its-voter-follows-the-working-master-of-a-fork`.
  */
-export function mustFollowRoleHolder(
+export function mustFollowPacemakersMaster(
   { me, ssconf }: OwnNodeIdentity,
-  holder: RoleHolder,
+  holder: MasterRoleHolder,
   occasion: FollowMasterTrigger,
 ): boolean {
   const noded = holder.noded.get(holder.node);
@@ -60,7 +60,7 @@ export function mustFollowRoleHolder(
   // failover, and may no longer be the master.
   const isNodedUp = noded !== undefined && noded.kind !== 'no-reply';
   const isRival = occasion === 'claim' && ssconf.masterNode === me;
-  const hasBeenAway = occasion !== 'routine' || rejectsOwnMaster(ssconf);
+  const hasBeenAway = occasion !== 'routine' || isMasterMissingFromCandidates(ssconf);
   const getsNoUpdates = hasBeenAway && !ssconf.masterCandidates.includes(holder.node);
 
   // Scenario: `a-manual-failover-in-maintenance-mode-is-not-undone-by-a-probe`.

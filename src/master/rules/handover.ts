@@ -1,19 +1,19 @@
 // Decides to which nodes a sick master, one with an unwritable disk or a crashing daemon, may hand its role.
 // The state is kept in Pacemaker's node attributes, because such a master may be unable to write any file.
 
-import { findNode } from '../../cluster/rules/node.ts';
-import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import {
   findUnwritableDirectory,
-  readHandoverMark,
-  readSickMark,
-} from '../../cluster/rules/sickness-attributes.ts';
+  readHostFaultAttribute,
+  readMasterHandoverAttribute,
+} from '../../cluster/rules/host-fault-attributes.ts';
+import { findNode } from '../../cluster/rules/node.ts';
+import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { findNodesWithState, type NodesSnapshot } from '../../cluster/rules/snapshot.ts';
-import { describeSuccessorObstacles, type Successors } from '../../cluster/rules/successors.ts';
+import { describeSuccessorObstacles, type MasterSuccessors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { filterVoters } from './no-voting.ts';
+import { filterVotersForNewMaster } from './no-voting.ts';
 
 /**
  * How long a local fault must last before the master hands its role over, so that a briefly full disk does
@@ -53,14 +53,14 @@ type HandoverFacts = Pick<NodesSnapshot, 'cluster' | 'ssconf' | 'nowMs'> &
  *
  * @param successors The possible successors, or null if Pacemaker does not manage the role.
  */
-export function decideHandover(facts: HandoverFacts, successors: Successors | null): HandoverDecision {
+export function decideHandover(facts: HandoverFacts, successors: MasterSuccessors | null): HandoverDecision {
   const { cluster, ssconf, nowMs } = facts;
   const { masterNode } = ssconf;
-  const sick = readSickMark(findNode(cluster, masterNode).pacemaker);
+  const sick = readHostFaultAttribute(findNode(cluster, masterNode).pacemaker);
   if (sick === undefined || Math.abs(nowMs - sick.atMs) < SICK_FOR_MS) return { kind: 'wait' };
 
   const others = cluster.states.filter(({ node }) => node !== masterNode);
-  const isOfferOpen = others.some(({ pacemaker }) => readHandoverMark(pacemaker)?.word === 'open');
+  const isOfferOpen = others.some(({ pacemaker }) => readMasterHandoverAttribute(pacemaker)?.word === 'open');
   if (isOfferOpen) return { kind: 'wait' };
 
   const stay = (why: string): HandoverDecision => ({
@@ -78,7 +78,7 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
   // Scenario: `a-daemon-that-crashes-on-every-node-moves-the-role-only-twice`.
   const sinceMs = (sick.word === 'ganeti-maintd' ? sick.atMs : nowMs) - REST_MS;
   const tried = cluster.states
-    .filter(({ pacemaker }) => (readHandoverMark(pacemaker)?.atMs ?? 0) > sinceMs)
+    .filter(({ pacemaker }) => (readMasterHandoverAttribute(pacemaker)?.atMs ?? 0) > sinceMs)
     .map(({ node }) => node);
   const untried = successors.able.filter((node) => !tried.includes(node));
   if (untried.length === 0 || tried.length >= MAX_NODES) {
@@ -95,15 +95,16 @@ export function decideHandover(facts: HandoverFacts, successors: Successors | nu
 /** Returns why a handover would fail or do harm, or undefined if it can be tried. */
 function findHandoverObstacle(
   { cluster, ssconf, ganeti }: HandoverFacts,
-  successors: Successors,
+  successors: MasterSuccessors,
 ): string | undefined {
-  if (successors.able.length === 0)
+  if (successors.able.length === 0) {
     return `no node can take the role (${describeSuccessorObstacles(successors)})`;
+  }
 
   // A successor must be able to win Ganeti's vote, because `--no-voting` is never used while the old master
   // is up.
   // Scenario: `a-sick-master-stays-if-its-successor-would-lose-the-vote`.
-  const voters = filterVoters([...findNodesWithState(cluster, 'member')], cluster, ssconf);
+  const voters = filterVotersForNewMaster([...findNodesWithState(cluster, 'member')], cluster, ssconf);
   if (!canWinVote(ssconf.nodeList.length, voters.size)) {
     return "too few nodes are up and can write below /var/lib, so a successor would lose Ganeti's vote";
   }
@@ -129,9 +130,9 @@ export function describeBlockedHandover(master: string, why: string): Problem {
  * Returns the problems of nodes with unwritable disks, and of a faulty master that cannot hand its role over.
  * They are derived from node attributes, because a node with a full /run cannot publish its own problems.
  */
-export function listSickNodeProblems(
+export function listHostFaultProblems(
   facts: HandoverFacts,
-  successors: Successors | null,
+  successors: MasterSuccessors | null,
 ): readonly Problem[] {
   const problems: Problem[] = [];
 

@@ -1,8 +1,8 @@
 // When luxid and wconfd need to start without Ganeti's vote, and when they may.
 
-import { hasGivenWayToMaster } from '../../cluster/rules/forks.ts';
+import { hasGivenWayToMaster } from '../../cluster/rules/config-forks.ts';
+import { findUnwritableDirectory } from '../../cluster/rules/host-fault-attributes.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
-import { findUnwritableDirectory } from '../../cluster/rules/sickness-attributes.ts';
 import { type ClusterSnapshot, hasQuorum } from '../../cluster/rules/snapshot.ts';
 import {
   canWinVote,
@@ -10,11 +10,11 @@ import {
   excludeNodes,
   findMasterNamedByNoded,
   findNewestConfiguration,
-  type PeerAnswer,
-  type PeerPoll,
+  type PeerConfdAnswer,
   type PeerQuestion,
+  type PeerRepliesWithOwnSerial,
 } from '../../cluster/rules/votes.ts';
-import type { MasterAnswer } from '../../ganeti/noded.ts';
+import type { MasterNameAnswer } from '../../ganeti/noded.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
@@ -37,7 +37,7 @@ export type NoVotingDecision =
 /**
  * A preliminary decision on skipping the vote, from Pacemaker's state and ssconf, before any node is asked.
  */
-export type NoVotingProposal =
+export type PreliminaryNoVotingDecision =
   | Exclude<NoVotingDecision, { kind: 'needed' }>
   | (Extract<NoVotingDecision, { kind: 'needed' }> & NodesWithoutVote);
 
@@ -55,9 +55,9 @@ export function decideNoVoting(
   ssconf: Ssconf,
   me: string,
   outdated: readonly string[] = [],
-): NoVotingProposal {
+): PreliminaryNoVotingDecision {
   const members = cluster.states.filter(({ state }) => state === 'member').map(({ node }) => node);
-  const voters = filterVoters([me, ...excludeNodes(members, ...outdated)], cluster, ssconf, me);
+  const voters = filterVotersForNewMaster([me, ...excludeNodes(members, ...outdated)], cluster, ssconf, me);
   const nodeCount = ssconf.nodeList.length;
   if (canWinVote(nodeCount, voters.size)) return { kind: 'not-needed' };
 
@@ -132,7 +132,7 @@ function refuse(text: string, remedy?: Remedy): Extract<NoVotingDecision, { kind
  * but not as votes for `me`.
  * Scenario: `the-successor-of-a-master-with-a-read-only-disk-dies`.
  */
-export function filterVoters(
+export function filterVotersForNewMaster(
   nodes: readonly string[],
   cluster: ClusterSnapshot,
   { offlineNodes }: Ssconf,
@@ -145,7 +145,7 @@ export function filterVoters(
 /** The nodes that cannot be counted on to vote for this node, but may still run Ganeti's master daemons. */
 interface NodesWithoutVote {
   /**
-   * The cluster members that would not vote for this node (see `filterVoters`). They must be queried, because
+   * The cluster members that would not vote for this node (see `filterVotersForNewMaster`). They must be queried, because
    * one of them may be the master if the local ssconf is outdated.
    */
   readonly nonVoters: readonly string[];
@@ -161,9 +161,9 @@ interface NodesWithoutVote {
 }
 
 /** The answers of ConfD and noded on a node that is not counted as a voter for this node. */
-interface VoterReport extends PeerAnswer {
+interface VoterReport extends PeerConfdAnswer {
   /** The master that the node's noded names. */
-  readonly noded: MasterAnswer;
+  readonly noded: MasterNameAnswer;
 }
 
 /** Why luxid and wconfd must not start without Ganeti's vote. */
@@ -182,27 +182,27 @@ const NON_MEMBER_TIMEOUT_MS = 1_000;
  * Returns the nodes that are not counted as voters for this node but may be up. Before Ganeti's vote is
  * skipped, they must be asked who is master.
  */
-export function listExcludedVoters(proposal: NoVotingProposal): readonly string[] {
+export function listNonVotersToQuery(proposal: PreliminaryNoVotingDecision): readonly string[] {
   return proposal.kind === 'needed' ? [...proposal.nonVoters, ...proposal.nonMembers] : [];
 }
 
 /**
  * Returns the ConfD and noded queries that check whether a node not counted as a voter is acting as master.
  */
-export function listVoterQuestions(proposal: NoVotingProposal): readonly PeerQuestion[] {
+export function listQueriesForNonVoters(proposal: PreliminaryNoVotingDecision): readonly PeerQuestion[] {
   if (proposal.kind !== 'needed') {
     return [];
   }
 
   return [
-    { ask: 'confd', nodes: listExcludedVoters(proposal) },
+    { ask: 'confd', nodes: listNonVotersToQuery(proposal) },
     { ask: 'noded', nodes: proposal.nonVoters },
     { ask: 'noded', nodes: proposal.nonMembers, timeoutMs: NON_MEMBER_TIMEOUT_MS },
   ];
 }
 
 /** The answers of the nodes that are not counted as voters, collected before Ganeti's vote is skipped. */
-export type VoterPoll = Omit<PeerPoll, 'role'>;
+export type NonVoterReplies = Omit<PeerRepliesWithOwnSerial, 'role'>;
 
 /**
  * Makes the final decision on `--no-voting`, from the preliminary one and the answers of the nodes that are
@@ -210,9 +210,9 @@ export type VoterPoll = Omit<PeerPoll, 'role'>;
  * Both the start of the master role and its prediction in `gnt-ha check` use this function.
  * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
  */
-export function checkExcludedVoters(
-  proposal: NoVotingProposal,
-  poll: VoterPoll,
+export function finalizeNoVotingDecision(
+  proposal: PreliminaryNoVotingDecision,
+  poll: NonVoterReplies,
   self: OwnNodeIdentity,
 ): NoVotingDecision {
   if (proposal.kind !== 'needed') {
@@ -220,7 +220,7 @@ export function checkExcludedVoters(
   }
 
   const { because, unwritable } = proposal;
-  const reports = listExcludedVoters(proposal).map((peer) => toVoterReport(peer, poll));
+  const reports = listNonVotersToQuery(proposal).map((peer) => toVoterReport(peer, poll));
   const objection =
     findNewerVoter(proposal, poll, self) ??
     reports.map((report) => findVoterObjection(report, proposal, self)).find(Boolean) ??
@@ -237,7 +237,7 @@ export function checkExcludedVoters(
   return { kind: 'needed', because, strayVoters };
 }
 
-function toVoterReport(peer: string, { peerAnswers, noded }: VoterPoll): VoterReport {
+function toVoterReport(peer: string, { peerAnswers, noded }: NonVoterReplies): VoterReport {
   const answer = peerAnswers.find((found) => found.peer === peer);
   return {
     peer,
@@ -251,10 +251,10 @@ function toVoterReport(peer: string, { peerAnswers, noded }: VoterPoll): VoterRe
  * config.data names a different one. Such a node has abandoned its diverged configuration, whose serial must
  * not be compared with the local one.
  */
-export function dropAbandonedConfigurations(
-  poll: VoterPoll,
+export function dropSupersededConfdAnswers(
+  poll: NonVoterReplies,
   { me, ssconf }: OwnNodeIdentity,
-): readonly PeerAnswer[] {
+): readonly PeerConfdAnswer[] {
   return poll.peerAnswers.filter(({ peer, report }) => {
     const followed = findMasterNamedByNoded(poll, peer);
     const followsThisHistory = followed === me || followed === ssconf.masterNode;
@@ -269,12 +269,12 @@ function listInService({ nonMembers }: NodesWithoutVote, { ssconf }: OwnNodeIden
 }
 
 function findNewerVoter(
-  proposal: Extract<NoVotingProposal, { kind: 'needed' }>,
-  poll: VoterPoll,
+  proposal: Extract<PreliminaryNoVotingDecision, { kind: 'needed' }>,
+  poll: NonVoterReplies,
   self: OwnNodeIdentity,
 ): NoVotingObjection | undefined {
-  const answers = dropAbandonedConfigurations(poll, self).filter(({ peer }) =>
-    listExcludedVoters(proposal).includes(peer),
+  const answers = dropSupersededConfdAnswers(poll, self).filter(({ peer }) =>
+    listNonVotersToQuery(proposal).includes(peer),
   );
   const newest = findNewestConfiguration(poll.mySerial, self.me, answers);
   if (newest === undefined) {

@@ -2,14 +2,18 @@
 
 import type { MissingMasterParts } from '../../cluster/own-daemons.ts';
 import type { ClusterSnapshot } from '../../cluster/rules/snapshot.ts';
-import type { PeerPoll, PeerQuestion, VotesForOtherMaster } from '../../cluster/rules/votes.ts';
+import type {
+  PeerQuestion,
+  PeerRepliesWithOwnSerial,
+  VotesForOtherMaster,
+} from '../../cluster/rules/votes.ts';
 import type { Result } from '../../env/attempt.ts';
 import type { MasterDaemon } from '../../ganeti/daemons.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { QuorumAnswer } from '../../pacemaker/membership.ts';
-import type { MasterParts } from '../../permissions/master-daemons.ts';
-import { assessSituation, type SituationFrom } from '../../permissions/rules/situation.ts';
-import type { RunState } from '../../state/run-state.ts';
+import type { MasterServicesToStop } from '../../permissions/master-daemons.ts';
+import { buildPermissionContext, type PermissionContextFrom } from '../../permissions/rules/context.ts';
+import type { MasterRoleRunState } from '../../state/run-state.ts';
 
 /** This node's name in Ganeti, and its copy of ssconf. */
 export interface OwnNodeIdentity {
@@ -18,7 +22,7 @@ export interface OwnNodeIdentity {
 }
 
 /** Why this node does not know its cluster, or its own name in it. */
-export type UnknownOwnIdentity =
+export type OwnIdentityLookupFailure =
   /** Ganeti is not installed, or this node belongs to no cluster. */
   | { readonly kind: 'not-installed' | 'no-cluster' }
   /** ssconf cannot be read, or none of its nodes matches this host. */
@@ -36,7 +40,7 @@ export interface LocalRoleFacts {
   readonly simulated: {
     readonly [Name in 'votesUnreachable' | 'notCandidate' | 'fencingUnproven']?: string | undefined;
   };
-  readonly runState: RunState;
+  readonly runState: MasterRoleRunState;
   /** The cluster tags, which are known even if the rest of ssconf is damaged. */
   readonly clusterTags: readonly string[];
   /** Whether a start of the master role is in progress on this host. */
@@ -49,7 +53,7 @@ export interface LocalRoleFacts {
 
 /** Facts that are observed only if a decision needs them, and then only once. */
 export interface OnDemandRoleFacts {
-  readonly identity: Result<OwnNodeIdentity, UnknownOwnIdentity>;
+  readonly identity: Result<OwnNodeIdentity, OwnIdentityLookupFailure>;
   /** The master in ssconf. This is known even if the rest of ssconf is damaged. */
   readonly owner:
     | { readonly kind: 'none' | 'maybe-self' }
@@ -70,30 +74,30 @@ export interface OnDemandRoleFacts {
   readonly cluster: ClusterSnapshot;
   readonly parts: MissingMasterParts;
   /** The role of this node in the newest configuration of the other candidates. */
-  readonly ownRole: Pick<PeerPoll, 'role' | 'mySerial'>;
+  readonly ownRole: Pick<PeerRepliesWithOwnSerial, 'role' | 'mySerial'>;
   /** The answers of ConfD on the other master candidates. */
-  readonly candidates: PeerPoll;
+  readonly candidates: PeerRepliesWithOwnSerial;
   /** The answers of ConfD on nodes that may have become candidates while this node was down. */
-  readonly recentCandidates: PeerPoll;
+  readonly recentCandidates: PeerRepliesWithOwnSerial;
   /** The answers of noded on all other nodes. */
-  readonly allNodes: PeerPoll;
+  readonly allNodes: PeerRepliesWithOwnSerial;
   /**
    * The answers of the nodes that are checked for another master or a newer configuration before the role
    * starts.
    */
-  readonly objectors: PeerPoll;
+  readonly objectors: PeerRepliesWithOwnSerial;
   /**
    * The answers of the nodes that would not vote for this node. They are asked in a second round, if some
    * members turn out to have missed the last master failover.
    */
-  readonly outdatedVoters: PeerPoll;
+  readonly outdatedVoters: PeerRepliesWithOwnSerial;
 }
 
 /** The facts from which the agents decide whether to start, stop or report the master role on this node. */
 export type RoleFacts = LocalRoleFacts & Partial<OnDemandRoleFacts>;
 
 /** A rule's request for a fact that must be observed before it can decide. */
-export type RoleFactRequest =
+export type MissingRoleFactRequest =
   | { readonly missing: Exclude<keyof OnDemandRoleFacts, 'quorum' | 'cluster' | 'parts' | PollName> }
   | { readonly missing: 'quorum'; readonly timeoutMs: number }
   | { readonly missing: 'cluster' | 'parts'; readonly ssconf: Ssconf }
@@ -102,7 +106,7 @@ export type RoleFactRequest =
 type PollName = 'candidates' | 'recentCandidates' | 'allNodes' | 'objectors' | 'outdatedVoters' | 'ownRole';
 
 /** Whether a rule has returned a request for a fact instead of a decision. */
-export function isRoleFactRequest(decision: unknown): decision is RoleFactRequest {
+export function isMissingFactRequest(decision: unknown): decision is MissingRoleFactRequest {
   return typeof decision === 'object' && decision !== null && 'missing' in decision;
 }
 
@@ -130,20 +134,23 @@ export interface StaleMaster extends VotesForOtherMaster {
 }
 
 /** The role of this node in Ganeti, as far as it is known. */
-export type OwnMasterStatus = (MasterStatus & OwnNodeIdentity) | UnknownOwnIdentity;
+export type OwnMasterStatus = (MasterStatus & OwnNodeIdentity) | OwnIdentityLookupFailure;
 
 /**
  * Builds the permission context, which determines what may be done to the master role. It omits an
  * administrator's pauses and the current time, because neither restricts that role.
  */
-export function situationFromRoleFacts({ clusterTags, cluster }: RoleFacts): SituationFrom<'cluster'> {
-  return assessSituation('automatic', { clusterTags, cluster, nowMs: 0, observedMs: 0 });
+export function permissionContextFromRoleFacts({
+  clusterTags,
+  cluster,
+}: RoleFacts): PermissionContextFrom<'cluster'> {
+  return buildPermissionContext('automatic', { clusterTags, cluster, nowMs: 0, observedMs: 0 });
 }
 
 /** A decision to stop parts of the master role on this node. */
 export interface StopAction {
   readonly do: 'stop-master-daemons';
-  readonly parts: MasterParts;
+  readonly parts: MasterServicesToStop;
   readonly because: string;
 }
 

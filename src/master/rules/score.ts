@@ -15,7 +15,7 @@ export interface CandidacyFacts {
 }
 
 /** The promotion score of a healthy candidate that has the newest configuration. */
-export const CURRENT_CONFIG_SCORE = 100;
+export const UP_TO_DATE_CANDIDATE_SCORE = 100;
 
 const OLDER_CONFIG_SCORE = 10;
 
@@ -39,6 +39,6 @@ export function computePromotionScore(candidacy: CandidacyFacts): number | undef
 
   const isCurrent = newestOther === undefined || mySerial >= newestOther;
   const bonus = wasMaster ? PREVIOUS_MASTER_BONUS : 0;
-  const base = isCurrent ? CURRENT_CONFIG_SCORE + bonus : OLDER_CONFIG_SCORE;
+  const base = isCurrent ? UP_TO_DATE_CANDIDATE_SCORE + bonus : OLDER_CONFIG_SCORE;
   return isHealthy ? base : base / 2;
 }

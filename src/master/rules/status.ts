@@ -8,19 +8,19 @@ import {
   findMajorityMaster,
   findMasterNamedByNoded,
   findNewerConfigurations,
-  isDeposed,
+  isOfflineInNewerConfig,
   listPeerNames,
   type PeerAgreement,
-  type PeerPoll,
+  type PeerRepliesWithOwnSerial,
   type VotesForOtherMaster,
 } from '../../cluster/rules/votes.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import {
-  isRoleFactRequest,
+  isMissingFactRequest,
   type MasterStatus,
+  type MissingRoleFactRequest,
   type OwnMasterStatus,
   type OwnNodeIdentity,
-  type RoleFactRequest,
   type RoleFacts,
   type StaleMaster,
 } from './role.ts';
@@ -37,13 +37,13 @@ const RECENT_CANDIDATES_TIMEOUT_MS = 400;
 const NODED_TIMEOUT_MS = 2_000;
 
 /** Requests the answers of ConfD on the other master candidates. */
-export function requestPollOfCandidates({ me, ssconf }: OwnNodeIdentity): RoleFactRequest {
+export function requestPollOfCandidates({ me, ssconf }: OwnNodeIdentity): MissingRoleFactRequest {
   const nodes = excludeNodes(ssconf.masterCandidates, me);
   return { missing: 'candidates', ssconf, questions: [{ ask: 'confd', nodes }] };
 }
 
 /** Requests the answers of noded on all other nodes. */
-export function requestPollOfAllNodes({ me, ssconf }: OwnNodeIdentity): RoleFactRequest {
+export function requestPollOfAllNodes({ me, ssconf }: OwnNodeIdentity): MissingRoleFactRequest {
   const nodes = excludeNodes(ssconf.nodeList, me);
   return { missing: 'allNodes', ssconf, questions: [{ ask: 'noded', nodes, timeoutMs: NODED_TIMEOUT_MS }] };
 }
@@ -57,21 +57,21 @@ export function requestPollOfAllNodes({ me, ssconf }: OwnNodeIdentity): RoleFact
  * Scenario: `an-old-master-that-boots-with-its-voter-starts-nothing`.
  * Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`.
  */
-export function checkDeposed(
+export function checkIfOfflinedByNewerMaster(
   { runState, ownRole }: RoleFacts,
   { me, ssconf }: OwnNodeIdentity,
-): boolean | RoleFactRequest {
+): boolean | MissingRoleFactRequest {
   if (runState === 'started') return false;
 
   const questions = [{ ask: 'role', nodes: excludeNodes(ssconf.masterCandidates, me), of: me }] as const;
-  return ownRole === undefined ? { missing: 'ownRole', ssconf, questions } : isDeposed(ownRole);
+  return ownRole === undefined ? { missing: 'ownRole', ssconf, questions } : isOfflineInNewerConfig(ownRole);
 }
 
 /**
  * Whether a probe would report the master role as running or as failed here, rather than as stopped.
  * Pacemaker regards the resource as active in both cases.
  */
-export function mayClaimRole(role: OwnMasterStatus): role is MasterStatus & OwnNodeIdentity {
+export function wouldProbeReportRoleActive(role: OwnMasterStatus): role is MasterStatus & OwnNodeIdentity {
   return role.kind === 'confirmed' || role.kind === 'doubtful' || (role.kind === 'stale' && role.luxidWorks);
 }
 
@@ -92,13 +92,16 @@ export function needsStartAfterBoot(ssconf: Ssconf, hasDaemons: boolean): boolea
 /**
  * Decides whether this node is really the master, after requesting its name and ssconf. See `decideMasterStatus`.
  */
-export function decideRole(facts: RoleFacts, isThorough: boolean): OwnMasterStatus | RoleFactRequest {
+export function decideOwnMasterStatus(
+  facts: RoleFacts,
+  isThorough: boolean,
+): OwnMasterStatus | MissingRoleFactRequest {
   const { identity } = facts;
   if (identity === undefined) return { missing: 'identity' };
   if (identity.kind !== 'ok') return identity;
 
   const status = decideMasterStatus(facts, identity.value, isThorough);
-  return isRoleFactRequest(status) ? status : { ...identity.value, ...status };
+  return isMissingFactRequest(status) ? status : { ...identity.value, ...status };
 }
 
 /**
@@ -112,7 +115,7 @@ export function decideMasterStatus(
   facts: RoleFacts,
   self: OwnNodeIdentity,
   isThorough: boolean,
-): MasterStatus | RoleFactRequest {
+): MasterStatus | MissingRoleFactRequest {
   const { me, ssconf } = self;
   const { candidates, daemons, simulated } = facts;
   if (ssconf.masterNode !== me) return { kind: 'other' };
@@ -144,7 +147,7 @@ function decideUnconfirmed(
   self: OwnNodeIdentity,
   agreement: PeerAgreement,
   isThorough: boolean,
-): MasterStatus | RoleFactRequest {
+): MasterStatus | MissingRoleFactRequest {
   const { luxid } = facts;
   if (luxid === undefined) return { missing: 'luxid' };
 
@@ -170,7 +173,7 @@ function describeUndecided({ unresponsive, confirming, contradicting }: PeerAgre
  * Returns the nodes that are not candidates in the local ssconf, but may have become candidates since.
  * Offline nodes are left out: such a node may be an old master with changes that reached no other node.
  */
-export function findPossibleCandidates({
+export function listOnlineNonCandidates({
   nodeList,
   masterCandidates,
   offlineNodes,
@@ -187,10 +190,10 @@ export function findPossibleCandidates({
 function checkRecentCandidates(
   { recentCandidates, allNodes }: RoleFacts,
   self: OwnNodeIdentity,
-  { mySerial }: PeerPoll,
-): StaleMaster | RoleFactRequest | undefined {
+  { mySerial }: PeerRepliesWithOwnSerial,
+): StaleMaster | MissingRoleFactRequest | undefined {
   const { me, ssconf } = self;
-  const nodes = excludeNodes(findPossibleCandidates(ssconf), me);
+  const nodes = excludeNodes(listOnlineNonCandidates(ssconf), me);
   if (mySerial === undefined || nodes.length === 0) return undefined;
 
   const questions = [{ ask: 'confd', nodes, timeoutMs: RECENT_CANDIDATES_TIMEOUT_MS }] as const;
@@ -229,7 +232,7 @@ function checkContradiction(
   self: OwnNodeIdentity,
   agreement: Extract<PeerAgreement, { kind: 'contradicted' }>,
   luxidWorks: boolean,
-): MasterStatus | RoleFactRequest {
+): MasterStatus | MissingRoleFactRequest {
   const { by, master } = agreement;
   const { allNodes } = facts;
   const isSelfProclaimed = by.length === 1 && by[0] === master;
@@ -241,8 +244,8 @@ function checkContradiction(
     findMajorityMaster(allNodes, self.ssconf.nodeList) !== master;
   const mayIgnoreRival = luxidWorks && isSingleObjector && agreement.confirming.length > 0;
   if (mayIgnoreRival) {
-    const deposed = checkDeposed(facts, self);
-    if (isRoleFactRequest(deposed)) return deposed;
+    const deposed = checkIfOfflinedByNewerMaster(facts, self);
+    if (isMissingFactRequest(deposed)) return deposed;
     if (!deposed) return CONFIRMED;
   }
 
@@ -266,7 +269,7 @@ function checkLuxid(
   { allNodes }: RoleFacts,
   self: OwnNodeIdentity,
   agreement: PeerAgreement,
-): MasterStatus | RoleFactRequest {
+): MasterStatus | MissingRoleFactRequest {
   if (allNodes === undefined) return requestPollOfAllNodes(self);
 
   const majority = findMajorityMaster(allNodes, self.ssconf.nodeList);
@@ -298,7 +301,7 @@ function checkLuxid(
  */
 function findOtherMajority(
   { unresponsive, confirming, contradicting }: PeerAgreement,
-  allNodes: PeerPoll,
+  allNodes: PeerRepliesWithOwnSerial,
   masterNode: string,
 ): VotesForOtherMaster | undefined {
   const against: { node: string; master: string }[] = [];

@@ -2,13 +2,13 @@
 
 import type { GanetiSnapshot, NodesSnapshot } from '../../cluster/rules/snapshot.ts';
 import type { UnfinishedJob } from '../../ganeti/jobs.ts';
-import type { Evidence, JobPurpose, LogEntry, LogEntryOf } from '../../state/event-log.ts';
-import type { OfflineEvent } from './limits.ts';
+import type { LogEntry, LogEntryOf, NodeJobPurpose, NodeStateEvidence } from '../../state/event-log.ts';
+import type { NodeMarkedOfflineEvent } from './offline-limit.ts';
 
 /** A job of ganeti-ha that has not ended according to the event log. */
 export interface PendingJob {
   readonly job: number;
-  readonly what: JobPurpose;
+  readonly what: NodeJobPurpose;
   readonly node: string;
   /** When the job was submitted, in milliseconds since the epoch. */
   readonly sinceMs: number;
@@ -19,7 +19,7 @@ export function listPendingJobs(entries: readonly LogEntry[]): readonly PendingJ
   const pending = new Map<number, PendingJob>();
   const add = (
     { job, at }: { readonly job: number; readonly at: number },
-    what: JobPurpose,
+    what: NodeJobPurpose,
     node: string,
   ): void => {
     pending.set(job, { job, what, node, sinceMs: at });
@@ -40,7 +40,7 @@ export function listPendingJobs(entries: readonly LogEntry[]): readonly PendingJ
 export function listEndedJobs(
   entries: readonly LogEntry[],
   node: string,
-  purpose: JobPurpose,
+  purpose: NodeJobPurpose,
 ): readonly LogEntryOf<'job-ended'>[] {
   return entries
     .filter((entry) => entry.event === 'job-ended')
@@ -51,7 +51,7 @@ export function listEndedJobs(
  * Returns when the offline jobs of this host were submitted. These times are needed to limit how many nodes
  * are marked offline within a time window.
  */
-export function listSubmittedOfflineJobs(entries: readonly LogEntry[]): readonly OfflineEvent[] {
+export function listSubmittedOfflineJobs(entries: readonly LogEntry[]): readonly NodeMarkedOfflineEvent[] {
   return entries
     .filter((entry) => entry.event === 'offline-submitted')
     .map(({ node, at }) => ({ node, atMs: at }));
@@ -79,7 +79,7 @@ export function findScheduledOfflineRetries(
 ): readonly ScheduledOfflineRetry[] {
   const retries: ScheduledOfflineRetry[] = [];
   for (const node of nodes) {
-    const failed = findLastOfflineFailure(entries, node);
+    const failed = findLastFailedOfflineJob(entries, node);
     if (failed === undefined) continue;
 
     const ended = listEndedJobs(entries, node, 'offline');
@@ -94,7 +94,7 @@ export function findScheduledOfflineRetries(
 }
 
 /** Returns the last failed offline job of the node, or undefined if another one was submitted since. */
-export function findLastOfflineFailure(
+export function findLastFailedOfflineJob(
   entries: readonly LogEntry[],
   node: string,
 ): LogEntryOf<'job-ended'> | undefined {
@@ -164,19 +164,19 @@ export function listOverdueJobs(
 /**
  * For how long after the decision to mark a node offline the queue is searched for a job whose submission
  * luxid never confirmed. While the node still has to be marked, the decision is logged again every
- * `LOG_DECISION_AGAIN_MS`, which restarts this period.
+ * `DECISION_RELOG_INTERVAL_MS`, which restarts this period.
  */
 const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
 /** A logged decision of this host to submit an offline job. */
-type DecisionWithEvidence = LogEntryOf<'decided'> & { readonly evidence: readonly Evidence[] };
+type DecisionWithEvidence = LogEntryOf<'decided'> & { readonly evidence: readonly NodeStateEvidence[] };
 
 /**
  * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed
  * before it logged the job, or luxid did not answer in time. Log entries without an `evidence` field are left
  * out, because they only note that another user's job is marking the node offline.
  */
-export function findDecisionsWithoutJob(
+export function findOfflineDecisionsWithoutJob(
   entries: readonly LogEntry[],
   nowMs: number,
 ): readonly DecisionWithEvidence[] {
@@ -204,7 +204,7 @@ export function findDecisionsWithoutJob(
 const POWER_WINDOW_MS = 5 * 60 * 1000;
 
 /** Returns the offline jobs of the last minutes that have not failed, and that no power job has followed. */
-export function findOfflinesWithoutPowerJob(
+export function findOfflineJobsAwaitingPowerOff(
   entries: readonly LogEntry[],
   nowMs: number,
 ): readonly PendingJob[] {

@@ -1,20 +1,24 @@
 // Which failed nodes are marked offline now, and which rule blocks the others.
 
-import { explainNodeState, hasReason, type ObservedNodeState } from '../../cluster/rules/node-state.ts';
-import { OFFLINE_LIMIT_WINDOW_MS, type OfflineLimit } from '../../cluster/rules/pass-settings.ts';
-import { type NodesSnapshot, situationFromSnapshot } from '../../cluster/rules/snapshot.ts';
+import {
+  explainNodeState,
+  hasNodeStateReason,
+  type ObservedNodeState,
+} from '../../cluster/rules/node-state.ts';
+import { OFFLINE_LIMIT_WINDOW_MS, type OfflineNodeLimit } from '../../cluster/rules/pass-settings.ts';
+import { type NodesSnapshot, permissionContextFromSnapshot } from '../../cluster/rules/snapshot.ts';
 import { formatTimeOfDay } from '../../env/format.ts';
-import { listNodesWithLiftedLimit, type Overrides } from '../../permissions/rules/overrides.ts';
-import type { SituationFrom } from '../../permissions/rules/situation.ts';
+import type { PermissionContextFrom } from '../../permissions/rules/context.ts';
+import { type AdminOverrides, listNodesExemptFromOfflineLimit } from '../../permissions/rules/overrides.ts';
 import {
   narrowRefusalKind,
-  predictRefusal,
-  type Refusal,
-  withFailedNodes,
+  type PermissionRefusal,
+  predictPermissionRefusal,
+  withFailedNodesAsCause,
 } from '../../permissions/rules/table.ts';
 import { hasEvacuationIncident } from '../../state/incident-tags.ts';
 import {
-  findLastOfflineFailure,
+  findLastFailedOfflineJob,
   findScheduledOfflineRetries,
   listNodesBeingMarkedOffline,
   listPendingJobs,
@@ -22,17 +26,17 @@ import {
 } from './jobs.ts';
 import {
   countAllowedOfflineNodes,
-  findCooldownEnd,
+  findMassFailureCooldownEnd,
   listRecentlyOfflinedNodes,
-  type MassFailure,
-  type OfflineEvent,
+  type MassNodeFailureState,
+  type NodeMarkedOfflineEvent,
   readMassFailureState,
-} from './limits.ts';
+} from './offline-limit.ts';
 
 /** The input of `decideOffline`. */
-export interface OfflineFacts {
+export interface OfflineDecisionFacts {
   readonly states: readonly ObservedNodeState[];
-  readonly situation: SituationFrom<'cluster' | 'overrides'>;
+  readonly situation: PermissionContextFrom<'cluster' | 'overrides'>;
   /**
    * The state that a failed node must have to be marked offline. With `lost`, leaving the cluster is enough,
    * and no fencing is required.
@@ -50,9 +54,9 @@ export interface OfflineFacts {
    * limit on offline nodes.
    */
   readonly retries: readonly string[];
-  readonly recentOfflinings: readonly OfflineEvent[];
-  readonly limit: OfflineLimit | undefined;
-  readonly massFailure: MassFailure;
+  readonly recentOfflinings: readonly NodeMarkedOfflineEvent[];
+  readonly limit: OfflineNodeLimit | undefined;
+  readonly massFailure: MassNodeFailureState;
   /**
    * For how long no further node is marked offline after more nodes have failed than the offline limit
    * allows. 0 disables this cooldown.
@@ -60,7 +64,7 @@ export interface OfflineFacts {
   readonly cooldownMs: number;
   /** Ganeti's master candidates that are not offline, including the master. */
   readonly candidates: readonly string[];
-  readonly overrides: Overrides;
+  readonly overrides: AdminOverrides;
   readonly nowMs: number;
   /**
    * The names of all Ganeti nodes. Only these can be marked offline, and an offline limit such as 1/3 is a
@@ -73,7 +77,7 @@ export interface OfflineFacts {
  * Why a failed node is not marked offline. Each blocker is reported as a problem, except `fencing`, which
  * means that fencing is under way and normally ends within seconds.
  */
-export type OfflineBlocker =
+export type ReasonNotToMarkOffline =
   | 'name'
   | 'unknown'
   | 'answers'
@@ -92,7 +96,7 @@ export type OfflineBlocker =
  * Whether this rule keeps a node from being marked offline only because too many nodes have failed at once.
  * `gnt-ha recover --ignore-limit` overrides these rules.
  */
-export function isOfflineLimitBlocker(rule: string): boolean {
+export function isOfflineLimitRule(rule: string): boolean {
   return rule === 'limit' || rule === 'cooldown' || rule === 'candidates';
 }
 
@@ -101,7 +105,7 @@ export function isOfflineLimitBlocker(rule: string): boolean {
  * has to be repeated. The only lasting reason is a node name that does not match between Ganeti and
  * Pacemaker, which an administrator must correct.
  */
-export function isTemporaryBlock(decision: OfflineDecision): boolean {
+export function isOffliningTemporarilyBlocked(decision: OfflineDecision): boolean {
   return decision.kind === 'blocked' && decision.rule !== 'name';
 }
 
@@ -113,7 +117,7 @@ export type OfflineDecision = {
   readonly text: string;
 } & (
   | { readonly kind: 'offline' }
-  | { readonly kind: 'blocked'; readonly rule: OfflineBlocker }
+  | { readonly kind: 'blocked'; readonly rule: ReasonNotToMarkOffline }
   | { readonly kind: 'nothing'; readonly rule: 'member' | 'left' | 'already-offline' | 'job-pending' }
 );
 
@@ -122,7 +126,7 @@ type OfflineRequest = Extract<OfflineDecision, { kind: 'offline' }>;
 
 /** A limit that keeps a failed node from being marked offline. */
 interface SlotBlock {
-  readonly rule: OfflineBlocker;
+  readonly rule: ReasonNotToMarkOffline;
   readonly why: string;
 }
 
@@ -130,7 +134,7 @@ interface SlotBlock {
  * Decides which nodes are marked offline now. Returns exactly one decision for each node, sorted by name, so
  * that the offline limit always selects the same nodes.
  */
-export function decideOffline(input: OfflineFacts): readonly OfflineDecision[] {
+export function decideOffline(input: OfflineDecisionFacts): readonly OfflineDecision[] {
   const names = [...new Set(input.states.map(({ node }) => node))].sort();
   const decisions = names.map((node) => decideNode(node, input));
 
@@ -140,7 +144,7 @@ export function decideOffline(input: OfflineFacts): readonly OfflineDecision[] {
 }
 
 /** Decides whether to mark one node offline, ignoring the limits on how many nodes may be marked. */
-function decideNode(node: string, input: OfflineFacts): OfflineDecision {
+function decideNode(node: string, input: OfflineDecisionFacts): OfflineDecision {
   const [state, ...duplicates] = input.states.filter((candidate) => candidate.node === node);
   const isGanetiNode = node !== '' && input.knownNodes.includes(node);
   if (state === undefined || duplicates.length > 0 || !isGanetiNode) {
@@ -161,7 +165,7 @@ function decideNode(node: string, input: OfflineFacts): OfflineDecision {
     case 'lost':
       // A running fencing operation ends within seconds, so wait for it even if the setting `evidence:lost`
       // does not require fencing.
-      if (hasReason(state, 'fencing-under-way')) {
+      if (hasNodeStateReason(state, 'fencing-under-way')) {
         return blocked(node, 'fencing', `${because}; it is marked offline once that has succeeded`);
       }
       return input.evidenceWanted === 'lost'
@@ -172,21 +176,21 @@ function decideNode(node: string, input: OfflineFacts): OfflineDecision {
   }
 }
 
-function blockerOfUnknown(state: ObservedNodeState): OfflineBlocker {
+function blockerOfUnknown(state: ObservedNodeState): ReasonNotToMarkOffline {
   // A Ganeti node whose name matches no Pacemaker node, or several, has an unknown state until an
   // administrator corrects the name.
-  if (hasReason(state, 'not-mapped', 'ambiguous-name')) return 'name';
-  return hasReason(state, 'gone-but-answers') ? 'answers' : 'unknown';
+  if (hasNodeStateReason(state, 'not-mapped', 'ambiguous-name')) return 'name';
+  return hasNodeStateReason(state, 'gone-but-answers') ? 'answers' : 'unknown';
 }
 
 /**
  * Decides whether to mark a node offline that is known to have failed. A lost quorum, a pause, the master
  * role or a pending job can still prevent that.
  */
-function decideFailedNode(node: string, because: string, input: OfflineFacts): OfflineDecision {
+function decideFailedNode(node: string, because: string, input: OfflineDecisionFacts): OfflineDecision {
   // If ganeti-ha is paused, give that as the reason only after the checks below. That the node is the master,
   // or already has an offline job, holds during a pause too and is the more specific reason.
-  const refusal = predictRefusal(withFailedNodes(input.situation, node), 'mark-offline');
+  const refusal = predictPermissionRefusal(withFailedNodesAsCause(input.situation, node), 'mark-offline');
   if (refusal !== undefined && refusal.kind !== 'pause') return refuse(node, because, refusal);
 
   if (input.master === undefined) {
@@ -210,9 +214,9 @@ function decideFailedNode(node: string, because: string, input: OfflineFacts): O
  */
 function selectWithinLimits(
   wanted: readonly OfflineRequest[],
-  input: OfflineFacts,
+  input: OfflineDecisionFacts,
 ): readonly OfflineDecision[] {
-  const exempt = listNodesWithLiftedLimit(input.overrides, input.nowMs);
+  const exempt = listNodesExemptFromOfflineLimit(input.overrides, input.nowMs);
   const rank = ({ node }: OfflineRequest): number => {
     if (exempt.has(node)) return 0;
     return input.retries.includes(node) ? 1 : 2;
@@ -245,7 +249,7 @@ function selectWithinLimits(
  * Returns why a node cannot be marked offline if the offline limit is used up, counting the `nodesAhead`
  * failed nodes that are handled before it.
  */
-function findLimitBlock(nodesAhead: number, input: OfflineFacts): SlotBlock | undefined {
+function findLimitBlock(nodesAhead: number, input: OfflineDecisionFacts): SlotBlock | undefined {
   const taken = listNodesCountedAgainstLimit(input);
   const slots = computeOfflineLimit(input);
   if (taken.length + nodesAhead < slots) return undefined;
@@ -264,11 +268,11 @@ function findLimitBlock(nodesAhead: number, input: OfflineFacts): SlotBlock | un
  */
 function findCooldownBlock(
   node: string,
-  { retries, massFailure, cooldownMs, nowMs }: OfflineFacts,
+  { retries, massFailure, cooldownMs, nowMs }: OfflineDecisionFacts,
 ): SlotBlock | undefined {
   if (retries.includes(node)) return undefined;
 
-  const untilMs = findCooldownEnd(massFailure, cooldownMs, nowMs);
+  const untilMs = findMassFailureCooldownEnd(massFailure, cooldownMs, nowMs);
   if (untilMs === undefined) return undefined;
 
   const endText =
@@ -288,7 +292,7 @@ function findCooldownBlock(
 function findCandidateBlock(
   node: string,
   beingMarked: readonly string[],
-  input: OfflineFacts,
+  input: OfflineDecisionFacts,
 ): SlotBlock | undefined {
   const { candidates } = input;
   if (!candidates.includes(node)) return undefined;
@@ -302,13 +306,13 @@ function findCandidateBlock(
   return { rule: 'candidates', why };
 }
 
-function refuse(node: string, because: string, refusal: Refusal): OfflineDecision {
+function refuse(node: string, because: string, refusal: PermissionRefusal): OfflineDecision {
   const kind = narrowRefusalKind(refusal, 'no-quorum', 'pause');
   const rule = kind === 'pause' && refusal.isUnknown ? 'pause-unknown' : kind;
   return blocked(node, rule, `${because}; but ${refusal.text}`);
 }
 
-function blocked(node: string, rule: OfflineBlocker, text: string): OfflineDecision {
+function blocked(node: string, rule: ReasonNotToMarkOffline, text: string): OfflineDecision {
   return { about: 'offline', node, kind: 'blocked', rule, text };
 }
 
@@ -325,10 +329,10 @@ function nothing(
  *
  * @param states The node states after the check over the network.
  */
-export function buildOfflineFacts(
+export function buildOfflineDecisionFacts(
   snapshot: NodesSnapshot,
   states: readonly ObservedNodeState[],
-): OfflineFacts {
+): OfflineDecisionFacts {
   const { ssconf, settings, entries, ganeti, nowMs } = snapshot;
   const justFailed = findScheduledOfflineRetries(entries, ssconf.nodeList, nowMs).map(({ node }) => node);
 
@@ -344,13 +348,13 @@ export function buildOfflineFacts(
 
   return {
     states,
-    situation: situationFromSnapshot(snapshot),
+    situation: permissionContextFromSnapshot(snapshot),
     evidenceWanted: settings.evidence,
     master: ssconf.masterNode,
     offlineInGaneti: [...ssconf.offlineNodes, ...offline],
     pendingJobs: [...beingMarked, ...justFailed],
     beingMarked,
-    retries: ssconf.nodeList.filter((node) => findLastOfflineFailure(entries, node) !== undefined),
+    retries: ssconf.nodeList.filter((node) => findLastFailedOfflineJob(entries, node) !== undefined),
     recentOfflinings: [
       ...listSubmittedOfflineJobs(entries),
       ...offlineEvents(snapshot),
@@ -370,7 +374,10 @@ export function buildOfflineFacts(
  * Returns the nodes that luxid lists as offline or about to be, and since when. If that time is unknown, the
  * current time is used, which is the cautious choice: the node then counts against the offline limit.
  */
-function offlineEvents({ ganeti, nowMs }: Pick<NodesSnapshot, 'ganeti' | 'nowMs'>): readonly OfflineEvent[] {
+function offlineEvents({
+  ganeti,
+  nowMs,
+}: Pick<NodesSnapshot, 'ganeti' | 'nowMs'>): readonly NodeMarkedOfflineEvent[] {
   const nodes = ganeti?.nodes ?? [];
   const offline = nodes
     .filter((node) => node.offline)
@@ -391,7 +398,7 @@ function offlineEvents({ ganeti, nowMs }: Pick<NodesSnapshot, 'ganeti' | 'nowMs'
  * the limit.
  * Scenario: `a-wrong-clock-on-the-old-master-does-not-reset-the-offline-limit`.
  */
-function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly OfflineEvent[] {
+function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly NodeMarkedOfflineEvent[] {
   const { cluster, entries, trigger, nowMs } = snapshot;
   const isNewMaster =
     trigger === 'master-start' ||
@@ -408,13 +415,13 @@ function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly OfflineEven
  * Whether as many nodes were marked offline recently as the offline limit allows. Returns false for a limit
  * of zero.
  */
-export function isLimitReached(input: OfflineFacts): boolean {
+export function isOfflineLimitReached(input: OfflineDecisionFacts): boolean {
   const slots = computeOfflineLimit(input);
   return slots > 0 && listNodesCountedAgainstLimit(input).length >= slots;
 }
 
 /** Returns how many nodes of this cluster may be marked offline within the window of the offline limit. */
-export function computeOfflineLimit({ limit, knownNodes }: OfflineFacts): number {
+export function computeOfflineLimit({ limit, knownNodes }: OfflineDecisionFacts): number {
   return countAllowedOfflineNodes(limit, new Set(knownNodes).size);
 }
 
@@ -422,7 +429,7 @@ export function computeOfflineLimit({ limit, knownNodes }: OfflineFacts): number
  * Returns the nodes that count against the offline limit: marked offline within its time window, and still
  * offline or about to be.
  */
-export function listNodesCountedAgainstLimit(input: OfflineFacts): readonly string[] {
+export function listNodesCountedAgainstLimit(input: OfflineDecisionFacts): readonly string[] {
   const offlineOrPending = new Set([...input.offlineInGaneti, ...input.pendingJobs]);
   return listRecentlyOfflinedNodes(input.recentOfflinings, offlineOrPending, input.nowMs);
 }

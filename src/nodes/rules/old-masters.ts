@@ -39,7 +39,7 @@ export interface OldMasterFacts {
 }
 
 /** The decision to stop the master daemons on a candidate, or to ask that node again later. */
-export type OldMasterDecision =
+export type OldMasterStopDecision =
   | { readonly kind: 'stop' }
   | { readonly kind: 'wait'; readonly problem?: string; readonly remedy?: Remedy };
 
@@ -68,7 +68,7 @@ function askNoded(nodes: readonly string[], timeoutMs = NODED_TIMEOUT_MS): PeerQ
  * agent stops its daemons, so this master has to.
  * Scenario: `an-isolated-old-master-is-stopped-as-soon-as-it-is-reachable-again`.
  */
-export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | MissingFact {
+export function decideWhetherToStopOldMaster(facts: OldMasterFacts): OldMasterStopDecision | MissingFact {
   const { node, ssconf, isRetry, answers } = facts;
   if (answers === undefined) {
     const questions = [askNoded([node])];
@@ -102,7 +102,7 @@ export function decideOldMaster(facts: OldMasterFacts): OldMasterDecision | Miss
 function decideWithoutNoded(
   { node, ssconf, takenFrom, ownNoded }: OldMasterFacts,
   { peerAnswers }: PeerReplies,
-): OldMasterDecision | MissingFact {
+): OldMasterStopDecision | MissingFact {
   const mayBeOldMaster = takenFrom === undefined || takenFrom === node;
   const isUp = peerAnswers.some(({ report }) => report.kind !== 'no-reply');
   if (!mayBeOldMaster || !isUp) return { kind: 'wait' };

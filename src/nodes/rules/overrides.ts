@@ -2,8 +2,8 @@
 // limit.
 
 import {
-  type Overrides,
-  toLiftedLimitPropertyName,
+  type AdminOverrides,
+  toOfflineLimitLiftPropertyName,
   toPausePropertyName,
 } from '../../permissions/rules/overrides.ts';
 import type { OfflineDecision } from './offline.ts';
@@ -16,8 +16,8 @@ const KEEP_PAUSE_MS = 3_600_000;
  * exemption from the offline limit. An exemption covers one failure only, so it also ends once its node is
  * marked offline or has rejoined.
  */
-export function findExpiredOverrides(
-  answer: Overrides,
+export function findExpiredOverrideProperties(
+  answer: AdminOverrides,
   decisions: readonly OfflineDecision[],
   nowMs: number,
 ): readonly string[] {
@@ -31,7 +31,7 @@ export function findExpiredOverrides(
   const settled = new Set(decisions.filter(isMemberOrOffline).map(({ node }) => node));
   const expiredLifts = overrides.liftedLimits
     .filter(({ node, untilMs }) => untilMs <= nowMs || settled.has(node))
-    .map(({ node }) => toLiftedLimitPropertyName(node));
+    .map(({ node }) => toOfflineLimitLiftPropertyName(node));
 
   return [...expiredPauses, ...expiredLifts];
 }

@@ -2,15 +2,15 @@
 // order.
 
 import { isPoweredOffByFencing } from '../../cluster/rules/dead.ts';
-import { isFullMember } from '../../cluster/rules/members.ts';
-import { examineMaster } from '../../cluster/rules/newer-master.ts';
+import { isFullyJoinedMember } from '../../cluster/rules/members.ts';
+import { checkForNewerMaster } from '../../cluster/rules/newer-master.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
-import { applyNetworkAnswers, hasVanished } from '../../cluster/rules/node-state.ts';
+import { isLostOrFenced, markAnsweringNodesUnknown } from '../../cluster/rules/node-state.ts';
 import {
   type GanetiSnapshot,
   hasQuorum,
   type NodesSnapshot,
-  situationFromSnapshot,
+  permissionContextFromSnapshot,
 } from '../../cluster/rules/snapshot.ts';
 import {
   checkPeerAgreement,
@@ -18,36 +18,40 @@ import {
   listPeerNames,
   type PeerAgreement,
 } from '../../cluster/rules/votes.ts';
-import { examineQueue, withConditions } from '../../permissions/rules/situation.ts';
-import { predictRefusal, type Situation, withFailedNodes } from '../../permissions/rules/table.ts';
-import type { Evidence } from '../../state/event-log.ts';
+import { toQueueDrainedCondition, withConditions } from '../../permissions/rules/context.ts';
 import {
-  findDecisionsWithoutJob,
-  findOfflinesWithoutPowerJob,
+  type PermissionContext,
+  predictPermissionRefusal,
+  withFailedNodesAsCause,
+} from '../../permissions/rules/table.ts';
+import type { NodeStateEvidence } from '../../state/event-log.ts';
+import {
+  findOfflineDecisionsWithoutJob,
+  findOfflineJobsAwaitingPowerOff,
   listNodesBeingMarkedOffline,
   listPendingJobs,
   type PendingJob,
 } from './jobs.ts';
 import {
-  buildOfflineFacts,
+  buildOfflineDecisionFacts,
   decideOffline,
-  isOfflineLimitBlocker,
+  isOfflineLimitRule,
   type OfflineDecision,
-  type OfflineFacts,
+  type OfflineDecisionFacts,
 } from './offline.ts';
 import { decideReadmit, type ReadmitDecision } from './readmit.ts';
 
 /** What happens to a node: it is marked offline, set online again, or nothing changes. */
-export type NodeDecision = OfflineDecision | ReadmitDecision;
+export type OfflineOrReadmitDecision = OfflineDecision | ReadmitDecision;
 
 /** An action that the master takes after checking the nodes. All except `block-traffic` are Ganeti jobs. */
-export type PassAction =
+export type PlannedNodeAction =
   | { readonly do: 'block-traffic'; readonly states: readonly ClusterNode[] }
   | {
       readonly do: 'mark-offline';
       readonly node: string;
       readonly because: string;
-      readonly evidence: readonly Evidence[];
+      readonly evidence: readonly NodeStateEvidence[];
     }
   /**
    * Powers the node off. `offlineJob` is set only if an earlier run of the agent has submitted the offline
@@ -71,9 +75,9 @@ export interface NodePassPlan {
   /** Whether the other master candidates still name this node as master. */
   readonly master: PeerAgreement;
   /** The cluster state, such as quorum and pauses, that determines whether each action is permitted. */
-  readonly situation: Situation;
+  readonly situation: PermissionContext;
   /** The actions in order. The list is empty until luxid has answered and the failed nodes were probed. */
-  readonly actions: readonly PassAction[];
+  readonly actions: readonly PlannedNodeAction[];
   /**
    * The node states from Pacemaker, corrected by the results of probing the failed nodes over the network.
    */
@@ -84,9 +88,9 @@ export interface NodePassPlan {
    * The final decision for each node. For an offline node that has rejoined, it says whether to set the node
    * online. For any other node, it is the entry from the field `offline`.
    */
-  readonly nodes: readonly NodeDecision[];
+  readonly nodes: readonly OfflineOrReadmitDecision[];
   /** The input from which `decideOffline` has chosen the nodes to mark offline. */
-  readonly input: OfflineFacts;
+  readonly input: OfflineDecisionFacts;
   /** Nodes that must be probed over the network before they can be marked offline or powered off. */
   readonly unasked: readonly string[];
   /** Nodes that must pass the readmission checks before they can be set online. */
@@ -98,8 +102,8 @@ export interface NodePassPlan {
  * same snapshot always gives the same plan.
  */
 export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
-  const states = applyNetworkAnswers(snapshot.cluster.states, snapshot.network);
-  const input = buildOfflineFacts(snapshot, states);
+  const states = markAnsweringNodesUnknown(snapshot.cluster.states, snapshot.network);
+  const input = buildOfflineDecisionFacts(snapshot, states);
   const offline = decideOffline(input);
   const nodes = states.map((state) => decideNode(state, offline, snapshot));
 
@@ -112,8 +116,8 @@ export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
 
   const master = assessPeers(snapshot, input);
   const situation = withConditions(input.situation, {
-    ...examineMaster(snapshot.ssconf.masterNode, snapshot.peers, 'proof'),
-    ...examineQueue(snapshot.ganeti?.queueDrained),
+    ...checkForNewerMaster(snapshot.ssconf.masterNode, snapshot.peers, 'proof'),
+    ...toQueueDrainedCondition(snapshot.ganeti?.queueDrained),
   });
 
   const decisions = { situation, master, states, offline, nodes, input, unasked, unchecked };
@@ -124,13 +128,14 @@ export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
  * Checks whether the other master candidates name this node as master. A candidate with an outdated
  * configuration is listed only if sending it the current one is permitted now.
  */
-function assessPeers(snapshot: NodesSnapshot, { situation }: OfflineFacts): PeerAgreement {
+function assessPeers(snapshot: NodesSnapshot, { situation }: OfflineDecisionFacts): PeerAgreement {
   const { masterNode } = snapshot.ssconf;
   const peers = snapshot.peers ?? { peerAnswers: [], mySerial: undefined };
   const agreement = checkPeerAgreement({ me: masterNode, ssconfMaster: masterNode, ...peers });
 
   const outdated = agreement.outdated.filter(
-    ({ master }) => predictRefusal(withFailedNodes(situation, master), 'assert-master') === undefined,
+    ({ master }) =>
+      predictPermissionRefusal(withFailedNodesAsCause(situation, master), 'assert-master') === undefined,
   );
   return { ...agreement, outdated };
 }
@@ -139,7 +144,7 @@ function decideNode(
   state: ClusterNode,
   offline: readonly OfflineDecision[],
   snapshot: NodesSnapshot,
-): NodeDecision {
+): OfflineOrReadmitDecision {
   const decision = offline.find(({ node }) => node === state.node);
   if (decision === undefined) throw new Error(`no decision about ${state.node}`);
 
@@ -163,7 +168,7 @@ export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: NodePassPlan): 
   // have rejoined.
   const hasEarlierWork =
     listPendingJobs(entries).length > 0 ||
-    findDecisionsWithoutJob(entries, nowMs).length > 0 ||
+    findOfflineDecisionsWithoutJob(entries, nowMs).length > 0 ||
     trigger === 'master-start';
   const hasNewWork =
     listLatePowerOffs(plan.states, snapshot).length > 0 ||
@@ -188,7 +193,7 @@ export function needsLuxidForReadmission(snapshot: NodesSnapshot): boolean {
   if (!hasQuorum(cluster)) return false;
 
   const hasRejoined = cluster.states.some(
-    (state) => ssconf.offlineNodes.includes(state.node) && isFullMember(state),
+    (state) => ssconf.offlineNodes.includes(state.node) && isFullyJoinedMember(state),
   );
   return hasRejoined && settings.onReturn === 'readmit';
 }
@@ -196,11 +201,11 @@ export function needsLuxidForReadmission(snapshot: NodesSnapshot): boolean {
 type Decisions = Omit<NodePassPlan, 'actions'>;
 
 /** Returns the plan's actions of one kind, in order. */
-export function listActionsOfKind<Kind extends PassAction['do']>(
+export function listActionsOfKind<Kind extends PlannedNodeAction['do']>(
   { actions }: NodePassPlan,
   kind: Kind,
-): readonly (PassAction & { readonly do: Kind })[] {
-  return actions.filter((action): action is PassAction & { readonly do: Kind } => action.do === kind);
+): readonly (PlannedNodeAction & { readonly do: Kind })[] {
+  return actions.filter((action): action is PlannedNodeAction & { readonly do: Kind } => action.do === kind);
 }
 
 export function listNodeNames(items: readonly { readonly node: string }[]): readonly string[] {
@@ -225,13 +230,13 @@ export function needsMasterIpActivation({ isMasterIpMissing, trigger }: NodesSna
  * has fewer restrictions.
  */
 export function maySubmitJobs({ situation }: Decisions): boolean {
-  const refusal = predictRefusal(situation, 'change-tags');
+  const refusal = predictPermissionRefusal(situation, 'change-tags');
   // Return true for a drained queue, so that the caller still reports the jobs that it cannot submit, and
   // cancels jobs that block an offline job.
   return refusal === undefined || refusal.kind === 'queue-drained';
 }
 
-function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PassAction[] {
+function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PlannedNodeAction[] {
   const { ganeti } = snapshot;
   const wereAllAsked =
     plan.unasked.length === 0 && snapshot.network.every(({ answers }) => answers !== undefined);
@@ -259,7 +264,7 @@ function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly PassAct
   return [...actions, ...readmissions];
 }
 
-function planReadmissions(plan: Decisions): readonly PassAction[] {
+function planReadmissions(plan: Decisions): readonly PlannedNodeAction[] {
   // Set no node online while another is being marked offline. The offline job may make Ganeti promote other
   // nodes to master candidates, so the node list has to be read again first.
   if (listNodesToMarkOffline(plan).length > 0) return [];
@@ -278,12 +283,13 @@ function planTrafficBlock(
   plan: Decisions,
   { cluster }: NodesSnapshot,
   ganeti: GanetiSnapshot,
-): readonly PassAction[] {
-  if (listNodesToMarkOffline(plan).length === 0 && listNodesBeingMarkedOffline(ganeti).length === 0)
+): readonly PlannedNodeAction[] {
+  if (listNodesToMarkOffline(plan).length === 0 && listNodesBeingMarkedOffline(ganeti).length === 0) {
     return [];
+  }
 
   const isToBeMarked = (decision: OfflineDecision): boolean =>
-    decision.kind === 'offline' || (decision.kind === 'blocked' && isOfflineLimitBlocker(decision.rule));
+    decision.kind === 'offline' || (decision.kind === 'blocked' && isOfflineLimitRule(decision.rule));
   const delaying = listNodeNames(plan.offline.filter(isToBeMarked));
 
   // Block only nodes that are powered off. A power-cycled node is up again, so it causes no timeouts, and
@@ -299,7 +305,7 @@ function planOfflineJobs(
   plan: Decisions,
   snapshot: NodesSnapshot,
   ganeti: GanetiSnapshot,
-): readonly PassAction[] {
+): readonly PlannedNodeAction[] {
   const { usePoweroff, onReturn } = snapshot.settings;
   const beingMarked = listNodesBeingMarkedOffline(ganeti);
   const nodes = listNodesToMarkOffline(plan)
@@ -311,7 +317,7 @@ function planOfflineJobs(
     .toSorted((first, second) => Number(first.masterCandidate) - Number(second.masterCandidate));
 
   const actions = nodes.map(
-    ({ node, text }): PassAction => ({
+    ({ node, text }): PlannedNodeAction => ({
       do: 'mark-offline',
       node,
       because: text,
@@ -336,16 +342,21 @@ function planOfflineJobs(
  */
 function listLatePowerOffs(states: readonly ClusterNode[], snapshot: NodesSnapshot): readonly PendingJob[] {
   const { settings, entries, nowMs } = snapshot;
-  if (!settings.usePoweroff || predictRefusal(situationFromSnapshot(snapshot), 'power-job')) return [];
+  if (
+    !settings.usePoweroff ||
+    predictPermissionRefusal(permissionContextFromSnapshot(snapshot), 'power-job')
+  ) {
+    return [];
+  }
 
-  const gone = listNodeNames(states.filter(({ state }) => hasVanished(state)));
-  return findOfflinesWithoutPowerJob(entries, nowMs).filter(({ node }) => gone.includes(node));
+  const gone = listNodeNames(states.filter(({ state }) => isLostOrFenced(state)));
+  return findOfflineJobsAwaitingPowerOff(entries, nowMs).filter(({ node }) => gone.includes(node));
 }
 
-function evidenceOf(node: string, { cluster, network }: NodesSnapshot): readonly Evidence[] {
+function evidenceOf(node: string, { cluster, network }: NodesSnapshot): readonly NodeStateEvidence[] {
   const answers = network.filter((answer) => answer.node === node);
   return [
     ...(cluster.evidence.get(node) ?? []),
-    ...answers.map(({ what, atMs }): Evidence => ({ source: 'network', what, atMs })),
+    ...answers.map(({ what, atMs }): NodeStateEvidence => ({ source: 'network', what, atMs })),
   ];
 }

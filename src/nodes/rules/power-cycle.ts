@@ -1,14 +1,14 @@
 // Decides when to reboot a node that has left Corosync through its noded (cluster tag `use-powercycle`), and
 // when to confirm the rebooted node as fenced.
 
-import { hasRebootedEmpty } from '../../cluster/rules/dead.ts';
+import { hasRebootedWithoutGuests } from '../../cluster/rules/dead.ts';
 import { findNode } from '../../cluster/rules/node.ts';
-import { hasReason } from '../../cluster/rules/node-state.ts';
+import { hasNodeStateReason } from '../../cluster/rules/node-state.ts';
 import { hasMajority } from '../../drbd/rules/write-quorum.ts';
-import type { BootAnswer } from '../../ganeti/noded.ts';
+import type { BootIdAndGuestsAnswer } from '../../ganeti/noded.ts';
 import {
   FENCING_RETRY_MS,
-  findPowerObstacle,
+  findReasonNotToCutPower,
   MAX_FENCING_REQUESTS,
   type MissingNode,
   type MissingNodeDecision,
@@ -17,7 +17,7 @@ import {
 
 /** The input of `decidePowerCycle` for one node. */
 export interface PowerCycleFacts extends Omit<MissingNodeFacts, 'signOfLife' | 'power'> {
-  readonly boot: BootAnswer;
+  readonly boot: BootIdAndGuestsAnswer;
   /** The node's boot ID at the time when any host requested its power cycle, or undefined if none has. */
   readonly cycledBootId: string | undefined;
   /** Whether the node is marked offline in Ganeti. */
@@ -53,14 +53,14 @@ export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): 
   }
 
   // Scenarios: `a-pause-holds-back-the-power-cycle`, `observe-only-power-cycles-no-node`.
-  const obstacle = findPowerObstacle(missing, facts, 'power-cycle') ?? findTie(missing, facts);
+  const obstacle = findReasonNotToCutPower(missing, facts, 'power-cycle') ?? findTie(missing, facts);
   const undone = hasRebooted ? 'has rebooted, but does not count as fenced' : 'is not power-cycled';
   if (obstacle !== undefined) return { kind: 'wait', text: `${undone}: ${obstacle}`, record };
 
   if (!hasRebooted) return decideRequest(missing, facts, boot.value.bootId);
 
   // Scenario: `a-node-that-runs-its-guests-again-after-its-power-cycle-keeps-them`.
-  if (!hasRebootedEmpty(cycledBootId, boot)) {
+  if (!hasRebootedWithoutGuests(cycledBootId, boot)) {
     return { kind: 'blocked', text: `${undone}: it runs guests again`, record };
   }
   return decideConfirmation(facts, boot.value.bootId);
@@ -96,7 +96,7 @@ function decideRequest(missing: MissingNode, facts: PowerCycleFacts, bootId: str
 
   // Scenario: `a-slow-fence-device-comes-before-the-power-cycle`.
   const mayStillReturn = upMs - quietMs < missing.delayMs;
-  const isBeingFenced = hasReason(findNode(facts.cluster, missing.node), 'fencing-under-way');
+  const isBeingFenced = hasNodeStateReason(findNode(facts.cluster, missing.node), 'fencing-under-way');
   if (mayStillReturn || isBeingFenced) {
     return { kind: 'wait', text: 'is power-cycled unless it returns or is fenced', record };
   }

@@ -1,30 +1,34 @@
 // Describes the problems of nodes, for both the monitor on the master and the health assessment.
 
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
-import { hasReason } from '../../cluster/rules/node-state.ts';
+import { hasNodeStateReason } from '../../cluster/rules/node-state.ts';
 import {
   type ClusterSnapshot,
   hasQuorum,
   isFencingOn,
   type NodesSnapshot,
 } from '../../cluster/rules/snapshot.ts';
-import { describeSuccessorObstacles, type Successors } from '../../cluster/rules/successors.ts';
+import { describeSuccessorObstacles, type MasterSuccessors } from '../../cluster/rules/successors.ts';
 import { canWinVote } from '../../cluster/rules/votes.ts';
 import { parenthesize } from '../../env/format.ts';
 import { adviseFencingByHand } from '../../pacemaker/fencing.ts';
-import { adviseRecovery, isObserveOnly, OBSERVE_MODE_REASON } from '../../permissions/rules/observe-only.ts';
-import { describePauses, listActivePauses, type Overrides } from '../../permissions/rules/overrides.ts';
+import {
+  adviseRecoverCommand,
+  isObserveOnly,
+  OBSERVE_MODE_REASON,
+} from '../../permissions/rules/observe-only.ts';
+import { type AdminOverrides, describePauses, listActivePauses } from '../../permissions/rules/overrides.ts';
 import type { ReasonCode } from '../../problems/codes.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { advise, type Remedy, THE_MASTER } from '../../problems/remedy.ts';
+import { advise, type Remedy, RUN_ON_MASTER } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { isInMaintenance, REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
-import type { OfflineBlocker, OfflineDecision } from './offline.ts';
-import type { NodeDecision, NodePassPlan } from './plan.ts';
+import type { OfflineDecision, ReasonNotToMarkOffline } from './offline.ts';
+import type { NodePassPlan, OfflineOrReadmitDecision } from './plan.ts';
 
 /** Returns the problem that Pacemaker does not answer on this node, with its error message. */
-export function describeSilentPacemaker(message: string): Problem {
+export function describeUnresponsivePacemaker(message: string): Problem {
   const text = `Pacemaker does not answer on this node ${parenthesize(message)}; nothing was decided.`;
   return { code: Reason.clusterStateUnknown, text };
 }
@@ -32,7 +36,7 @@ export function describeSilentPacemaker(message: string): Problem {
 /**
  * Returns a warning if an administrator has paused ganeti-ha, or if it cannot be determined whether one has.
  */
-export function listPauseProblems(overrides: Overrides, nowMs: number): readonly Problem[] {
+export function listHaPauseWarnings(overrides: AdminOverrides, nowMs: number): readonly Problem[] {
   const nothing = 'failures are not handled';
   if (overrides.kind === 'unknown') {
     const text = `It is not known whether a pause is active (${overrides.message}); ${nothing}.`;
@@ -46,7 +50,7 @@ export function listPauseProblems(overrides: Overrides, nowMs: number): readonly
 }
 
 /** Returns the problem that no other node can take the master role. */
-export function describeNoSuccessor(successors: Successors): Problem {
+export function describeNoMasterSuccessor(successors: MasterSuccessors): Problem {
   const text = `No other node can take the master role: ${describeSuccessorObstacles(successors)}.`;
   return { code: Reason.noSuccessor, text, remedy: successors.remedy ?? undefined };
 }
@@ -90,12 +94,12 @@ function describeOfflineNode(observed: ClusterNode, couldElectOldMaster: boolean
   const { node, state } = observed;
   const code = Reason.nodeDown;
 
-  if (hasReason(observed, 'gone-but-answers', 'power-cycled')) {
+  if (hasNodeStateReason(observed, 'gone-but-answers', 'power-cycled')) {
     const text = `${node} has answered over the network, but is not in the cluster, and is offline in Ganeti.`;
     const remedy = advise(
       'Start Pacemaker there, then run',
       `gnt-ha readmit --bring-back ${node}`,
-      THE_MASTER,
+      RUN_ON_MASTER,
     );
     return { code, node, cause: 'offline-answering', isPublic: true, text, remedy };
   }
@@ -115,7 +119,7 @@ function describeOfflineNode(observed: ClusterNode, couldElectOldMaster: boolean
  */
 function describeAbsentNode(
   { node, state }: ClusterNode,
-  decision: NodeDecision | undefined,
+  decision: OfflineOrReadmitDecision | undefined,
   snapshot: NodesSnapshot,
 ): Problem | undefined {
   const isObserving = isObserveOnly(snapshot.ssconf.clusterTags);
@@ -125,7 +129,7 @@ function describeAbsentNode(
 
     const text = `${node} was shut down, or its Pacemaker was stopped.`;
     const remedy = [...advise(`Boot ${node}, or start Pacemaker there.`)];
-    if (isObserving) remedy.push(...adviseRecovery(node));
+    if (isObserving) remedy.push(...adviseRecoverCommand(node));
     return { code: Reason.nodeDown, node, cause: state, isPublic: true, text, remedy };
   }
 
@@ -135,7 +139,7 @@ function describeAbsentNode(
   }
 
   if (decision?.about === 'offline' && decision.kind === 'blocked') {
-    return describeBlockedOffline(decision, snapshot.cluster);
+    return describeNodeNotMarkedOffline(decision, snapshot.cluster);
   }
 
   const text = `${node} is ${state}, and not marked offline yet.`;
@@ -161,7 +165,7 @@ function findReportedFault(node: string, snapshot: NodesSnapshot): Problem | und
 /** Returns the problem of a node that has rejoined the cluster, but is still offline in Ganeti. */
 export function describeRejoinedNode(
   node: string,
-  decision: NodeDecision | undefined,
+  decision: OfflineOrReadmitDecision | undefined,
   snapshot: NodesSnapshot,
 ): Problem {
   const fault = findReportedFault(node, snapshot);
@@ -197,7 +201,7 @@ export type BlockedOfflineDecision = Pick<
 type BlockedCluster = Pick<ClusterSnapshot, 'states' | 'evidence' | 'answer'>;
 
 /** Returns the problem of a failed node that a rule keeps from being marked offline. */
-export function describeBlockedOffline(
+export function describeNodeNotMarkedOffline(
   { node, rule, text }: BlockedOfflineDecision,
   cluster: BlockedCluster,
 ): Problem {
@@ -215,7 +219,11 @@ export function describeBlockedOffline(
  * Returns specific advice for a failed node that cannot be marked offline, or undefined if the standard
  * advice for the problem's code fits.
  */
-function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedCluster): Remedy | undefined {
+function adviseOnFencing(
+  rule: ReasonNotToMarkOffline,
+  node: string,
+  cluster: BlockedCluster,
+): Remedy | undefined {
   if (rule === 'master') return advise('Another node must become the master first. Fix what prevents that.');
   if (BLOCKER_CODES[rule] === Reason.nodeStateUnknown && !hasQuorum(cluster)) {
     return advise(`Boot ${node}, or fix the network between the nodes.`);
@@ -233,7 +241,7 @@ function adviseOnFencing(rule: OfflineBlocker, node: string, cluster: BlockedClu
   return rule === 'evidence' && hasFencingFailed ? adviseFencingByHand(node) : undefined;
 }
 
-const BLOCKER_CODES: Readonly<Record<OfflineBlocker, ReasonCode>> = {
+const BLOCKER_CODES: Readonly<Record<ReasonNotToMarkOffline, ReasonCode>> = {
   evidence: Reason.nodeNotFenced,
   fencing: Reason.nodeNotFenced,
   limit: Reason.offlineLimitReached,

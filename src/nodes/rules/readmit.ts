@@ -1,20 +1,20 @@
 // Decides whether an offline node that has rejoined the cluster is set online again, and lists the reasons
 // against that.
 
-import { findHealthySinceMs, isFullMember, isHealthy } from '../../cluster/rules/members.ts';
+import { findHealthySinceMs, isFullyJoinedMember, isHealthy } from '../../cluster/rules/members.ts';
 import { type ClusterNode, findNode } from '../../cluster/rules/node.ts';
 import { explainNodeState } from '../../cluster/rules/node-state.ts';
 import {
   findNodeState,
   type NodesSnapshot,
+  permissionContextFromSnapshot,
   type RejoinedNodeCheck,
-  situationFromSnapshot,
 } from '../../cluster/rules/snapshot.ts';
 import { formatTime } from '../../env/format.ts';
 import { isSkewTooLargeForConfd } from '../../ganeti/confd.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
-import { adviseOnRefusal } from '../../permissions/rules/situation.ts';
-import { narrowRefusalKind, predictRefusal } from '../../permissions/rules/table.ts';
+import { adviseOnRefusal } from '../../permissions/rules/context.ts';
+import { narrowRefusalKind, predictPermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import { findUnfixedFaults } from '../../state/incident-tags.ts';
 import { hasUnfinishedJob, listEndedJobs, listNodesBeingMarkedOffline } from './jobs.ts';
@@ -67,7 +67,7 @@ export function decideReadmit(state: ClusterNode, snapshot: NodesSnapshot): Read
     text,
   });
 
-  if (!isFullMember(state)) {
+  if (!isFullyJoinedMember(state)) {
     return skip('joining', `${node} is offline in Ganeti, and has not finished joining`);
   }
   if (hasUnfinishedJob(node, snapshot)) {
@@ -116,7 +116,7 @@ function findBlocker(state: ClusterNode, snapshot: NodesSnapshot): ReadmitBlock 
     return { rule: 'on-return', why: 'the setting nodes.on-return is offline' };
   }
 
-  const refusal = predictRefusal(situationFromSnapshot(snapshot), 'readmit');
+  const refusal = predictPermissionRefusal(permissionContextFromSnapshot(snapshot), 'readmit');
   if (refusal !== undefined) {
     return { rule: narrowRefusalKind(refusal, 'no-quorum', 'maintenance-mode', 'pause'), why: refusal.text };
   }
@@ -160,7 +160,7 @@ const MAX_CLOCK_SKEW_MS = 150_000;
 export function findReadmitObjections(node: string, snapshot: NodesSnapshot): readonly ReadmitObjection[] {
   const found = [...listPacemakerObjections(node, snapshot), ...listGanetiObjections(node, snapshot)];
 
-  const refusal = predictRefusal(situationFromSnapshot(snapshot, 'person'), 'readmit');
+  const refusal = predictPermissionRefusal(permissionContextFromSnapshot(snapshot, 'person'), 'readmit');
   if (refusal !== undefined) found.push({ text: refusal.text, remedy: adviseOnRefusal(refusal) });
 
   // If the node is down, which is already listed above, do not also list that its noded does not answer.
@@ -174,7 +174,7 @@ export function findReadmitObjections(node: string, snapshot: NodesSnapshot): re
 function listPacemakerObjections(node: string, { cluster }: NodesSnapshot): readonly ReadmitObjection[] {
   const found: ReadmitObjection[] = [];
   const state = findNode(cluster, node);
-  if (!isFullMember(state)) {
+  if (!isFullyJoinedMember(state)) {
     found.push({
       text: `${node} is not a member of the cluster: ${explainNodeState(state)}`,
       remedy: advise('If it is off, switch it on. See', `gnt-ha why ${node}`),

@@ -3,7 +3,11 @@
 import { type Attempt, failure, toAttempt } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { type CommandLine, runTool } from '../../env/tools.ts';
-import { CRM_TIMEOUT_MS, type HANDOVER_ATTRIBUTE, type SICK_ATTRIBUTE } from '../attributes.ts';
+import {
+  CRM_TIMEOUT_MS,
+  type MASTER_HANDOVER_ATTRIBUTE,
+  type UNHEALTHY_NODE_ATTRIBUTE,
+} from '../attributes.ts';
 
 const ATTRD_TIMEOUT_MS = 5_000;
 
@@ -14,10 +18,10 @@ const ATTRD_TIMEOUT_MS = 5_000;
 export function setTimestampedAttribute(
   env: Env,
   node: string,
-  name: typeof SICK_ATTRIBUTE | typeof HANDOVER_ATTRIBUTE,
+  name: typeof UNHEALTHY_NODE_ATTRIBUTE | typeof MASTER_HANDOVER_ATTRIBUTE,
   { word, atMs = env.clock.now() }: { readonly word: string; readonly atMs?: number },
 ): Promise<Attempt> {
-  return setAttributeOf(env, node, name, `${Math.floor(atMs / 1_000)}:${word}`);
+  return setAttributeOnNode(env, node, name, `${Math.floor(atMs / 1_000)}:${word}`);
 }
 
 /**
@@ -29,7 +33,12 @@ export function setNodeAttribute(env: Env, name: string, value: string): Promise
 }
 
 /** Sets a transient attribute of another node, given by its Pacemaker name. */
-export async function setAttributeOf(env: Env, node: string, name: string, value: string): Promise<Attempt> {
+export async function setAttributeOnNode(
+  env: Env,
+  node: string,
+  name: string,
+  value: string,
+): Promise<Attempt> {
   return await updateAttribute(env, name, ['--update', value, '--node', node]);
 }
 
@@ -70,7 +79,7 @@ function setTransientAttribute(env: Env, node: string, name: string, value: stri
 }
 
 /** Deletes a transient attribute of a node, given by its Pacemaker name. An unset attribute is no error. */
-export function deleteAttributeOf(env: Env, node: string, name: string): Promise<Attempt> {
+export function deleteAttributeOnNode(env: Env, node: string, name: string): Promise<Attempt> {
   return updateAttribute(env, name, ['--delete', '--node', node]);
 }
 

@@ -4,7 +4,7 @@ import { type Attempt, DONE, failure, toAttempt } from '../../env/attempt.ts';
 import type { Env } from '../../env/env.ts';
 import { runTool } from '../../env/tools.ts';
 import { hasTwoNode } from '../corosync-conf.ts';
-import { type FencingRequester, REQUESTER_TAG_PREFIX } from '../fencing.ts';
+import { type FencingRequester, STONITH_ADMIN_TAG_PREFIX } from '../fencing.ts';
 import { COROSYNC_TIMEOUT_MS } from '../quorum.ts';
 
 /** The timeout for switching a node's power. It exceeds the 120 s that stonith_admin gives a device. */
@@ -38,7 +38,7 @@ async function askFencer(
   timeoutMs: number,
 ): Promise<Attempt> {
   return toAttempt(
-    await runTool(env, ['stonith_admin', ...order, '--tag', REQUESTER_TAG_PREFIX + by], timeoutMs),
+    await runTool(env, ['stonith_admin', ...order, '--tag', STONITH_ADMIN_TAG_PREFIX + by], timeoutMs),
   );
 }
 
@@ -49,7 +49,7 @@ async function askFencer(
  * With `two_node`, a node that has booted alone has no quorum until it has seen its peer (votequorum(5),
  * `wait_for_all`).
  */
-export async function stopWaitingForSecondNode(env: Env): Promise<Attempt> {
+export async function cancelCorosyncWaitForAll(env: Env): Promise<Attempt> {
   if (!hasTwoNode(env)) return DONE;
 
   const args = ['-s', 'quorum.cancel_wait_for_all', 'u8', '1'];

@@ -2,7 +2,7 @@
 
 /**
  * The conditions that can forbid an action, such as a missing quorum, with their descriptions.
- * `assessSituation` determines which of them currently apply.
+ * `buildPermissionContext` determines which of them currently apply.
  */
 export const FORBIDDING_CONDITIONS = {
   'no-quorum': 'This partition has no quorum, or Pacemaker does not answer.',
@@ -21,19 +21,23 @@ export const FORBIDDING_CONDITIONS = {
   'costs-quorum': 'The node is up, and the cluster may have no quorum without it.',
 } as const;
 
-export type Condition = keyof typeof FORBIDDING_CONDITIONS;
+export type ForbiddingCondition = keyof typeof FORBIDDING_CONDITIONS;
 
 /** The conditions that forbid fencing because of the state of the node to be fenced. */
-export type TargetCondition = 'node-unknown' | 'node-in-maintenance' | 'node-in-standby' | 'costs-quorum';
+export type FencingTargetCondition =
+  | 'node-unknown'
+  | 'node-in-maintenance'
+  | 'node-in-standby'
+  | 'costs-quorum';
 
 /** The conditions that forbid actions because of the state of the whole cluster, such as a missing quorum. */
-export type ClusterCondition = Exclude<Condition, TargetCondition>;
+export type ClusterCondition = Exclude<ForbiddingCondition, FencingTargetCondition>;
 
 /**
  * The special cases in which one forbidding condition is ignored. An exception applies only to the actions
  * whose rows in the permissions table name it.
  */
-export const EXCEPTIONS = {
+export const PERMISSION_EXCEPTIONS = {
   'replaced-master': {
     lifts: 'observe-only',
     when: 'This node still acts as the master, although it was fenced or another node has replaced it.',
@@ -44,7 +48,7 @@ export const EXCEPTIONS = {
   },
 } as const;
 
-export type Exception = keyof typeof EXCEPTIONS;
+export type PermissionException = keyof typeof PERMISSION_EXCEPTIONS;
 
 /**
  * The maximum age of the cluster state on which a permission check is based. With older state, actions are
@@ -53,7 +57,7 @@ export type Exception = keyof typeof EXCEPTIONS;
  * The limit equals the time that a repair pass may take before the maintenance daemon is restarted, so that
  * even a slow repair pass can still submit its failovers.
  */
-export const MAX_SITUATION_AGE_MS = 180_000;
+export const MAX_PERMISSION_CONTEXT_AGE_MS = 180_000;
 
 /** The cluster tag that is present while the setting `repairs.enabled` is off. */
 export const REPAIRS_OFF_TAG = 'ocf:repair:off';

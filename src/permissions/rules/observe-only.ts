@@ -23,7 +23,7 @@ interface ModeFacts {
  * Returns whether ganeti-ha is armed, runs without fencing, or only observes. If Pacemaker does not answer,
  * fencing is assumed to be on.
  */
-export function findMode({ ssconf, cluster }: ModeFacts): keyof typeof MODE_TEXTS {
+export function findOperatingMode({ ssconf, cluster }: ModeFacts): keyof typeof OPERATING_MODE_TEXTS {
   if (isObserveOnly(ssconf.clusterTags)) return 'observe';
 
   const { answer } = cluster;
@@ -31,16 +31,16 @@ export function findMode({ ssconf, cluster }: ModeFacts): keyof typeof MODE_TEXT
 }
 
 /** The wording for each mode in `gnt-ha status` and on the status page. */
-export const MODE_TEXTS = {
+export const OPERATING_MODE_TEXTS = {
   armed: 'armed',
   'no-fencing': 'not armed: fencing is off',
   observe: 'observe: a failed node waits for gnt-ha recover',
 } as const;
 
 /** Returns the advice to run `gnt-ha recover` for a failed node, given by its name in Ganeti. */
-export function adviseRecovery(node: string): Remedy {
+export function adviseRecoverCommand(node: string): Remedy {
   return advise(`If ${node} is off and stays off, run`, `gnt-ha recover ${node}`, 'another node');
 }
 
 /** The message with which observe mode refuses a command that would have to move the master role. */
-export const MASTER_MOVE_REFUSAL = `${OBSERVE_MODE_REASON}, so it moves no master role. Run on the next master: gnt-cluster master-failover`;
+export const MASTER_MOVE_REFUSED_MESSAGE = `${OBSERVE_MODE_REASON}, so it moves no master role. Run on the next master: gnt-cluster master-failover`;

@@ -2,7 +2,7 @@
 // or lifts for one node the limit on how many nodes may be marked offline.
 
 import { type Result, tryOrUndefined } from '../../env/attempt.ts';
-import { formatIsoSeconds, formatMinute } from '../../env/format.ts';
+import { formatIsoSeconds, formatTimeToMinute } from '../../env/format.ts';
 
 /**
  * An administrator's request to start no new action. Several pauses can be active, and each ends separately.
@@ -33,7 +33,7 @@ export function describePauses(pauses: readonly Pause[]): string {
 }
 
 function describePause({ id, who, why, untilMs }: Pause): string {
-  const untilText = untilMs === undefined ? '' : ` until ${formatMinute(untilMs)}`;
+  const untilText = untilMs === undefined ? '' : ` until ${formatTimeToMinute(untilMs)}`;
   const reasonText = why === '' ? '' : `: ${why}`;
   return `${id} by ${who}${untilText}${reasonText}`;
 }
@@ -52,19 +52,22 @@ interface LiftedLimit {
  * How long an administrator's permission to exceed the limit on offline nodes lasts. The time is enough to
  * handle the current failure, but too short to cover a later one.
  */
-export const LIFTED_LIMIT_MS = 600_000;
+export const OFFLINE_LIMIT_LIFT_DURATION_MS = 600_000;
 
 /**
  * The administrators' pauses, and their permissions to exceed the limit on offline nodes. If the result is
  * `unknown`, callers must assume that a pause is active.
  */
-export type Overrides = Result<
+export type AdminOverrides = Result<
   { readonly pauses: readonly Pause[]; readonly liftedLimits: readonly LiftedLimit[] },
   { readonly kind: 'unknown'; readonly message: string }
 >;
 
 /** Returns the nodes that may currently be marked offline even if that exceeds the limit on offline nodes. */
-export function listNodesWithLiftedLimit(overrides: Overrides, nowMs: number): ReadonlySet<string> {
+export function listNodesExemptFromOfflineLimit(
+  overrides: AdminOverrides,
+  nowMs: number,
+): ReadonlySet<string> {
   if (overrides.kind === 'unknown') return new Set();
 
   const active = overrides.value.liftedLimits.filter(({ untilMs }) => nowMs < untilMs);
@@ -84,14 +87,14 @@ export function toPausePropertyName(id: string): string {
   return PAUSE_PREFIX + id;
 }
 
-export function toLiftedLimitPropertyName(node: string): string {
+export function toOfflineLimitLiftPropertyName(node: string): string {
   return LIFTED_LIMIT_PREFIX + node;
 }
 
 /**
  * Returns the value of the cluster property that stores a pause, or a permission to exceed the offline limit.
  */
-export function formatOverride({ untilMs, sinceMs, who, why }: Override): string {
+export function formatOverride({ untilMs, sinceMs, who, why }: StoredAdminOverride): string {
   return [formatIsoSeconds(untilMs), formatIsoSeconds(sinceMs), who, toAscii(why)].join(' ').trim();
 }
 
@@ -115,7 +118,7 @@ export function parsePause(name: string, value: string): Pause | undefined {
  * Parses a cluster property as a permission to exceed the limit on offline nodes, or returns undefined if it
  * is another property. An unreadable value is treated as expired.
  */
-export function parseLiftedLimit(name: string, value: string): LiftedLimit | undefined {
+export function parseLiftedOfflineLimit(name: string, value: string): LiftedLimit | undefined {
   if (!name.startsWith(LIFTED_LIMIT_PREFIX)) return undefined;
 
   const { who = '', untilMs = 0 } = parseOverride(value) ?? {};
@@ -126,14 +129,14 @@ export function parseLiftedLimit(name: string, value: string): LiftedLimit | und
  * The stored fields of a pause, or of a permission to exceed the limit on offline nodes. Times are in
  * milliseconds since the epoch.
  */
-export interface Override {
+export interface StoredAdminOverride {
   readonly untilMs: number;
   readonly sinceMs: number;
   readonly who: string;
   readonly why: string;
 }
 
-function parseOverride(value: string): Override | undefined {
+function parseOverride(value: string): StoredAdminOverride | undefined {
   const [, until = '', since = '', who = '', why = ''] = VALUE_PATTERN.exec(value) ?? [];
   const untilMs = Date.parse(until);
   const sinceMs = Date.parse(since);

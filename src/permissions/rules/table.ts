@@ -4,10 +4,10 @@
 
 import {
   type ClusterCondition,
-  type Condition,
-  EXCEPTIONS,
-  type Exception,
-  MAX_SITUATION_AGE_MS,
+  type ForbiddingCondition,
+  MAX_PERMISSION_CONTEXT_AGE_MS,
+  PERMISSION_EXCEPTIONS,
+  type PermissionException,
 } from './conditions.ts';
 import { isObserveOnly } from './observe-only.ts';
 
@@ -15,21 +15,22 @@ import { isObserveOnly } from './observe-only.ts';
  * Who initiates an action: the resource agents or the maintenance daemon (`automatic`), `gnt-ha rehearse`
  * (`rehearsal`), or any other command of an administrator (`person`).
  */
-export type Purpose = 'automatic' | 'rehearsal' | 'person';
+export type ActionInitiator = 'automatic' | 'rehearsal' | 'person';
 
 /**
  * One row of the permissions table: for each initiator, the conditions that forbid the action. An initiator
  * that has no list may never perform the action.
  */
-export interface Permission extends Partial<Readonly<Record<Purpose, readonly Condition[]>>> {
+export interface Permission
+  extends Partial<Readonly<Record<ActionInitiator, readonly ForbiddingCondition[]>>> {
   /** The description of the action, as a verb phrase for messages and the reference page. */
   readonly does: string;
   /** Whether observe mode allows the action for a node that an administrator has confirmed to be off. */
   readonly isPartOfRecovery?: true;
-  /** The special case, from `EXCEPTIONS`, in which one of this action's forbidding conditions is ignored. */
-  readonly exception?: Exception;
+  /** The special case, from `PERMISSION_EXCEPTIONS`, in which one of this action's forbidding conditions is ignored. */
+  readonly exception?: PermissionException;
   /**
-   * Whether the action is exempt from `MAX_SITUATION_AGE_MS`. Such actions run while the master role starts
+   * Whether the action is exempt from `MAX_PERMISSION_CONTEXT_AGE_MS`. Such actions run while the master role starts
    * or stops, where Pacemaker's operation timeout already limits the age of the cluster state.
    */
   readonly hasNoAgeLimit?: true;
@@ -281,9 +282,9 @@ const TABLE = {
 
   // In the remaining actions, ganeti-ha reacts to a call from Pacemaker, Ganeti or DRBD. These functions
   // check the permissions:
-  // - `fence-lost`: `holdFencing`
-  // - `refuse-job`: `runGate` and `checkChange`
-  // - `control-drbd`: `syncDrbd` and `disconnectMirrors`
+  // - `fence-lost`: `delayFencingAttempt`
+  // - `refuse-job`: `runOpcodeSafetyGate` and `checkChange`
+  // - `control-drbd`: `syncAheadRecords` and `disconnectMirrors`
   'fence-lost': { does: "let Pacemaker's own fencing proceed", automatic: ['timed-pause'] },
   'refuse-job': {
     does: "refuse a user's job in a hook",
@@ -297,31 +298,35 @@ const TABLE = {
 } as const satisfies Readonly<Record<string, Permission>>;
 
 /** The name of an action that has a row in the permissions table. */
-export type GuardedAction = keyof typeof TABLE;
+export type PermissionTableAction = keyof typeof TABLE;
 
 /** The permissions table, with one row for each action. */
-export const PERMISSIONS: Readonly<Record<GuardedAction, Permission>> = TABLE;
+export const PERMISSIONS: Readonly<Record<PermissionTableAction, Permission>> = TABLE;
 
-type NamedIn<Row> = Row extends unknown ? Extract<Row[keyof Row], readonly Condition[]>[number] : never;
+type NamedIn<Row> = Row extends unknown
+  ? Extract<Row[keyof Row], readonly ForbiddingCondition[]>[number]
+  : never;
 
 /** All conditions that can forbid `Action` according to the permissions table, whoever initiates it. */
-type ConditionOf<Action extends GuardedAction> = NamedIn<(typeof TABLE)[Action]>;
+type ConditionOf<Action extends PermissionTableAction> = NamedIn<(typeof TABLE)[Action]>;
 
 /** A permission context that covers every condition which can forbid `Action`. */
-export type SituationFor<Action extends GuardedAction> = Situation<ConditionOf<Action>>;
+export type PermissionContextFor<Action extends PermissionTableAction> = PermissionContext<
+  ConditionOf<Action>
+>;
 
 /** The actions that are always allowed, whoever initiates them and whatever state the cluster is in. */
 export type UnconditionalAction = {
-  [Action in GuardedAction]: (typeof TABLE)[Action] extends typeof ALWAYS ? Action : never;
-}[GuardedAction];
+  [Action in PermissionTableAction]: (typeof TABLE)[Action] extends typeof ALWAYS ? Action : never;
+}[PermissionTableAction];
 
 /** The reason why an action is forbidden. */
-export interface Refusal {
+export interface PermissionRefusal {
   /**
    * What forbids the action: the name of a condition, `purpose` if this initiator may never perform the
    * action, or `age` if the cluster's state was read too long ago.
    */
-  readonly kind: Condition | 'purpose' | 'age';
+  readonly kind: ForbiddingCondition | 'purpose' | 'age';
   /** The reason as a clause for the administrator. Code must not parse it. */
   readonly text: string;
   /**
@@ -333,14 +338,14 @@ export interface Refusal {
 
 /**
  * The input of a permission check: who wants to act, and which forbidding conditions (such as a missing
- * quorum) apply at that moment. The context is plain data from `assessSituation`, and uses Ganeti's node
+ * quorum) apply at that moment. The context is plain data from `buildPermissionContext`, and uses Ganeti's node
  * names.
  *
  * `Examined` lists the conditions that the creator of the context checks. Using the context for an action
  * that depends on any other condition does not compile.
  */
-export interface Situation<Examined extends Condition = ClusterCondition> {
-  readonly purpose: Purpose;
+export interface PermissionContext<Examined extends ForbiddingCondition = ClusterCondition> {
+  readonly purpose: ActionInitiator;
   /** When the reading of the cluster's state began, by the monotonic clock. */
   readonly observedMs: number;
   /**
@@ -348,8 +353,8 @@ export interface Situation<Examined extends Condition = ClusterCondition> {
    */
   readonly examined: Readonly<Record<Examined, boolean>>;
   /** The forbidding conditions that currently apply, such as a missing quorum, each with its message. */
-  readonly conditions: readonly Refusal[];
-  readonly exception?: Exception | undefined;
+  readonly conditions: readonly PermissionRefusal[];
+  readonly exception?: PermissionException | undefined;
   /**
    * The fenced nodes. In observe mode Pacemaker fences no node, so these are the nodes that an administrator
    * has confirmed to be off. Being in this list therefore serves as the administrator's consent to recover a
@@ -365,18 +370,18 @@ export interface Situation<Examined extends Condition = ClusterCondition> {
  * if this initiator may never perform the action.
  */
 function listForbidding(
-  situation: Situation<never>,
-  action: GuardedAction,
-): readonly Condition[] | undefined {
+  situation: PermissionContext<never>,
+  action: PermissionTableAction,
+): readonly ForbiddingCondition[] | undefined {
   const { purpose, fenced, causes = [] } = situation;
   const { [purpose]: forbidding, isPartOfRecovery, exception } = PERMISSIONS[action];
 
   // Scenario: `a-recovery-allows-nothing-for-the-next-failure`.
   const isRecovery = isPartOfRecovery === true && fenced.some((node) => causes.includes(node));
   const isExcepted = exception !== undefined && exception === situation.exception;
-  const lifted: readonly (Condition | false)[] = [
+  const lifted: readonly (ForbiddingCondition | false)[] = [
     isRecovery && 'observe-only',
-    isExcepted && EXCEPTIONS[exception].lifts,
+    isExcepted && PERMISSION_EXCEPTIONS[exception].lifts,
   ];
 
   return forbidding?.filter((condition) => !lifted.includes(condition));
@@ -390,7 +395,10 @@ function listForbidding(
  * explain what the master will do. An undefined result is no permission: the function that performs the
  * action checks the permissions table again.
  */
-export function predictRefusal(situation: Situation<never>, action: GuardedAction): Refusal | undefined {
+export function predictPermissionRefusal(
+  situation: PermissionContext<never>,
+  action: PermissionTableAction,
+): PermissionRefusal | undefined {
   const forbidding = listForbidding(situation, action);
   if (forbidding === undefined) {
     return { kind: 'purpose', text: `ganeti-ha may not ${PERMISSIONS[action].does} here` };
@@ -407,52 +415,52 @@ export function predictRefusal(situation: Situation<never>, action: GuardedActio
  * Returns why an action is forbidden, or undefined if it is allowed. A forbidding condition that could not be
  * checked is assumed to apply.
  */
-export function findRefusal<Action extends GuardedAction>(
-  situation: NoInfer<SituationFor<Action>>,
+export function findPermissionRefusal<Action extends PermissionTableAction>(
+  situation: NoInfer<PermissionContextFor<Action>>,
   action: Action,
-): Refusal | undefined {
-  const holding = predictRefusal(situation, action);
+): PermissionRefusal | undefined {
+  const holding = predictPermissionRefusal(situation, action);
   if (holding !== undefined) return holding;
 
-  const examined: Partial<Record<Condition, boolean>> = situation.examined;
+  const examined: Partial<Record<ForbiddingCondition, boolean>> = situation.examined;
   const kind = listForbidding(situation, action)?.find((condition) => examined[condition] !== true);
   return kind && { kind, text: `the condition "${kind}" could not be examined`, isUnknown: true };
 }
 
 /**
- * Returns why an action is forbidden at the monotonic time `nowMs`. Unlike `findRefusal`, this function also
+ * Returns why an action is forbidden at the monotonic time `nowMs`. Unlike `findPermissionRefusal`, this function also
  * forbids the action if the cluster's state was read too long ago.
  */
-export function findRefusalAt<Action extends GuardedAction>(
+export function findPermissionRefusalAtTime<Action extends PermissionTableAction>(
   nowMs: number,
-  situation: NoInfer<SituationFor<Action>>,
+  situation: NoInfer<PermissionContextFor<Action>>,
   action: Action,
-): Refusal | undefined {
-  const refusal = findRefusal(situation, action);
+): PermissionRefusal | undefined {
+  const refusal = findPermissionRefusal(situation, action);
   if (refusal !== undefined) return refusal;
 
   const { [situation.purpose]: forbidding, hasNoAgeLimit } = PERMISSIONS[action];
   const canExpire = hasNoAgeLimit !== true && forbidding?.length !== 0;
-  const isRecent = nowMs - situation.observedMs <= MAX_SITUATION_AGE_MS;
+  const isRecent = nowMs - situation.observedMs <= MAX_PERMISSION_CONTEXT_AGE_MS;
   if (isRecent || !canExpire) return undefined;
 
   return { kind: 'age', text: 'the last observation of the cluster is too old' };
 }
 
 /** Whether the permissions table allows an action, however long ago the cluster's state was read. */
-export function isAllowed<Action extends GuardedAction>(
-  situation: NoInfer<SituationFor<Action>>,
+export function isAllowed<Action extends PermissionTableAction>(
+  situation: NoInfer<PermissionContextFor<Action>>,
   action: Action,
 ): boolean {
-  return findRefusal(situation, action) === undefined;
+  return findPermissionRefusal(situation, action) === undefined;
 }
 
 /**
  * Returns the condition that forbids an action if it is one of `known`, for which the caller has its own
  * messages. Returns the generic `not-allowed` for any other reason.
  */
-export function narrowRefusalKind<Kind extends Condition>(
-  refusal: Refusal,
+export function narrowRefusalKind<Kind extends ForbiddingCondition>(
+  refusal: PermissionRefusal,
   ...known: readonly Kind[]
 ): Kind | 'not-allowed' {
   return known.find((kind) => kind === refusal.kind) ?? 'not-allowed';
@@ -462,7 +470,7 @@ export function narrowRefusalKind<Kind extends Condition>(
  * Returns a copy of the permission context that names the nodes whose failure causes the action. Observe mode
  * allows recovery actions if one of these nodes is confirmed to be off.
  */
-export function withFailedNodes<Given extends Situation<never>>(
+export function withFailedNodesAsCause<Given extends PermissionContext<never>>(
   situation: Given,
   ...causes: readonly (string | undefined)[]
 ): Given {
@@ -473,14 +481,14 @@ export function withFailedNodes<Given extends Situation<never>>(
  * Returns a copy of the permission context that names all fenced nodes as the cause of the action, for
  * recovery actions that do not belong to one particular node.
  */
-export function withAnyFencedNode<Given extends Situation<never>>(situation: Given): Given {
-  return withFailedNodes(situation, ...situation.fenced);
+export function withFencedNodesAsCause<Given extends PermissionContext<never>>(situation: Given): Given {
+  return withFailedNodesAsCause(situation, ...situation.fenced);
 }
 
 /** Adds an exception, which waives one forbidding condition, to a permission context if `applies` is true. */
-export function withException<Given extends Situation<never>>(
+export function withPermissionException<Given extends PermissionContext<never>>(
   situation: Given,
-  exception: Exception,
+  exception: PermissionException,
   applies: boolean,
 ): Given {
   return applies ? { ...situation, exception } : situation;
@@ -490,6 +498,9 @@ export function withException<Given extends Situation<never>>(
  * Whether observe mode is on and forbids an automatic action. This check is for callers, such as hooks, that
  * know only the cluster tags and not the rest of the cluster's state.
  */
-export function isForbiddenByMode(clusterTags: readonly string[], action: GuardedAction): boolean {
+export function isForbiddenByObserveMode(
+  clusterTags: readonly string[],
+  action: PermissionTableAction,
+): boolean {
   return isObserveOnly(clusterTags) && PERMISSIONS[action].automatic?.includes('observe-only') !== false;
 }

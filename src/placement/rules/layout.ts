@@ -7,7 +7,7 @@ import { resolveName } from '../../ganeti/names.ts';
 import type { ClusterLayout, NodeLoad, PlacedInstance } from '../facts.ts';
 
 /** The data from Ganeti out of which a `ClusterLayout` is built. */
-export interface LayoutSources {
+export interface ClusterLayoutInputs {
   readonly cluster: Pick<ConfiguredCluster, 'tags' | 'nodes' | 'instances' | 'hypervisor'>;
   /** The jobs that have not ended. */
   readonly jobs: readonly Pick<InstanceJob, 'instances' | 'target' | 'opcodes'>[];
@@ -18,7 +18,7 @@ export interface LayoutSources {
 }
 
 /** Sums up the instances of each node, as they will be placed when the unfinished jobs have ended. */
-export function buildLayout(sources: LayoutSources): ClusterLayout {
+export function buildClusterLayout(sources: ClusterLayoutInputs): ClusterLayout {
   const { cluster, jobs } = sources;
   const instances = new Map(listInstances(sources).map((instance) => [instance.name, instance]));
   const byPrimary = Map.groupBy(instances.values(), ({ primary }) => primary);
@@ -43,7 +43,7 @@ export function buildLayout(sources: LayoutSources): ClusterLayout {
 }
 
 /** Returns the existing instances, and the forthcoming ones for which Ganeti reserves resources. */
-function listInstances({ cluster, policies, specs }: LayoutSources): readonly PlacedInstance[] {
+function listInstances({ cluster, policies, specs }: ClusterLayoutInputs): readonly PlacedInstance[] {
   const exclusionPrefixes = readPrefixes(cluster.tags, 'iextags');
   const locationPrefixes = readPrefixes(cluster.tags, 'desiredlocation');
   const groups = new Map(cluster.nodes.map(({ name, group }) => [name, group]));
@@ -105,7 +105,7 @@ function selectTags(tags: readonly string[], prefixes: readonly string[], separa
 function createEmptyLoad(
   { name, group, tags }: ConfiguredNode,
   instances: readonly PlacedInstance[],
-  { cluster, reports, policies }: LayoutSources,
+  { cluster, reports, policies }: ClusterLayoutInputs,
 ): NodeLoad {
   const migrationTags = selectTags(tags, readPrefixes(cluster.tags, 'migration'), ':');
   const allowed: string[] = [];

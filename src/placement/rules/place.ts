@@ -1,7 +1,7 @@
 // Chooses the target nodes for instances. Failovers, evacuations, node maintenance and the predictions of
 // `gnt-ha check` all use this module.
 
-import { findUnmetRequirement } from '../../ganeti/requirements.ts';
+import { findUnmetRequirement } from '../../ganeti/node-requirements.ts';
 import type {
   BrokenRule,
   FoundPlacement,
@@ -13,7 +13,12 @@ import type {
   ResourceNeed,
   TargetNode,
 } from '../facts.ts';
-import { checkInstancePolicy, compareBrokenRules, createRuleChecker, describeBrokenRules } from './broken.ts';
+import {
+  checkInstancePolicy,
+  compareBrokenRules,
+  createPlacementRuleChecker,
+  describeBrokenRules,
+} from './broken-rules.ts';
 import { adjustNodeLoads, withPrimaryNode } from './layout.ts';
 
 /** The placement of each instance, by its name. */
@@ -191,7 +196,7 @@ function listBrokenRules(placements: Placements): readonly BrokenRule[] {
  *
  * @returns The objection for each such instance, by its name.
  */
-export function findObjectionsToReturn(
+export function findReasonsNotToMigrateBack(
   facts: PlacementFacts,
   instances: readonly string[],
   home: string,
@@ -296,7 +301,10 @@ class Placer {
       .filter((room) => room.group === group)
       .map((room) => loadOf(room.name))
       .filter((load) => load !== undefined);
-    const assess = createRuleChecker(original, { source: loadOf(original.primary), group: groupLoads });
+    const assess = createPlacementRuleChecker(original, {
+      source: loadOf(original.primary),
+      group: groupLoads,
+    });
 
     return (name) => {
       const load = loadOf(name);

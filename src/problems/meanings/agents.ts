@@ -1,7 +1,7 @@
 // The reason codes about the OCF agents, the master role and the node daemons.
 
 import { Reason } from '../codes.ts';
-import type { ReasonMeaning } from './meaning.ts';
+import type { ReasonCodeDefinition } from './meaning.ts';
 
 /** The meanings of the codes GNH001 to GNH299. */
 export const AGENT_REASONS = {
@@ -136,4 +136,4 @@ export const AGENT_REASONS = {
     origin: 'view',
     is: ['fails-check'],
   },
-} satisfies Record<string, ReasonMeaning>;
+} satisfies Record<string, ReasonCodeDefinition>;

@@ -4,7 +4,7 @@
  * Which component reports a problem, and for how long it then appears in the status, the metrics and
  * notifications.
  */
-export type ReasonOrigin =
+export type ProblemReportingSource =
   /**
    * The problem is computed from the current cluster state whenever the status is built. Monitors do not
    * publish it, because their finding would be older.
@@ -25,7 +25,7 @@ export type ReasonOrigin =
  * A category of reason codes. The program tests for a category, so that it needs no lists of individual
  * codes.
  */
-export type ReasonTrait =
+export type ReasonCodeCategory =
   /** No instance is repaired while the problem lasts. */
   | 'stops-repairs'
   /**
@@ -79,11 +79,11 @@ export type Severity = 'warning' | 'critical';
  * The definition of a reason code: its severity, its title, the component that reports it, and its
  * categories.
  */
-export interface ReasonMeaning {
+export interface ReasonCodeDefinition {
   readonly severity: Severity;
   readonly title: string;
-  readonly origin: ReasonOrigin;
-  readonly is?: readonly ReasonTrait[];
+  readonly origin: ProblemReportingSource;
+  readonly is?: readonly ReasonCodeCategory[];
   /**
    * How long the maintenance daemon must have seen the problem before it is shown. The delay hides transient
    * states, such as a busy luxid, a node that is about to be fenced, or a guest that is about to be started.

@@ -1,7 +1,7 @@
 // The reason codes about failed and returning nodes, and about the cluster's ability to survive a failure.
 
 import { Reason } from '../codes.ts';
-import type { ReasonMeaning } from './meaning.ts';
+import type { ReasonCodeDefinition } from './meaning.ts';
 
 /** The meanings of the codes GNH300 to GNH399. */
 export const NODE_REASONS = {
@@ -237,4 +237,4 @@ export const NODE_REASONS = {
     origin: 'view',
     is: ['fails-check'],
   },
-} satisfies Record<string, ReasonMeaning>;
+} satisfies Record<string, ReasonCodeDefinition>;

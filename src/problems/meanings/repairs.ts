@@ -1,7 +1,7 @@
 // The reason codes about instances, their repairs, and the maintenance daemon.
 
 import { Reason } from '../codes.ts';
-import type { ReasonMeaning } from './meaning.ts';
+import type { ReasonCodeDefinition } from './meaning.ts';
 
 /** The meanings of the codes GNH400 to GNH499. */
 export const REPAIR_REASONS = {
@@ -156,4 +156,4 @@ export const REPAIR_REASONS = {
     origin: 'daemon',
     is: ['harmless'],
   },
-} satisfies Record<string, ReasonMeaning>;
+} satisfies Record<string, ReasonCodeDefinition>;

@@ -1,13 +1,13 @@
 // What an administrator should do about an instance that is not healthy. The safe remedy comes first.
 
 import { DOCS_DIR } from '../../env/paths.ts';
-import { findBadCopy, isUsableWithConsent } from '../../instances/rules/mirror.ts';
-import { adviseOnRefusal } from '../../permissions/rules/situation.ts';
-import type { Refusal } from '../../permissions/rules/table.ts';
+import { findUnusableDrbdCopy, isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
+import { adviseOnRefusal } from '../../permissions/rules/context.ts';
+import type { PermissionRefusal } from '../../permissions/rules/table.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 import type {
-  BrokenDiagnosis,
-  InstancePlan,
+  InstanceRepairPlan,
+  RepairableDiagnosis,
   RepairFacts,
   RepairInstance,
   RepairNode,
@@ -15,8 +15,8 @@ import type {
 } from '../facts.ts';
 import { AUTOREPAIR_PREFIX } from '../tags.ts';
 import { getStorageKind } from './diagnose.ts';
-import { adviseNodeReturn } from './observed.ts';
-import { formatTagRemoval } from './policy.ts';
+import { adviseBootAndReadmitNode } from './guest-diagnosis.ts';
+import { formatRemoveTagsCommand } from './policy.ts';
 
 type RepairNodes = RepairFacts['nodes'];
 
@@ -27,7 +27,11 @@ type RepairNodes = RepairFacts['nodes'];
  * @param stop Why automatic repairs are forbidden now (a pause, for example), or undefined if they are
  * allowed.
  */
-export function adviseOnInstance(plan: InstancePlan, nodes: RepairNodes, stop: Refusal | undefined): Remedy {
+export function adviseOnUnhealthyInstance(
+  plan: InstanceRepairPlan,
+  nodes: RepairNodes,
+  stop: PermissionRefusal | undefined,
+): Remedy {
   const { diagnosis, subject } = plan;
 
   // If the instance's current data is only on a node that is out of service, advise getting that node back.
@@ -48,7 +52,8 @@ function isDataUnreachable(instance: RepairInstance, nodes: RepairNodes): boolea
   const { primary, secondary = primary, observed } = instance;
   if (getStorageKind(instance) === 'shared' || isInService(nodes.get(primary))) return false;
 
-  const hasOtherCopy = isInService(nodes.get(secondary)) && findBadCopy(observed, secondary) === undefined;
+  const hasOtherCopy =
+    isInService(nodes.get(secondary)) && findUnusableDrbdCopy(observed, secondary) === undefined;
   return !hasOtherCopy;
 }
 
@@ -58,7 +63,7 @@ function isInService(node: RepairNode | undefined): boolean {
 }
 
 /** Advises a suspension if the policy or a pending repair allows a reinstallation, and otherwise nothing. */
-function adviseAgainstReinstall({ policy, subject }: InstancePlan): Remedy {
+function adviseAgainstReinstall({ policy, subject }: InstanceRepairPlan): Remedy {
   const isAllowed = policy.kind === 'allowed' && policy.type === 'reinstall';
   const isPending = subject.tags.some((tag) => tag.startsWith(`${AUTOREPAIR_PREFIX}pending:reinstall:`));
   const mayErase = isAllowed || (isPending && policy.kind !== 'suspended');
@@ -76,21 +81,29 @@ function adviseOnUnreachableData(instance: RepairInstance, nodes: RepairNodes): 
     return advise('Run', `gnt-ha readmit --bring-back ${primary}`);
   }
 
-  const badCopy = findBadCopy(observed, secondary);
-  const mayHaveUsableCopy = secondary !== primary && (badCopy === undefined || isUsableWithConsent(badCopy));
+  const badCopy = findUnusableDrbdCopy(observed, secondary);
+  const mayHaveUsableCopy =
+    secondary !== primary && (badCopy === undefined || isUsableIfDataLossAccepted(badCopy));
   const lastResort = mayHaveUsableCopy
     ? `the copy on ${secondary} may be usable: see ${DOCS_DIR}/how-to/drbd.md`
     : 'restore a backup.';
-  return [...adviseNodeReturn(primary), ...advise(`If ${primary} is lost for good, ${lastResort}`)];
+  return [...adviseBootAndReadmitNode(primary), ...advise(`If ${primary} is lost for good, ${lastResort}`)];
 }
 
 /** Returns the remedy that follows from the tags and the state of the repair. */
-function adviseOnRepair(plan: InstancePlan, nodes: RepairNodes, stop: Refusal | undefined): Remedy {
+function adviseOnRepair(
+  plan: InstanceRepairPlan,
+  nodes: RepairNodes,
+  stop: PermissionRefusal | undefined,
+): Remedy {
   const { state, policy, diagnosis, action } = plan;
   const { name, primary, secondary = '' } = plan.subject;
 
   if (policy.kind === 'suspended') {
-    return advise('If the suspension is no longer needed, run', formatTagRemoval(policy.from, policy.tag));
+    return advise(
+      'If the suspension is no longer needed, run',
+      formatRemoveTagsCommand(policy.from, policy.tag),
+    );
   }
   if (state === 'unclear') return advise('Correct that tag.');
 
@@ -104,7 +117,7 @@ function adviseOnRepair(plan: InstancePlan, nodes: RepairNodes, stop: Refusal | 
 
   if (state === 'not-allowed' && diagnosis.kind === 'broken') {
     const deadNode = [primary, secondary].find((node) => nodes.get(node)?.state === 'dead');
-    const bringBack = deadNode === undefined ? [] : adviseNodeReturn(deadNode);
+    const bringBack = deadNode === undefined ? [] : adviseBootAndReadmitNode(deadNode);
     const byHand = diagnosis.step === 'start' ? advise('Run', `gnt-instance startup ${name}`) : bringBack;
     return [...byHand, ...advisePolicy(policy, diagnosis)];
   }
@@ -113,7 +126,10 @@ function adviseOnRepair(plan: InstancePlan, nodes: RepairNodes, stop: Refusal | 
 }
 
 /** Returns the remedy for a repair that is under way, or waits for something. */
-function adviseOnWait({ state, action, lack, subject }: InstancePlan, stop: Refusal | undefined): Remedy {
+function adviseOnWait(
+  { state, action, lack, subject }: InstanceRepairPlan,
+  stop: PermissionRefusal | undefined,
+): Remedy {
   const { name, secondary = '' } = subject;
   const wait = action.kind === 'wait' ? action.wait : undefined;
 
@@ -141,7 +157,7 @@ function adviseOnWait({ state, action, lack, subject }: InstancePlan, stop: Refu
  * Returns advice on how to allow a repair that the policy forbids. A policy tag on the instance or its group
  * overrides the cluster's setting, so the advice names that tag if there is one.
  */
-function advisePolicy(policy: RepairPolicy, { type }: BrokenDiagnosis): Remedy {
+function advisePolicy(policy: RepairPolicy, { type }: RepairableDiagnosis): Remedy {
   const from = policy.kind === 'none' ? undefined : policy.from;
   if (from?.object === 'instance' || from?.object === 'group') {
     const tag = AUTOREPAIR_PREFIX + type;
@@ -152,7 +168,7 @@ function advisePolicy(policy: RepairPolicy, { type }: BrokenDiagnosis): Remedy {
 }
 
 /** Returns the remedy for a repair that the permissions table forbids. */
-function adviseOnStop(instance: string, stop: Refusal | undefined): Remedy {
+function adviseOnStop(instance: string, stop: PermissionRefusal | undefined): Remedy {
   // Scenario: `in-observe-mode-the-advice-starts-a-guest-whose-node-is-back`.
   const isLeftToAdministrator = stop?.kind === 'observe-only' || stop?.kind === 'repairs-off';
   if (isLeftToAdministrator) return advise('Run', `gnt-ha repair ${instance}`);

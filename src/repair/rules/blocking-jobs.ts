@@ -3,18 +3,18 @@
 import { readSetting } from '../../cluster/rules/setting-tags.ts';
 import { formatTruncatedList } from '../../env/format.ts';
 import { findOpcodeSource } from '../../ganeti/job.ts';
-import { isAgentSource, isOwnOpcode } from '../../ganeti/jobs.ts';
+import { isGanetiHaOpcode, isOcfAgentJobSource } from '../../ganeti/jobs.ts';
 import type { Opcode } from '../../ganeti/opcodes.ts';
-import { findBlockers, listDependencies, type OpenJob } from '../../ganeti/open-jobs.ts';
+import { findJobsHoldingNeededLocks, listDependencies, type OpenJob } from '../../ganeti/open-jobs.ts';
 import type { GanetiLock } from '../../ganeti/queries.ts';
 import type { RunningHook } from '../../ganeti/running-hooks.ts';
 import { isGuestAbsent } from '../../instances/rules/health.ts';
-import { isAllowed, withAnyFencedNode } from '../../permissions/rules/table.ts';
+import { isAllowed, withFencedNodesAsCause } from '../../permissions/rules/table.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise } from '../../problems/remedy.ts';
 import type { RepairFacts, RepairPlan, SubmittedRepairJob } from '../facts.ts';
-import { isUrgentStep, readRepairId } from './jobs.ts';
+import { isStartOrFailover, readRepairId } from './jobs.ts';
 import { mayStartRepair } from './policy.ts';
 
 /** The opcode of `gnt-backup export`. */
@@ -46,7 +46,7 @@ export function hasUninterruptibleExport(
 }
 
 /** The state of Ganeti's job queue, as the input of the rules for blocking jobs. */
-export interface QueueFacts {
+export interface JobQueueFacts {
   readonly jobs: readonly OpenJob[];
   readonly locks: readonly GanetiLock[];
   /** How many jobs luxid runs at a time. */
@@ -74,7 +74,7 @@ function canStepAside({ status, ops }: OpenJob, isOnInstance: boolean): boolean 
 }
 
 /** Returns the running or removable jobs for which a job waits, directly or through other waiting jobs. */
-export function listBlockingJobs(id: number, { jobs, locks }: QueueFacts): readonly OpenJob[] {
+export function listBlockingJobs(id: number, { jobs, locks }: JobQueueFacts): readonly OpenJob[] {
   const byId = new Map(jobs.map((job) => [job.id, job]));
   const reached = new Set([id]);
   const obstacles = new Set<OpenJob>();
@@ -100,7 +100,7 @@ export function listBlockingJobs(id: number, { jobs, locks }: QueueFacts): reado
 
     if (job.running !== undefined && currentId !== id) obstacles.add(job);
     for (const dependency of listDependencies(job)) reached.add(dependency);
-    for (const [ownerId, lockNames] of findBlockers(currentId, locks)) {
+    for (const [ownerId, lockNames] of findJobsHoldingNeededLocks(currentId, locks)) {
       const isOnInstance = currentId === id && lockNames.some((name) => name.startsWith('instance/'));
       visitLockOwner(ownerId, isOnInstance);
     }
@@ -122,7 +122,7 @@ export interface UnblockingPlan {
  *
  * @param recovery The unfinished jobs that bring back guests that are down.
  */
-export function planUnblocking(recovery: readonly OpenJob[], facts: QueueFacts): UnblockingPlan {
+export function planUnblocking(recovery: readonly OpenJob[], facts: JobQueueFacts): UnblockingPlan {
   const { jobs, slots, clusterTags, stranded } = facts;
   const obstacles = [...new Set(recovery.flatMap(({ id }) => listBlockingJobs(id, facts)))];
   const end = jobs
@@ -145,15 +145,19 @@ export function isRecoveryStalled(recovery: readonly OpenJob[], jobs: readonly O
   if (recovery.length === 0 || recovery.some(({ status }) => status === 'running')) return false;
 
   const open = new Set(jobs.map(({ id }) => id));
-  const queued = jobs.filter(({ status, ops }) => status === 'queued' && ops.some(isOwnOpcode));
+  const queued = jobs.filter(({ status, ops }) => status === 'queued' && ops.some(isGanetiHaOpcode));
   return queued.some((job) => !listDependencies(job).some((id) => open.has(id)));
 }
 
 /**
  * Whether a job is one of our failovers that waits for the lock of one node, and could use another target.
  */
-export function canUseOtherTarget({ id, ops }: OpenJob, obstacle: OpenJob, { locks }: QueueFacts): boolean {
-  const names = findBlockers(id, locks).get(obstacle.id) ?? [];
+export function canFailOverToOtherNode(
+  { id, ops }: OpenJob,
+  obstacle: OpenJob,
+  { locks }: JobQueueFacts,
+): boolean {
+  const names = findJobsHoldingNeededLocks(id, locks).get(obstacle.id) ?? [];
   const isOfOneNode = names.length > 0 && names.every((name) => /^node(-res)?\/\w/.test(name));
   return isOfOneNode && ops.some((op) => typeof op.target_node === 'string' && isOfRepair(op));
 }
@@ -169,7 +173,7 @@ function isOfRepair(op: Opcode): boolean {
  *
  * @param sources The primary node of each job's instance before that job.
  */
-export function hasOnlyHooksLeft(
+export function isFailoverInPostHooks(
   { id, ops, running }: OpenJob,
   { instances }: RepairFacts,
   sources: ReadonlyMap<number, string>,
@@ -189,12 +193,12 @@ export function hasOnlyHooksLeft(
  * to promote another master candidate and revoke the node's keys.
  * Scenario: `a-slow-hook-after-the-offline-job-delays-no-failover`.
  */
-export function findOfflinedNode(
+export function findNodeSetOfflineByJob(
   { running }: OpenJob,
   hook: RunningHook,
   { nodes }: RepairFacts,
 ): string | undefined {
-  const isOwnOfflineJob = running?.offline === true && isAgentSource(findOpcodeSource(running));
+  const isOwnOfflineJob = running?.offline === true && isOcfAgentJobSource(findOpcodeSource(running));
 
   // Check that the node really is offline. A running hook does not prove success, because Ganeti also runs
   // the `config-update` hooks after an opcode has failed.
@@ -230,23 +234,23 @@ export function describeBlockingJob({ id, running }: OpenJob, instances: readonl
 }
 
 /** The jobs for which the guests that are down have to wait. */
-export interface RecoveryJobs extends Pick<QueueFacts, 'stranded'> {
+export interface RecoveryJobs extends Pick<JobQueueFacts, 'stranded'> {
   /** The jobs that bring guests back, as a map from the job ID to the names of the job's instances. */
   readonly jobs: ReadonlyMap<number, readonly string[]>;
 }
 
-export const NO_RECOVERY: RecoveryJobs = { jobs: new Map(), stranded: [] };
+export const NO_RECOVERY_JOBS: RecoveryJobs = { jobs: new Map(), stranded: [] };
 
 /**
  * Finds the jobs for which the guests that should run, but do not, are waiting. While failovers are
  * forbidden, as during a pause, the result is empty, so that no other job is ended for their sake.
  */
-export function findRecovery(
+export function collectRecoveryJobs(
   facts: RepairFacts,
   plan: RepairPlan,
   submitted: readonly SubmittedRepairJob[],
 ): RecoveryJobs {
-  if (!isAllowed(withAnyFencedNode(facts.situation), 'move-instance')) return NO_RECOVERY;
+  if (!isAllowed(withFencedNodesAsCause(facts.situation), 'move-instance')) return NO_RECOVERY_JOBS;
 
   const absent = facts.instances.filter(
     ({ adminState, observed }) => adminState === 'up' && isGuestAbsent(observed.state),
@@ -293,7 +297,7 @@ function findRecoveryJobs(
 
     // For a guest that is down, even a job that only changes tags is part of the recovery, because the
     // guest's start is submitted only after that job.
-    const isAwaited = isUrgentStep(step) ? guests.all.has(name) : guests.down.has(name);
+    const isAwaited = isStartOrFailover(step) ? guests.all.has(name) : guests.down.has(name);
     if (isAwaited) jobs.set(id, [...(jobs.get(id) ?? []), name]);
   }
   return jobs;
@@ -309,7 +313,7 @@ function listStrandedJobs(facts: RepairFacts, plan: RepairPlan, guests: AbsentGu
   const waitingGuests = new Set(guests.onDeadNode);
   for (const { instance, diagnosis, policy } of plan.instances) {
     const isDue =
-      diagnosis.kind === 'broken' && isUrgentStep(diagnosis.step) && mayStartRepair(policy, diagnosis);
+      diagnosis.kind === 'broken' && isStartOrFailover(diagnosis.step) && mayStartRepair(policy, diagnosis);
     if (isDue && mayStartGuests && guests.down.has(instance)) waitingGuests.add(instance);
   }
 

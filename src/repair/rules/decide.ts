@@ -4,40 +4,40 @@
 import { formatTime } from '../../env/format.ts';
 import { isGuestAbsent } from '../../instances/rules/health.ts';
 import type {
-  BrokenDiagnosis,
-  Diagnosis,
-  InstancePlan,
+  ExplainedRepairWait,
+  InstanceDiagnosis,
+  InstanceRepairPlan,
   PendingRepair,
   PolicySource,
+  RepairableDiagnosis,
   RepairFacts,
   RepairHealthState,
   RepairInstance,
   RepairJob,
   RepairPolicy,
+  RepairStepKind,
   RepairType,
-  RepairWait,
-  StepKind,
   TagChange,
 } from '../facts.ts';
 import {
   formatPendingTag,
   formatResultTag,
-  formatStartTag,
+  formatStartAfterRepairTag,
   type RepairOutcome,
   type RepairTagState,
 } from '../tags.ts';
-import { isUrgentStep, type JobIndex } from './jobs.ts';
-import { isBlockedByGuestState } from './observed.ts';
+import { isBlockedByGuestState } from './guest-diagnosis.ts';
+import { isStartOrFailover, type JobIndex } from './jobs.ts';
 import { getRepairTypeOfStep, mayStartRepair, permitsRepairType } from './policy.ts';
 import {
   describeFailedAttempts,
   describeJobOutcome,
-  explainForbiddenMove,
-  findRecentStartRepairId,
+  explainWhyInstanceCannotMove,
+  findRepairIdOfRecentRestart,
   listFailedAttempts,
 } from './restart.ts';
-import { findMirrorWait } from './resync.ts';
-import { decideNextAttempt, mayBeReinstallJob, mayHaveEmptyDisks } from './retry.ts';
+import { findReplaceSecondaryDelay } from './resync.ts';
+import { decideNextAttempt, mayBeReinstallJob, mayJobHaveLeftEmptyDisks } from './retry.ts';
 
 /** Everything that is known about one instance, as the input of the decision about its repair. */
 export interface InstanceRepairFacts
@@ -50,7 +50,7 @@ export interface InstanceRepairFacts
   /** Why the instance must not leave its primary node, even if it may be started there. */
   readonly noMove?: string | undefined;
   readonly instance: RepairInstance;
-  readonly diagnosis: Diagnosis;
+  readonly diagnosis: InstanceDiagnosis;
   readonly policy: RepairPolicy;
   readonly records: RepairTagState;
   readonly jobs: JobIndex;
@@ -62,7 +62,7 @@ export function listPendingRepairs({ active, later }: RepairTagState): readonly 
 }
 
 /** The decision for one instance, without regard to other instances. */
-export type InstanceDecision = Pick<InstancePlan, 'state' | 'action' | 'because' | 'ended' | 'lack'>;
+export type InstanceDecision = Pick<InstanceRepairPlan, 'state' | 'action' | 'because' | 'ended' | 'lack'>;
 
 /** Returns the repair state of an instance from its current tags, its diagnosis and its repair policy. */
 function deriveHealthState({ records, diagnosis, policy }: InstanceRepairFacts): RepairHealthState {
@@ -77,7 +77,10 @@ function doNothing(state: RepairHealthState, because: string): InstanceDecision 
 }
 
 /** Returns the decision to leave an instance alone until a later pass. */
-export function decideToWait(state: RepairHealthState, { wait, because }: RepairWait): InstanceDecision {
+export function decideToWait(
+  state: RepairHealthState,
+  { wait, because }: ExplainedRepairWait,
+): InstanceDecision {
   return { state, action: { kind: 'wait', wait }, because };
 }
 
@@ -85,7 +88,7 @@ function changeTags(
   state: RepairHealthState,
   { set, remove }: TagChange,
   because: string,
-  ended?: InstancePlan['ended'],
+  ended?: InstanceRepairPlan['ended'],
 ): InstanceDecision {
   return { state, action: { kind: 'tag', set, remove }, because, ended };
 }
@@ -124,7 +127,7 @@ function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | und
     return doNothing('failed', `its repair has failed${warning}`);
   }
 
-  const jobWait = findRunningWork(instanceCase);
+  const jobWait = findUnfinishedJobWait(instanceCase);
   if (jobWait !== undefined) return decideToWait('failed', jobWait);
 
   // Remove leftover `pending` tags before the tags that record the failure. A `pending` tag without its
@@ -206,7 +209,7 @@ export function findRepairJobs(pending: PendingRepair, { instance, jobs }: Insta
  * Returns why the repair has to wait, if a job still works on the instance or the outcome of one of its
  * repair jobs is unknown. Nothing new is submitted for the instance until that job has ended.
  */
-export function findRunningWork(instanceCase: InstanceRepairFacts): RepairWait | undefined {
+export function findUnfinishedJobWait(instanceCase: InstanceRepairFacts): ExplainedRepairWait | undefined {
   const jobs = instanceCase.jobs.unfinished.get(instanceCase.instance.name) ?? [];
 
   // Wait for our own unfinished tag job, because it is about to change the tags on which the decision would
@@ -229,7 +232,9 @@ export function findRunningWork(instanceCase: InstanceRepairFacts): RepairWait |
 /** Whether the start or failover of a guest that is down may go ahead of somebody else's waiting job. */
 function mayOvertake(job: RepairJob, { diagnosis, instance }: InstanceRepairFacts): boolean {
   const needsUrgentStep =
-    diagnosis.kind === 'broken' && isUrgentStep(diagnosis.step) && instance.observed.state.kind === 'down';
+    diagnosis.kind === 'broken' &&
+    isStartOrFailover(diagnosis.step) &&
+    instance.observed.state.kind === 'down';
   if (!needsUrgentStep || !job.isStandingBy) return false;
 
   // Never try to overtake an administrator's waiting failover with ours. If theirs ran first after all, ours
@@ -238,7 +243,10 @@ function mayOvertake(job: RepairJob, { diagnosis, instance }: InstanceRepairFact
   return !isSecondFailover;
 }
 
-function findPendingJob(pending: PendingRepair, instanceCase: InstanceRepairFacts): RepairWait | undefined {
+function findPendingJob(
+  pending: PendingRepair,
+  instanceCase: InstanceRepairFacts,
+): ExplainedRepairWait | undefined {
   const { known, unaccounted } = findRepairJobs(pending, instanceCase);
   const unfinished = known.filter(({ status }) => status === 'unfinished').map(({ id }) => id);
   if (unfinished.length > 0) return waitForJobs(`job ${unfinished.join(', ')} of its repair has not ended`);
@@ -247,7 +255,7 @@ function findPendingJob(pending: PendingRepair, instanceCase: InstanceRepairFact
   return waitForJobs(`the result of job ${unaccounted.join(', ')} of its repair is not known yet`);
 }
 
-function waitForJobs(because: string): RepairWait {
+function waitForJobs(because: string): ExplainedRepairWait {
   return { wait: 'jobs-running', because };
 }
 
@@ -256,7 +264,7 @@ function waitForJobs(because: string): RepairWait {
  * new tags before it removes the old ones.
  * @replaceable
  */
-export function endRepairs(
+export function planRepairResultTags(
   instanceCase: InstanceRepairFacts,
   pendings: readonly PendingRepair[],
   outcome: RepairOutcome,
@@ -269,7 +277,7 @@ export function endRepairs(
   });
 
   // Ganeti fails the whole job if it is to remove a tag that does not exist.
-  const obsolete = pendings.flatMap(({ tag, id }) => [tag, formatStartTag(id)]);
+  const obsolete = pendings.flatMap(({ tag, id }) => [tag, formatStartAfterRepairTag(id)]);
   const remove = [...obsolete, ...records.finished].filter((tag) => instance.tags.includes(tag));
   return { set, remove };
 }
@@ -281,7 +289,7 @@ export function endRepairs(
  * type.
  */
 function failRepair(instanceCase: InstanceRepairFacts, failed: PendingRepair, why: string): InstanceDecision {
-  const change = endRepairs(instanceCase, [failed], 'failure');
+  const change = planRepairResultTags(instanceCase, [failed], 'failure');
   return changeTags('failed', change, `its repair has failed: ${why}`, 'failure');
 }
 
@@ -290,7 +298,7 @@ function failRepair(instanceCase: InstanceRepairFacts, failed: PendingRepair, wh
  * somebody else has repaired it.
  * @replaceable
  */
-export function decideHealthy(instanceCase: InstanceRepairFacts): InstanceDecision {
+export function decideForHealthyInstance(instanceCase: InstanceRepairFacts): InstanceDecision {
   const { diagnosis, records } = instanceCase;
   const pendings = listPendingRepairs(records);
   if (pendings.length === 0) return doNothing('healthy', diagnosis.because);
@@ -302,7 +310,7 @@ export function decideHealthy(instanceCase: InstanceRepairFacts): InstanceDecisi
 
   const repairsAre = pendings.length === 1 ? 'its repair is' : 'its repairs are';
   const because = `${diagnosis.because}; ${repairsAre} done`;
-  return changeTags('healthy', endRepairs(instanceCase, pendings, 'success'), because, 'success');
+  return changeTags('healthy', planRepairResultTags(instanceCase, pendings, 'success'), because, 'success');
 }
 
 /**
@@ -313,7 +321,7 @@ function findDoubt(pending: PendingRepair, instanceCase: InstanceRepairFacts): s
   const { instance, records } = instanceCase;
   const { known } = findRepairJobs(pending, instanceCase);
   const last = known.at(-1);
-  if (last !== undefined && mayHaveEmptyDisks(last, pending.type)) {
+  if (last !== undefined && mayJobHaveLeftEmptyDisks(last, pending.type)) {
     return `${describeJobOutcome(last)}, and its disks may be empty`;
   }
 
@@ -345,7 +353,7 @@ function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string)
 
   if (stopped !== undefined) return waitUntilAllowed('needs-repair', because, stopped);
 
-  const resumedId = step === 'start' ? findRecentStartRepairId(records, nowMs) : undefined;
+  const resumedId = step === 'start' ? findRepairIdOfRecentRestart(records, nowMs) : undefined;
   const id = resumedId ?? newId();
 
   // If the policy allows the first repair step but not a later one, begin anyway with the type that it
@@ -354,7 +362,7 @@ function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string)
   const set = [formatPendingTag({ type: allowedType, id, since: nowSeconds, jobs: [] })];
 
   // A reinstallation stops the instance first, so a tag has to record now that the instance was up.
-  if (step === 'reinstall' && instance.adminState === 'up') set.push(formatStartTag(id));
+  if (step === 'reinstall' && instance.adminState === 'up') set.push(formatStartAfterRepairTag(id));
 
   const caveat = allowedType === type ? '' : `; its policy does not allow the step after that (${type})`;
   return changeTags('needs-repair', { set, remove: records.finished }, because + caveat);
@@ -365,7 +373,7 @@ function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string)
  * the policy: the administrator should bring back the node with the data, rather than allow a repair that
  * erases it.
  */
-function describeForbidden({ step, because }: BrokenDiagnosis, limit: string): string {
+function describeForbidden({ step, because }: RepairableDiagnosis, limit: string): string {
   return step === 'reinstall' ? because : `${because}, and ${limit}`;
 }
 
@@ -385,8 +393,9 @@ function decidePendingRepair(instanceCase: InstanceRepairFacts, pending: Pending
     const type = wasReinstallTried ? 'reinstall' : getRepairTypeOfStep(diagnosis);
     return failRepair(instanceCase, { ...pending, type }, next.because);
   }
-  if (!permitsRepairType(pending.type, getRepairTypeOfStep(diagnosis)))
+  if (!permitsRepairType(pending.type, getRepairTypeOfStep(diagnosis))) {
     return endTooWeakRepair(instanceCase, pending, diagnosis);
+  }
   if (next.kind === 'wait') return decideToWait('pending', next);
 
   const { step, because } = next.instead ?? diagnosis;
@@ -411,13 +420,13 @@ function decidePendingRepair(instanceCase: InstanceRepairFacts, pending: Pending
  * its data, or undefined if it need not wait.
  */
 function findNodeReturnWait(
-  { step, because }: Pick<BrokenDiagnosis, 'step' | 'because'>,
+  { step, because }: Pick<RepairableDiagnosis, 'step' | 'because'>,
   pending: PendingRepair,
   jobs: readonly RepairJob[],
   instanceCase: InstanceRepairFacts,
-): RepairWait | undefined {
+): ExplainedRepairWait | undefined {
   const { instance, nowMs, reinstallDelayMs = 0 } = instanceCase;
-  if (step === 'replace-secondary') return findMirrorWait(instance, instanceCase);
+  if (step === 'replace-secondary') return findReplaceSecondaryDelay(instance, instanceCase);
 
   const isFirstReinstall = step === 'reinstall' && jobs.length === 0;
   const ageMs = nowMs - pending.since * 1_000;
@@ -430,20 +439,20 @@ function findNodeReturnWait(
 /**
  * Ends a pending repair whose type (such as `fix-storage`) does not cover the step that is needed now. If
  * that step is a start or failover which the policy allows, the end is not reported, because
- * `planTagsAndSteps` begins a new repair in the same job.
+ * `planRepairsWithTagChanges` begins a new repair in the same job.
  * Scenario: `failed-starts-do-not-delay-a-failover`.
  */
 function endTooWeakRepair(
   instanceCase: InstanceRepairFacts,
   pending: PendingRepair,
-  diagnosis: BrokenDiagnosis,
+  diagnosis: RepairableDiagnosis,
 ): InstanceDecision {
   const { records, policy } = instanceCase;
   const why = describeForbidden(diagnosis, `its pending repair only allows ${pending.type}`);
   const state = deriveHealthState({ ...instanceCase, records: { ...records, active: records.later[0] } });
-  const change = endRepairs(instanceCase, [pending], 'enoperm');
+  const change = planRepairResultTags(instanceCase, [pending], 'enoperm');
 
-  const isReplaced = isUrgentStep(diagnosis.step) && mayStartRepair(policy, diagnosis);
+  const isReplaced = isStartOrFailover(diagnosis.step) && mayStartRepair(policy, diagnosis);
   return changeTags(state, change, why, isReplaced ? undefined : 'not-allowed');
 }
 
@@ -460,7 +469,7 @@ function findWhySlow(instanceCase: InstanceRepairFacts): string | undefined {
   const endedJobs = known.filter(({ status }) => status !== 'unfinished');
   const whyNoMove =
     diagnosis.kind === 'broken'
-      ? explainForbiddenMove(diagnosis, records.active.type, instanceCase)
+      ? explainWhyInstanceCannotMove(diagnosis, records.active.type, instanceCase)
       : undefined;
   return describeFailedAttempts(listFailedAttempts(endedJobs, step, instanceCase), whyNoMove);
 }
@@ -469,7 +478,7 @@ function findWhySlow(instanceCase: InstanceRepairFacts): string | undefined {
  * Returns the repair step that the instance needs. A guest that is not running is taken to need a start even
  * while a job works on it.
  */
-function findNeededStep({ diagnosis, instance }: InstanceRepairFacts): StepKind | undefined {
+function findNeededStep({ diagnosis, instance }: InstanceRepairFacts): RepairStepKind | undefined {
   if (diagnosis.kind === 'broken') return diagnosis.step;
 
   const isBusy = diagnosis.kind === 'blocked' && diagnosis.rule === 'busy';
@@ -481,7 +490,7 @@ function findNeededStep({ diagnosis, instance }: InstanceRepairFacts): StepKind 
  * no longer shows what the administrator wants.
  */
 function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): InstanceDecision {
-  const startTag = formatStartTag(id);
+  const startTag = formatStartAfterRepairTag(id);
   const change = isUp ? { set: [startTag], remove: [] } : { set: [], remove: [startTag] };
   const adminState = isUp ? 'up' : 'down';
   return changeTags('pending', change, `${because}; first its tags record that it is ${adminState} now`);
@@ -491,7 +500,10 @@ function saveAdminState({ id }: PendingRepair, isUp: boolean, because: string): 
  * Decides what a repair pass does with one instance. The caller then checks the decision against the free
  * resources and the limits on parallel repairs.
  */
-export function decideInstance(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
+export function decideInstanceRepair(
+  instanceCase: InstanceRepairFacts,
+  newId: () => string,
+): InstanceDecision {
   const settled = decideFailed(instanceCase) ?? decideSkipped(instanceCase);
   if (settled !== undefined) return writeDeferred(settled, instanceCase);
 
@@ -513,7 +525,7 @@ export function decideInstance(instanceCase: InstanceRepairFacts, newId: () => s
  */
 function writeDeferred(settled: InstanceDecision, instanceCase: InstanceRepairFacts): InstanceDecision {
   const isDue = instanceCase.instance.writtenTags !== undefined && settled.action.kind === 'none';
-  if (!isDue || findRunningWork(instanceCase) !== undefined) return settled;
+  if (!isDue || findUnfinishedJobWait(instanceCase) !== undefined) return settled;
 
   // An empty change is enough, because the tags that are still to be written are added to every tag job on
   // submission.
@@ -525,7 +537,7 @@ function writeDeferred(settled: InstanceDecision, instanceCase: InstanceRepairFa
  * unreadable tag. While a job works on the instance, any action is postponed.
  */
 function decideByRepairs(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
-  const jobWait = findRunningWork(instanceCase);
+  const jobWait = findUnfinishedJobWait(instanceCase);
   if (jobWait === undefined) return correctTags(instanceCase) ?? decideByDiagnosis(instanceCase, newId);
   if (instanceCase.records.active !== undefined) return decideToWait('pending', jobWait);
 
@@ -536,7 +548,7 @@ function decideByRepairs(instanceCase: InstanceRepairFacts, newId: () => string)
 /** Decides whether a repair ends, begins or continues, as if no job worked on the instance. */
 function decideByDiagnosis(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
   const { diagnosis, records } = instanceCase;
-  if (diagnosis.kind === 'healthy') return decideHealthy(instanceCase);
+  if (diagnosis.kind === 'healthy') return decideForHealthyInstance(instanceCase);
   if (records.active === undefined) return decideNewRepair(instanceCase, newId);
   return decidePendingRepair(instanceCase, records.active);
 }

@@ -2,43 +2,47 @@
 
 import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
 import { advise } from '../../problems/remedy.ts';
-import { isDisplaced } from '../../state/departure-tags.ts';
+import { isInstanceDisplacedByFailure } from '../../state/former-node-tags.ts';
 import { findEvacuationMode, findFencingIncident } from '../../state/incident-tags.ts';
 import { isInMaintenance, REHEARSAL_TAG } from '../../state/maintenance-tags.ts';
 import type {
-  BlockReason,
-  BrokenDiagnosis,
-  Diagnosis,
-  FallbackMove,
+  InstanceDiagnosis,
+  MoveAfterFailedStart,
+  RepairableDiagnosis,
+  RepairBlockReason,
   RepairFacts,
   RepairInstance,
   RepairNode,
   RepairNodeState,
-  StepKind,
+  RepairStepKind,
 } from '../facts.ts';
-import { STORAGE_BY_TEMPLATE } from '../facts.ts';
-import { adviseNodeReturn, applyGuestState, toBlockedDiagnosis } from './observed.ts';
+import { STORAGE_KIND_BY_DISK_TEMPLATE } from '../facts.ts';
 import {
-  MIRRORED_DECISIONS,
+  type DecisionTableNodeState,
+  type DecisionTableOutcome,
+  DRBD_REPAIR_DECISIONS,
+  NON_DRBD_REPAIR_DECISIONS,
   type StorageKind,
-  type TableNodeState,
-  type TableOutcome,
-  toTableState,
-  UNMIRRORED_DECISIONS,
-} from './table.ts';
+  toDecisionTableNodeState,
+} from './decision-table.ts';
+import {
+  adviseBootAndReadmitNode,
+  refineDiagnosisByGuestState,
+  toBlockedDiagnosis,
+} from './guest-diagnosis.ts';
 
 /** The sorted names of the nodes that can take instances, by the UUID of their node group. */
-export type OnlineNodes = ReadonlyMap<string, readonly string[]>;
+export type OnlineNodesByGroup = ReadonlyMap<string, readonly string[]>;
 
 /** Groups the nodes that are online and not shutting down by their node group. */
-export function groupOnlineNodes(nodes: RepairFacts['nodes']): OnlineNodes {
+export function groupOnlineNodes(nodes: RepairFacts['nodes']): OnlineNodesByGroup {
   const online = [...nodes.values()].filter(({ state, isGoingDown }) => state === 'online' && !isGoingDown);
   const groups = Map.groupBy(online, ({ group }) => group);
   return new Map([...groups].map(([group, members]) => [group, members.map(({ name }) => name).sort()]));
 }
 
 /** Whether the node's group has another online node. */
-export function hasOtherOnlineNode(onlineNodes: OnlineNodes, { name, group }: RepairNode): boolean {
+export function hasOtherOnlineNode(onlineNodes: OnlineNodesByGroup, { name, group }: RepairNode): boolean {
   return onlineNodes.get(group)?.some((onlineNode) => onlineNode !== name) ?? false;
 }
 
@@ -47,7 +51,7 @@ export function getStorageKind(
   instance: Pick<RepairInstance, 'template' | 'isDeclaredLocal'>,
 ): StorageKind | undefined {
   if (instance.isDeclaredLocal) return 'local';
-  return instance.template === 'unknown' ? undefined : STORAGE_BY_TEMPLATE[instance.template];
+  return instance.template === 'unknown' ? undefined : STORAGE_KIND_BY_DISK_TEMPLATE[instance.template];
 }
 
 /** The nodes of an instance. A node is undefined if Ganeti names none, or names one that it does not list. */
@@ -68,7 +72,7 @@ const STATE_TEXTS: Readonly<Record<RepairNodeState, string>> = {
 };
 
 /** Finds out what is wrong with an instance and how to repair it. Policy is not considered here. */
-export function diagnose(instance: RepairInstance, given: InstanceNodes): Diagnosis {
+export function diagnose(instance: RepairInstance, given: InstanceNodes): InstanceDiagnosis {
   const nodes = giveUpRetiredSecondary(given);
   const { primary, secondary } = nodes;
   if (primary === undefined) return blockUnlistedNode('primary', instance.primary);
@@ -80,7 +84,7 @@ export function diagnose(instance: RepairInstance, given: InstanceNodes): Diagno
   }
 
   const expected = diagnoseByNodes(instance, primary, nodes);
-  const diagnosis = applyGuestState(expected, instance, primary);
+  const diagnosis = refineDiagnosisByGuestState(expected, instance, primary);
 
   const isStart = diagnosis.kind === 'broken' && diagnosis.step === 'start';
   if (isStart) return { ...diagnosis, escape: findEscape(instance, nodes) };
@@ -104,14 +108,17 @@ const NOT_COPYABLE = 'its disks are only on that node, and Ganeti cannot copy th
 /**
  * Returns the text which explains that the administrator has not declared this storage provider as shared.
  */
-export function describeUndeclaredStorage(provider: string): string {
+export function describeStorageNotDeclaredShared(provider: string): string {
   return `the setting repairs.storage does not declare ${provider} as shared`;
 }
 
 /** Returns how an instance that is down can leave its running primary node. */
-function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: InstanceNodes): FallbackMove {
+function findEscape(
+  instance: RepairInstance,
+  { secondary, hasOtherNode }: InstanceNodes,
+): MoveAfterFailedStart {
   const { primary, tags, undeclared, observed } = instance;
-  const impossible = (because: string): FallbackMove => ({ kind: 'impossible', because });
+  const impossible = (because: string): MoveAfterFailedStart => ({ kind: 'impossible', because });
 
   const storage = getStorageKind(instance);
   if (storage === undefined) return impossible('its disk template is not known');
@@ -120,8 +127,8 @@ function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: Insta
   // Storage that is not declared as shared may exist on one node only. Such an instance may therefore try
   // another node only if a node failure has already moved it off its original node.
   // Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
-  if (undeclared !== undefined && !isDisplaced(tags, primary)) {
-    return impossible(describeUndeclaredStorage(undeclared));
+  if (undeclared !== undefined && !isInstanceDisplacedByFailure(tags, primary)) {
+    return impossible(describeStorageNotDeclaredShared(undeclared));
   }
 
   if (storage !== 'mirrored') {
@@ -144,7 +151,10 @@ function findEscape(instance: RepairInstance, { secondary, hasOtherNode }: Insta
  * node was fenced.
  * Scenario: `no-instance-is-moved-from-a-drained-node-that-is-off`.
  */
-function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes): Diagnosis | undefined {
+function findNodeOff(
+  diagnosis: InstanceDiagnosis,
+  { primary, secondary }: InstanceNodes,
+): InstanceDiagnosis | undefined {
   if (diagnosis.kind !== 'broken') return undefined;
 
   const target = diagnosis.step === 'migrate' || diagnosis.step === 'failover' ? secondary : undefined;
@@ -161,7 +171,11 @@ function findNodeOff(diagnosis: Diagnosis, { primary, secondary }: InstanceNodes
 }
 
 /** Diagnoses an instance by the states of its nodes, assuming that it runs where Ganeti expects it. */
-function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: InstanceNodes): Diagnosis {
+function diagnoseByNodes(
+  instance: RepairInstance,
+  primary: RepairNode,
+  nodes: InstanceNodes,
+): InstanceDiagnosis {
   const { secondary } = nodes;
   const outcome = findOutcome(instance, primary, secondary);
   if (outcome.kind === 'healthy') return { kind: 'healthy', because: 'all its nodes are online' };
@@ -206,10 +220,10 @@ function diagnoseByNodes(instance: RepairInstance, primary: RepairNode, nodes: I
  * `migrate`, and a node whose fault makes live migration unsafe is left by failover.
  */
 function adjustStep(
-  diagnosis: BrokenDiagnosis,
+  diagnosis: RepairableDiagnosis,
   instance: RepairInstance,
   primary: RepairNode,
-): BrokenDiagnosis {
+): RepairableDiagnosis {
   const { step, type, because } = diagnosis;
 
   // Copying the disks interrupts only a running instance, so for a stopped one the policy `migrate` is
@@ -228,7 +242,7 @@ function adjustStep(
 /** Returns why the storage of an instance keeps it on its node, or undefined if it does not. */
 function findMoveObstacle(
   instance: RepairInstance,
-  step: StepKind,
+  step: RepairStepKind,
   { hasOtherNode }: InstanceNodes,
 ): string | undefined {
   const { adminState, undeclared, isDeclaredLocal } = instance;
@@ -237,7 +251,7 @@ function findMoveObstacle(
   // new node, so nobody would notice if its disks were missing there.
   // Scenario: `a-stopped-guest-stays-with-undeclared-storage`.
   if (undeclared !== undefined && adminState !== 'up') {
-    return `it is stopped, and ${describeUndeclaredStorage(undeclared)}`;
+    return `it is stopped, and ${describeStorageNotDeclaredShared(undeclared)}`;
   }
 
   if (step !== 'move') return undefined;
@@ -252,7 +266,7 @@ function findMoveObstacle(
 function findRehearsal(
   { adminState }: RepairInstance,
   { primary, secondary }: InstanceNodes,
-): Diagnosis | undefined {
+): InstanceDiagnosis | undefined {
   // `gnt-ha rehearse` moves all running instances away before it fences a node. An instance that should run
   // and still has that node as its primary has a real outage, so its repair is not blocked.
   const candidates = adminState === 'up' ? [secondary] : [secondary, primary];
@@ -270,23 +284,27 @@ function findRehearsal(
 }
 
 /** Looks the instance up in the decision table. */
-function findOutcome(instance: RepairInstance, primary: RepairNode, secondary?: RepairNode): TableOutcome {
+function findOutcome(
+  instance: RepairInstance,
+  primary: RepairNode,
+  secondary?: RepairNode,
+): DecisionTableOutcome {
   const storage = getStorageKind(instance);
   const primaryState = findTableState(primary);
-  if (storage === 'shared' || storage === 'local') return UNMIRRORED_DECISIONS[storage][primaryState];
+  if (storage === 'shared' || storage === 'local') return NON_DRBD_REPAIR_DECISIONS[storage][primaryState];
 
   const secondaryState = secondary === undefined ? 'online' : findTableState(secondary);
-  return MIRRORED_DECISIONS[primaryState][secondaryState];
+  return DRBD_REPAIR_DECISIONS[primaryState][secondaryState];
 }
 
 /**
  * Returns a node's state in the decision table. A node in maintenance counts as online: `gnt-ha maintenance`
  * drains it only briefly and moves its instances itself, so new mirrors would be copied for nothing.
  */
-function findTableState({ state, tags }: RepairNode): TableNodeState {
+function findTableState({ state, tags }: RepairNode): DecisionTableNodeState {
   const isDrainedForMaintenance =
     state === 'drained' && isInMaintenance(tags) && findEvacuationMode(tags) === undefined;
-  return isDrainedForMaintenance ? 'online' : toTableState(state);
+  return isDrainedForMaintenance ? 'online' : toDecisionTableNodeState(state);
 }
 
 /** Describes, for a message, the state of each of the instance's nodes that is not online. */
@@ -306,7 +324,7 @@ function describeNodes(instance: RepairInstance, { primary, secondary }: Instanc
   return clauses.join(', and ');
 }
 
-function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnosis {
+function blockUnlistedNode(role: 'primary' | 'secondary', name: string): InstanceDiagnosis {
   const detail = name === '' ? 'Ganeti names none' : `Ganeti does not list ${name}`;
   const remedy = advise('Run', 'gnt-cluster verify');
   return toBlockedDiagnosis('node-unknown', `its ${role} node is unknown (${detail})`, remedy);
@@ -317,18 +335,18 @@ function blockUnlistedNode(role: 'primary' | 'secondary', name: string): Diagnos
  * repair.
  */
 function blockByNodes(
-  rule: BlockReason,
+  rule: RepairBlockReason,
   fault: string,
   primary: RepairNode,
   secondary: RepairNode,
-): Diagnosis {
+): InstanceDiagnosis {
   if (rule === 'last-copy') {
     const flag = secondary.state === 'drained' ? '--drained=no' : '--vm-capable=yes';
     const remedy = advise(
       `To start it on ${secondary.name} instead, run`,
       `gnt-node modify ${flag} ${secondary.name}`,
     );
-    return toBlockedDiagnosis(rule, fault, [...adviseNodeReturn(primary.name), ...remedy]);
+    return toBlockedDiagnosis(rule, fault, [...adviseBootAndReadmitNode(primary.name), ...remedy]);
   }
 
   const blockingState = rule === 'node-running' ? 'offline-running' : 'unknown';

@@ -3,14 +3,14 @@
 import { formatTimeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { groupByInstance } from '../../instances/rules/jobs.ts';
-import type { Diagnosis, RepairFacts, RepairInstance, RepairJob, StepKind } from '../facts.ts';
+import type { InstanceDiagnosis, RepairFacts, RepairInstance, RepairJob, RepairStepKind } from '../facts.ts';
 import { diagnose } from './diagnose.ts';
 
 /** The prefix of the repair ID in a job's reason trail, by which later passes find the job. */
 const JOB_SOURCE_PREFIX = 'gnt-ha:repair:';
 
 /** Returns the source for the reason trail of a job of this repair. */
-export function formatJobSource(repair: string): string {
+export function formatRepairReasonSource(repair: string): string {
   return JOB_SOURCE_PREFIX + repair;
 }
 
@@ -27,12 +27,12 @@ const CHOSEN_NODE_PREFIX = 'chosen-node:';
  * Returns the reason trail entry that names a job's target node. If the job fails, later repair passes read
  * the entry to learn which node was tried.
  */
-export function formatChosenNode(node: string): string {
+export function formatTargetNodeReason(node: string): string {
   return CHOSEN_NODE_PREFIX + node;
 }
 
-/** Returns the node that `formatChosenNode` has recorded in a reason trail. */
-export function readChosenNode(reasons: readonly string[] = []): string | undefined {
+/** Returns the node that `formatTargetNodeReason` has recorded in a reason trail. */
+export function readTargetNodeFromReasons(reasons: readonly string[] = []): string | undefined {
   return reasons.find((text) => text.startsWith(CHOSEN_NODE_PREFIX))?.slice(CHOSEN_NODE_PREFIX.length);
 }
 
@@ -40,17 +40,17 @@ export function readChosenNode(reasons: readonly string[] = []): string | undefi
  * Whether a repair step is a start or a failover. These steps bring back an instance that is down, so they
  * are submitted before all others.
  */
-export function isUrgentStep(step: StepKind | undefined): boolean {
+export function isStartOrFailover(step: RepairStepKind | undefined): boolean {
   return step === 'failover' || step === 'start';
 }
 
 /** Whether ganeti-ha has submitted the job to bring back an instance that is down. */
-export function isOwnUrgentJob({ step, repair }: RepairJob): boolean {
-  return repair !== undefined && isUrgentStep(step);
+export function isOwnStartOrFailoverJob({ step, repair }: RepairJob): boolean {
+  return repair !== undefined && isStartOrFailover(step);
 }
 
 /** Whether ganeti-ha has submitted the job for a repair, and the job has not ended. */
-export function isOpenRepairJob({ status, repair }: RepairJob): boolean {
+export function isUnfinishedRepairJob({ status, repair }: RepairJob): boolean {
   return status === 'unfinished' && repair !== undefined;
 }
 
@@ -78,7 +78,7 @@ export function indexJobs(jobs: readonly RepairJob[]): JobIndex {
 }
 
 /** Returns why a waiting repair job must no longer run, or undefined if it may. */
-export function findWhyObsolete(
+export function explainObsoleteRepairJob(
   job: RepairJob,
   instance: RepairInstance,
   { nodes, jobs }: Pick<RepairFacts, 'nodes' | 'jobs'>,
@@ -118,7 +118,7 @@ function isRestart(job: RepairJob, jobs: readonly RepairJob[], { name, primary }
  * Whether the current diagnosis shows that a waiting repair job is no longer needed or safe. A node in an
  * unknown state is no reason to cancel the job, because that state is temporary.
  */
-function isObsolete({ reinstalls = false }: RepairJob, diagnosis: Diagnosis): boolean {
+function isObsolete({ reinstalls = false }: RepairJob, diagnosis: InstanceDiagnosis): boolean {
   if (diagnosis.kind === 'healthy') return true;
   if (diagnosis.kind === 'broken') return reinstalls && diagnosis.step !== 'reinstall';
 

@@ -2,10 +2,10 @@
 // answers on the network.
 
 import { isDead } from '../../cluster/rules/dead.ts';
+import { findUnwritableDirectory } from '../../cluster/rules/host-fault-attributes.ts';
 import { isGoingDown } from '../../cluster/rules/members.ts';
 import type { ClusterNode } from '../../cluster/rules/node.ts';
-import { hasVanishedWithoutProof, type NetworkAnswer } from '../../cluster/rules/node-state.ts';
-import { findUnwritableDirectory } from '../../cluster/rules/sickness-attributes.ts';
+import { isGoneWithoutFencingProof, type NodeLivenessAnswer } from '../../cluster/rules/node-state.ts';
 import type { ConfiguredNode } from '../../ganeti/instances.ts';
 import { isInMaintenance, SHUTDOWN_TAG } from '../../state/maintenance-tags.ts';
 import type { RepairNode } from '../facts.ts';
@@ -16,8 +16,8 @@ interface NodeEvidence {
   readonly state: ClusterNode | undefined;
   /** Whether only a confirmed fencing proves that a node is down, because Pacemaker fences lost nodes. */
   readonly needsFencingProof: boolean;
-  /** The node's own answer on the network, or undefined if it was not asked (see `isNodeQueryNeeded`). */
-  readonly answer: NetworkAnswer | undefined;
+  /** The node's own answer on the network, or undefined if it was not asked (see `isOfflineNodeProbeNeeded`). */
+  readonly answer: NodeLivenessAnswer | undefined;
   readonly isOfflineSinceProof?: boolean;
 }
 
@@ -61,7 +61,7 @@ function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
   if (answer.answers !== false) return { state: 'offline-running' };
   if (isDead({ ...proof, isOffline: true })) return { state: 'dead' };
 
-  const isRetired = state !== undefined && !hasVanishedWithoutProof(state);
+  const isRetired = state !== undefined && !isGoneWithoutFencingProof(state);
   return isRetired ? { state: 'unknown', isRetired } : { state: 'unknown' };
 }
 
@@ -72,12 +72,15 @@ function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
  * fencing with the only copy of their data. A node in the state `left` is probed too, because that state only
  * means that Pacemaker was stopped cleanly there.
  */
-export function isNodeQueryNeeded({ offline }: ConfiguredNode, state: ClusterNode | undefined): boolean {
+export function isOfflineNodeProbeNeeded(
+  { offline }: ConfiguredNode,
+  state: ClusterNode | undefined,
+): boolean {
   return offline && state?.state !== 'member';
 }
 
 /** Returns why no instance may be started on this node now, or undefined if one may. */
-export function findStartObstacle(
+export function findInstanceStartObstacle(
   { name, tags, drained }: ConfiguredNode,
   isMember: boolean,
   isWatcherPaused: boolean,

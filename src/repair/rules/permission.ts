@@ -1,13 +1,19 @@
 // Maps a repair step to its row in the permissions table, and to the node whose failure has caused it.
 
 import {
-  findRefusal,
-  type Refusal,
-  type Situation,
-  withAnyFencedNode,
-  withFailedNodes,
+  findPermissionRefusal,
+  type PermissionContext,
+  type PermissionRefusal,
+  withFailedNodesAsCause,
+  withFencedNodesAsCause,
 } from '../../permissions/rules/table.ts';
-import type { Diagnosis, PendingRepair, RepairFacts, RepairInstance, StepKind } from '../facts.ts';
+import type {
+  InstanceDiagnosis,
+  PendingRepair,
+  RepairFacts,
+  RepairInstance,
+  RepairStepKind,
+} from '../facts.ts';
 
 /**
  * How long after the beginning of a failover a start of the instance is permitted as part of that failover.
@@ -23,29 +29,32 @@ type StepFacts = Pick<RepairFacts, 'situation' | 'nowMs'>;
  *
  * @param active The instance's pending repair.
  */
-export function narrowSituationToStep(
+export function getRepairStepPermissionContext(
   { primary, secondary }: RepairInstance,
-  step: StepKind,
+  step: RepairStepKind,
   active: PendingRepair | undefined,
   { situation, nowMs }: StepFacts,
-): Situation {
+): PermissionContext {
   const hasJustMoved = active?.type === 'failover' && Math.abs(nowMs - active.since * 1_000) < STARTS_MS;
-  if (step === 'start' && hasJustMoved) return withAnyFencedNode(situation);
+  if (step === 'start' && hasJustMoved) return withFencedNodesAsCause(situation);
 
-  return withFailedNodes(situation, step === 'replace-secondary' ? secondary : primary);
+  return withFailedNodesAsCause(situation, step === 'replace-secondary' ? secondary : primary);
 }
 
 /**
  * Returns why the permissions table forbids the next repair step of this instance, or undefined if it allows
  * it.
  */
-export function findStepRefusal(
+export function findWhyRepairStepIsForbidden(
   instance: RepairInstance,
-  diagnosis: Diagnosis,
+  diagnosis: InstanceDiagnosis,
   active: PendingRepair | undefined,
   facts: StepFacts,
-): Refusal | undefined {
+): PermissionRefusal | undefined {
   const step = diagnosis.kind === 'broken' ? diagnosis.step : 'failover';
   const verb = step === 'start' || step === 'reinstall' ? step : 'move';
-  return findRefusal(narrowSituationToStep(instance, step, active, facts), `${verb}-instance`);
+  return findPermissionRefusal(
+    getRepairStepPermissionContext(instance, step, active, facts),
+    `${verb}-instance`,
+  );
 }

@@ -1,7 +1,7 @@
 // Translates repair steps into requests for `src/placement`.
 
 import type { PlacementFacts, PlacementRequest, ResourceNeed } from '../../placement/facts.ts';
-import type { RepairFacts, RepairInstance, RetryPlacement, StepKind } from '../facts.ts';
+import type { RepairFacts, RepairInstance, RepairStepKind, RetryNodePreferences } from '../facts.ts';
 import { groupOnlineNodes } from './diagnose.ts';
 
 /** Returns the input of the placement rules, with the online nodes as targets. */
@@ -21,9 +21,9 @@ export function toPlacementFacts(facts: RepairFacts): PlacementFacts {
 export function toPlacementRequest(
   { nodes }: RepairFacts,
   instance: RepairInstance,
-  step: StepKind,
+  step: RepairStepKind,
   willRun: boolean,
-  { tried, resting = [], givesWay }: Partial<RetryPlacement> = {},
+  { tried, resting = [], givesWay }: Partial<RetryNodePreferences> = {},
 ): PlacementRequest {
   const excluded = givesWay ? resting : [];
   const needs = listNeeds(step, instance, willRun).map((need) => ({
@@ -41,13 +41,19 @@ export function toPlacementRequest(
   };
 }
 
-function classifyMove(step: StepKind, { adminState, observed }: RepairInstance): PlacementRequest['move'] {
+function classifyMove(
+  step: RepairStepKind,
+  { adminState, observed }: RepairInstance,
+): PlacementRequest['move'] {
   if (step === 'migrate') return adminState === 'up' && observed.state.kind !== 'down' ? 'live' : 'cold';
   return step === 'failover' || step === 'move' ? 'cold' : 'none';
 }
 
 /** Restricts a request to the node to which a job is already moving the instance, if there is such a job. */
-export function pinToJobTarget({ layout }: RepairFacts, request: PlacementRequest): PlacementRequest {
+export function pinRequestToJobTargetNode(
+  { layout }: RepairFacts,
+  request: PlacementRequest,
+): PlacementRequest {
   const [need] = request.needs;
   if (request.move === 'none' || need === undefined) return request;
 
@@ -59,7 +65,11 @@ export function pinToJobTarget({ layout }: RepairFacts, request: PlacementReques
 }
 
 /** Returns the resources that a step needs on each of its new nodes. */
-function listNeeds(step: StepKind, instance: RepairInstance, willRun: boolean): readonly ResourceNeed[] {
+function listNeeds(
+  step: RepairStepKind,
+  instance: RepairInstance,
+  willRun: boolean,
+): readonly ResourceNeed[] {
   const { template, primary } = instance;
   const ownNodes = listNodesOfInstance(instance);
   const [, secondary] = ownNodes;

@@ -1,23 +1,23 @@
 // Makes the repair plan for all instances, within the nodes' free resources and the limits on parallel
 // repairs.
 
-import { findRefusal, isAllowed, withFailedNodes } from '../../permissions/rules/table.ts';
+import { findPermissionRefusal, isAllowed, withFailedNodesAsCause } from '../../permissions/rules/table.ts';
 import type { FoundPlacement, Placement, PlacementRequest } from '../../placement/facts.ts';
-import { describeBrokenRules } from '../../placement/rules/broken.ts';
+import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
 import { placeInstances } from '../../placement/rules/place.ts';
 import type {
-  InstancePlan,
+  ExplainedRepairWait,
+  InstanceRepairPlan,
   RepairAction,
   RepairFacts,
   RepairInstance,
   RepairPlan,
-  RepairWait,
-  StepKind,
+  RepairStepKind,
   TagChange,
 } from '../facts.ts';
-import { applyTagChange, diffTags, RunningRepairs, readRepairTagState } from '../tags.ts';
+import { applyTagChange, diffTags, RunningRepairCounter, readRepairTagState } from '../tags.ts';
 import {
-  decideInstance,
+  decideInstanceRepair,
   decideToWait,
   findRepairJobs,
   type InstanceDecision,
@@ -25,24 +25,24 @@ import {
   listPendingRepairs,
 } from './decide.ts';
 import { diagnose, getStorageKind, groupOnlineNodes, hasOtherOnlineNode } from './diagnose.ts';
-import { indexJobs, isOpenRepairJob, isUrgentStep } from './jobs.ts';
-import { findStepRefusal } from './permission.ts';
+import { indexJobs, isStartOrFailover, isUnfinishedRepairJob } from './jobs.ts';
+import { findWhyRepairStepIsForbidden } from './permission.ts';
 import {
   listNodesOfInstance,
-  pinToJobTarget,
+  pinRequestToJobTargetNode,
   toPlacementFacts,
   toPlacementRequest,
 } from './placement-requests.ts';
 import {
-  compareByImportance,
-  createImportanceLookup,
+  compareByRepairPriority,
   createPolicyLookup,
+  createRepairPriorityLookup,
   findExpiredSuspensions,
-  type Importance,
   listTagWarnings,
   mayStartRepair,
+  type RepairPrioritySortKey,
 } from './policy.ts';
-import { countTrailingJobs } from './restart.ts';
+import { countTrailingMatchingJobs } from './restart.ts';
 
 /**
  * Returns those of the instance's primary and secondary nodes that are not dead. Its repair counts towards
@@ -76,7 +76,7 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
 
     // Starts and failovers wait here only if a limit on parallel repairs is 0. They are all submitted at once
     // with rate limits that Ganeti enforces, so that the next one can begin without another repair pass.
-    const limitWait = isUrgentStep(action.step)
+    const limitWait = isStartOrFailover(action.step)
       ? running.findZeroLimit()
       : (findCleanup(interrupted, nodes) ?? running.findExceededLimit(nodes));
     if (limitWait !== undefined) {
@@ -86,13 +86,13 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
       });
     }
 
-    if (!isUrgentStep(action.step)) running.add(nodes);
+    if (!isStartOrFailover(action.step)) running.add(nodes);
     return placed;
   });
 }
 
 /** Whether a step creates disks on nodes that Ganeti's allocator normally chooses. */
-function createsDisks(step: StepKind): boolean {
+function createsDisks(step: RepairStepKind): boolean {
   return step === 'replace-secondary' || step === 'reinstall';
 }
 
@@ -166,7 +166,7 @@ function assignNodes(
 function findCleanup(
   interrupted: readonly InstanceRepairFacts[],
   nodes: readonly string[],
-): RepairWait | undefined {
+): ExplainedRepairWait | undefined {
   const first = interrupted.find(({ instance }) =>
     listNodesOfInstance(instance).some((node) => nodes.includes(node)),
   );
@@ -197,7 +197,7 @@ function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readon
       requests.push(toPlacementRequest(facts, instance, action.step, action.start, action.retry));
     } else if (isReservationNeeded(instanceCase, decided)) {
       const request = toPlacementRequest(facts, instance, diagnosis.step, isRunningAfter(instanceCase));
-      requests.push(pinToJobTarget(facts, request));
+      requests.push(pinRequestToJobTargetNode(facts, request));
     }
   }
   return requests;
@@ -215,7 +215,7 @@ export function listPlacementRequests(facts: RepairFacts): readonly PlacementReq
 function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedCase[] {
   return buildCases(facts).map((instanceCase) => ({
     ...instanceCase,
-    decided: decideInstance(instanceCase, newId),
+    decided: decideInstanceRepair(instanceCase, newId),
   }));
 }
 
@@ -225,7 +225,7 @@ function decideCases(facts: RepairFacts, newId: () => string): readonly DecidedC
  * whenever possible, because it considers more than free memory and disk space.
  */
 function listChosenNodes(
-  step: StepKind,
+  step: RepairStepKind,
   instance: RepairInstance,
   fit: FoundPlacement,
 ): readonly (string | undefined)[] {
@@ -244,7 +244,7 @@ function isReservationNeeded(
   const { active } = instanceCase.records;
   if (active !== undefined && action.kind === 'wait' && action.wait === 'no-resources') {
     const { known } = findRepairJobs(active, instanceCase);
-    if (countTrailingJobs(known, ({ noResources }) => noResources) >= MAX_REFUSALS) return false;
+    if (countTrailingMatchingJobs(known, ({ noResources }) => noResources) >= MAX_REFUSALS) return false;
   }
 
   return (state === 'pending' || state === 'needs-repair') && action.kind !== 'none';
@@ -272,20 +272,22 @@ function isRunningAfter({ instance, records: { active, starts } }: InstanceRepai
 function countRunning(
   cases: readonly DecidedCase[],
   { nodes, limits, jobs, instances }: RepairFacts,
-): RunningRepairs {
-  const ownJobs = jobs.filter((job) => isOpenRepairJob(job) && !job.tagsOnly && !isUrgentStep(job.step));
+): RunningRepairCounter {
+  const ownJobs = jobs.filter(
+    (job) => isUnfinishedRepairJob(job) && !job.tagsOnly && !isStartOrFailover(job.step),
+  );
   const busyInstances = new Set(ownJobs.flatMap((job) => job.instances));
 
   for (const instanceCase of cases) {
     const known = listPendingRepairs(instanceCase.records).flatMap(
       (pending) => findRepairJobs(pending, instanceCase).known,
     );
-    if (known.some(({ status, step }) => status === 'unfinished' && !isUrgentStep(step))) {
+    if (known.some(({ status, step }) => status === 'unfinished' && !isStartOrFailover(step))) {
       busyInstances.add(instanceCase.instance.name);
     }
   }
 
-  const running = new RunningRepairs(limits);
+  const running = new RunningRepairCounter(limits);
   for (const instance of instances) {
     if (busyInstances.has(instance.name)) running.add(findNodesUnderLoad(instance, nodes));
   }
@@ -296,10 +298,10 @@ function countRunning(
  * Makes one repair plan for the whole cluster. The result depends only on `facts` and on the repair IDs that
  * `newId` returns.
  */
-export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
+export function planRepairPass(facts: RepairFacts, newId: () => string): RepairPlan {
   const cases = decideCases(facts, newId);
   const scheduled = scheduleRepairs(cases, facts);
-  const instances = cases.map(({ instance, policy, diagnosis, decided }, index): InstancePlan => {
+  const instances = cases.map(({ instance, policy, diagnosis, decided }, index): InstanceRepairPlan => {
     const decision = scheduled[index] ?? decided;
     return { instance: instance.name, subject: instance, policy, diagnosis, ...decision };
   });
@@ -317,7 +319,7 @@ export function planPass(facts: RepairFacts, newId: () => string): RepairPlan {
  * Whether a draft plan has repairs for which the nodes' free memory and disk space must be known. The draft
  * is made without these figures, so that the nodes are queried only if necessary.
  */
-export function needsFreeResources({ instances }: RepairPlan): boolean {
+export function needsNodeCapacityQuery({ instances }: RepairPlan): boolean {
   return instances.some(({ action, diagnosis, state }) => {
     if (action.kind === 'repair') return true;
 
@@ -332,12 +334,12 @@ export function needsFreeResources({ instances }: RepairPlan): boolean {
  */
 function buildCases(facts: RepairFacts): readonly InstanceRepairFacts[] {
   const policyOf = createPolicyLookup(facts);
-  const importanceOf = createImportanceLookup(facts);
+  const importanceOf = createRepairPriorityLookup(facts);
   const { nowMs, reinstallDelayMs, mirrorWaitMs, nodes } = facts;
   const onlineNodes = groupOnlineNodes(nodes);
   const shared = { jobs: indexJobs(facts.jobs), nowMs, reinstallDelayMs, mirrorWaitMs, nodes };
 
-  const cases: (InstanceRepairFacts & { readonly importance: Importance })[] = [];
+  const cases: (InstanceRepairFacts & { readonly importance: RepairPrioritySortKey })[] = [];
   for (const instance of facts.instances) {
     const primary = nodes.get(instance.primary);
     const secondary = instance.secondary === undefined ? undefined : nodes.get(instance.secondary);
@@ -347,12 +349,15 @@ function buildCases(facts: RepairFacts): readonly InstanceRepairFacts[] {
     if (diagnosis.kind === 'healthy' && !records.hasRepairTags) continue;
 
     const importance = importanceOf(instance, records.active?.since);
-    const stopped = findStepRefusal(instance, diagnosis, records.active, facts)?.text;
-    const noMove = findRefusal(withFailedNodes(facts.situation, instance.primary), 'move-instance')?.text;
+    const stopped = findWhyRepairStepIsForbidden(instance, diagnosis, records.active, facts)?.text;
+    const noMove = findPermissionRefusal(
+      withFailedNodesAsCause(facts.situation, instance.primary),
+      'move-instance',
+    )?.text;
     const policy = policyOf(instance);
     cases.push({ ...shared, instance, diagnosis, records, stopped, noMove, policy, importance });
   }
-  cases.sort((left, right) => compareByImportance(left.importance, right.importance));
+  cases.sort((left, right) => compareByRepairPriority(left.importance, right.importance));
 
   // If a reinstallation is due, replace offline DRBD secondaries without waiting for their return. Ganeti's
   // allocator finds no node for a reinstallation while any mirror has an offline node (GlobalN1.hs).
@@ -376,8 +381,8 @@ const MAX_TAG_ROUNDS = 4;
  * that no repair waits for a separate tag job. To find the step, the function plans again as if the tag
  * changes were already written.
  */
-export function planTagsAndSteps(facts: RepairFacts, newId: () => string): RepairPlan {
-  const current = planPass(facts, newId);
+export function planRepairsWithTagChanges(facts: RepairFacts, newId: () => string): RepairPlan {
+  const current = planRepairPass(facts, newId);
 
   let ahead = current;
   let instances = facts.instances;
@@ -389,7 +394,7 @@ export function planTagsAndSteps(facts: RepairFacts, newId: () => string): Repai
       const change = changes.get(instance.name);
       return change === undefined ? instance : { ...instance, tags: applyTagChange(instance.tags, change) };
     });
-    ahead = planPass({ ...facts, instances }, newId);
+    ahead = planRepairPass({ ...facts, instances }, newId);
   }
 
   const aheadByName = new Map(ahead.instances.map((plan) => [plan.instance, plan]));
@@ -399,10 +404,10 @@ export function planTagsAndSteps(facts: RepairFacts, newId: () => string): Repai
 
 /** Combines the plan for an instance as it is now with the plan that follows once its tags are written. */
 function mergePlans(
-  current: InstancePlan,
-  ahead: InstancePlan | undefined,
+  current: InstanceRepairPlan,
+  ahead: InstanceRepairPlan | undefined,
   facts: RepairFacts,
-): InstancePlan {
+): InstanceRepairPlan {
   const { subject, state } = current;
   if (ahead === undefined) return current;
   if (ahead.action.kind !== 'repair') return findInterimChange(current) ? current : { ...ahead, subject };
@@ -417,7 +422,7 @@ function mergePlans(
 }
 
 /** Turns a reinstallation into a wait until the jobs that mark the instance's nodes offline have ended. */
-function deferReinstallation(plan: InstancePlan, { nodes }: RepairFacts): InstancePlan {
+function deferReinstallation(plan: InstanceRepairPlan, { nodes }: RepairFacts): InstanceRepairPlan {
   const hasOfflineJob = listNodesOfInstance(plan.subject).some(
     (name) => nodes.get(name)?.offlineBy !== undefined,
   );
@@ -441,6 +446,6 @@ function collectTagChanges({ instances }: RepairPlan): ReadonlyMap<string, TagCh
  * repair step. A change that ends a repair is not returned: its `result` tag must really be written before
  * anything further is planned.
  */
-function findInterimChange({ action, ended }: InstancePlan): TagChange | undefined {
+function findInterimChange({ action, ended }: InstanceRepairPlan): TagChange | undefined {
   return action.kind === 'tag' && ended === undefined ? action : undefined;
 }

@@ -5,13 +5,13 @@ import { findSettingOfTag } from '../../cluster/rules/setting-tags.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
-import { isDepartureTag } from '../../state/departure-tags.ts';
+import { isFormerNodeOrVolumeTag } from '../../state/former-node-tags.ts';
 import { findEvacuationMode } from '../../state/incident-tags.ts';
 import {
-  type BrokenDiagnosis,
-  type Diagnosis,
+  type InstanceDiagnosis,
   type PolicySource,
   REPAIR_TYPES,
+  type RepairableDiagnosis,
   type RepairFacts,
   type RepairInstance,
   type RepairPlan,
@@ -23,12 +23,12 @@ import {
   listTaggedObjects,
   PREFER_AVAILABILITY_TAG,
   PRIORITY_TAG_PREFIX,
+  parseRepairPriorityTag,
   parseRepairTag,
-  readPriority,
+  parseStartAfterRepairTag,
   readRepairTagState,
-  readStartTag,
-  type TagFacts,
-  UNPROTECTED_TAG,
+  type TaggedClusterObjects,
+  UNPROTECTED_INSTANCE_TAG,
 } from '../tags.ts';
 
 /** Whether the `allowed` repair type covers the `needed` one. Each type also covers the less risky types. */
@@ -40,7 +40,7 @@ export function permitsRepairType(allowed: RepairType, needed: RepairType): bool
  * Returns the repair type that the policy must allow for the next repair step. Later steps are not
  * considered, because even a partial repair, such as a new mirror, may save the data.
  */
-export function getRepairTypeOfStep({ step, type }: BrokenDiagnosis): RepairType {
+export function getRepairTypeOfStep({ step, type }: RepairableDiagnosis): RepairType {
   return step === 'replace-secondary' || step === 'start' ? 'fix-storage' : type;
 }
 
@@ -60,7 +60,7 @@ function isTooWeak(policy: RepairPolicy, needed: RepairType): boolean {
  * Whether the policy allows the first step of the repair. If the diagnosis names no step, any policy that
  * allows repairs is enough.
  */
-export function mayStartRepair(policy: RepairPolicy, diagnosis: Diagnosis): boolean {
+export function mayStartRepair(policy: RepairPolicy, diagnosis: InstanceDiagnosis): boolean {
   if (policy.kind !== 'allowed') return false;
   return diagnosis.kind !== 'broken' || permitsRepairType(policy.type, getRepairTypeOfStep(diagnosis));
 }
@@ -70,7 +70,9 @@ export function mayStartRepair(policy: RepairPolicy, diagnosis: Diagnosis): bool
  * still valid. Ganeti's doc/design-autorepair.rst says that such tags are to be removed, although harep never
  * did that.
  */
-export function findExpiredSuspensions(facts: TagFacts & Pick<RepairFacts, 'nowMs'>): RepairPlan['expired'] {
+export function findExpiredSuspensions(
+  facts: TaggedClusterObjects & Pick<RepairFacts, 'nowMs'>,
+): RepairPlan['expired'] {
   const isExpired = (tag: string): boolean => {
     const parsed = parseRepairTag(tag);
     return parsed?.kind === 'suspend' && parsed.untilMs !== undefined && parsed.untilMs <= facts.nowMs;
@@ -91,7 +93,7 @@ const OWN_PREFIX = 'ocf:repair:';
 const MAX_WARNINGS = 20;
 
 /** Returns a problem for each tag that cannot be read or has no effect. */
-export function listTagWarnings(facts: TagFacts): readonly Problem[] {
+export function listTagWarnings(facts: TaggedClusterObjects): readonly Problem[] {
   const clusterPriority = findHighestPriority(facts.clusterTags);
 
   // Leave out our own tags on the cluster, which `listIgnoredTags` reports.
@@ -112,7 +114,7 @@ function checkTags(
 
   for (const tag of tags) {
     const parsed = parseRepairTag(tag);
-    const removal = formatTagRemoval(on, tag);
+    const removal = formatRemoveTagsCommand(on, tag);
 
     if (parsed?.kind === 'unreadable-suspend' || (parsed?.kind === 'unclear' && parsed.about === 'policy')) {
       // Advise adding the correct tag first. Merely removing the malformed one would allow repairs that
@@ -150,7 +152,7 @@ function describeBadTag(on: PolicySource, tag: string, effect: string, remedy: R
  * @param limit The cluster's priority, which is the highest that an instance's tag may set.
  */
 function checkPriority(tag: string, effective = -1, limit?: number): string | undefined {
-  const priority = readPriority(tag);
+  const priority = parseRepairPriorityTag(tag);
   if (priority === undefined) return ': it needs a whole number from 0 to 100';
   if (priority > effective) return `, because the cluster tag ${PRIORITY_TAG_PREFIX}${limit} is the limit`;
   return priority === effective ? undefined : `, because ${PRIORITY_TAG_PREFIX}${effective} is higher`;
@@ -167,7 +169,10 @@ function checkPlace({ object }: PolicySource, tag: string): string | undefined {
 
   const misplaced = object === 'instance' ? ' on an instance' : ` on a ${object}`;
   const isInstanceTag =
-    isRecord || tag === UNPROTECTED_TAG || isDepartureTag(tag) || readStartTag(tag) !== undefined;
+    isRecord ||
+    tag === UNPROTECTED_INSTANCE_TAG ||
+    isFormerNodeOrVolumeTag(tag) ||
+    parseStartAfterRepairTag(tag) !== undefined;
   if (isInstanceTag) return object === 'instance' ? undefined : misplaced;
 
   // Warn about an unknown tag with our prefix too: it is probably misspelled, and its author expects it to
@@ -247,7 +252,7 @@ export function readPolicy(tags: readonly string[], from: PolicySource, nowMs: n
 }
 
 /** The sort key that decides which instance comes first if not all can be repaired at once. */
-export interface Importance {
+export interface RepairPrioritySortKey {
   /** The priority from 0 to 100. A higher one comes first. */
   readonly priority: number;
   /** Whether the administrator wants the instance to run. */
@@ -258,7 +263,7 @@ export interface Importance {
 }
 
 /** The priority of an instance to which no priority tag applies. */
-export const DEFAULT_PRIORITY = 50;
+export const DEFAULT_REPAIR_PRIORITY = 50;
 
 /**
  * Returns a function that computes the key by which instances are sorted for repair.
@@ -267,19 +272,19 @@ export const DEFAULT_PRIORITY = 50;
  * above the cluster's priority is ignored, so that users who can tag their own instances cannot jump the
  * queue.
  */
-export function createImportanceLookup(
+export function createRepairPriorityLookup(
   facts: Pick<RepairFacts, 'clusterTags' | 'groups' | 'nodes'>,
 ): (
   instance: TaggedInstance & Pick<RepairInstance, 'adminState'>,
   sinceSeconds: number | undefined,
-) => Importance {
+) => RepairPrioritySortKey {
   const limit = findHighestPriority(facts.clusterTags);
   const priorityOf = createTagLookup(facts, (tags, on) =>
     findHighestPriority(tags, on.object === 'instance' ? limit : undefined),
   );
 
   return (instance, sinceSeconds = Number.MAX_SAFE_INTEGER) => ({
-    priority: priorityOf(instance) ?? DEFAULT_PRIORITY,
+    priority: priorityOf(instance) ?? DEFAULT_REPAIR_PRIORITY,
     isUp: instance.adminState === 'up',
     sinceSeconds,
     name: instance.name,
@@ -290,7 +295,7 @@ export function createImportanceLookup(
  * Orders instances by priority, then those that should run first, then by the age of the repair, then by
  * name.
  */
-export function compareByImportance(left: Importance, right: Importance): number {
+export function compareByRepairPriority(left: RepairPrioritySortKey, right: RepairPrioritySortKey): number {
   const order =
     right.priority - left.priority ||
     Number(right.isUp) - Number(left.isUp) ||
@@ -302,13 +307,13 @@ export function compareByImportance(left: Importance, right: Importance): number
 
 function findHighestPriority(tags: readonly string[], limit = Number.POSITIVE_INFINITY): number | undefined {
   const found = tags
-    .map(readPriority)
+    .map(parseRepairPriorityTag)
     .filter((priority) => priority !== undefined)
     .filter((priority) => priority <= limit);
   return found.length === 0 ? undefined : Math.max(...found);
 }
 
 /** Returns the command that removes the tag from this object. */
-export function formatTagRemoval({ object, name }: PolicySource, tag: string): string {
+export function formatRemoveTagsCommand({ object, name }: PolicySource, tag: string): string {
   return object === 'cluster' ? `gnt-cluster remove-tags ${tag}` : `gnt-${object} remove-tags ${name} ${tag}`;
 }

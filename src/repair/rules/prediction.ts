@@ -1,20 +1,20 @@
 // What the repair planner would do with the instances of nodes that fail now.
 
-import type { BadCopy } from '../../instances/facts.ts';
-import { isUsableWithConsent } from '../../instances/rules/mirror.ts';
-import { describeBrokenRules } from '../../placement/rules/broken.ts';
-import type { InstancePlan, RepairFacts, RepairInstance, RepairNode, RepairPolicy } from '../facts.ts';
-import { UNPROTECTED_TAG } from '../tags.ts';
-import { describeUndeclaredStorage, getStorageKind } from './diagnose.ts';
-import { planTagsAndSteps } from './plan.ts';
+import type { UnusableDrbdCopy } from '../../instances/facts.ts';
+import { isUsableIfDataLossAccepted } from '../../instances/rules/mirror.ts';
+import { describeBrokenRules } from '../../placement/rules/broken-rules.ts';
+import type { InstanceRepairPlan, RepairFacts, RepairInstance, RepairNode, RepairPolicy } from '../facts.ts';
+import { UNPROTECTED_INSTANCE_TAG } from '../tags.ts';
+import { describeStorageNotDeclaredShared, getStorageKind } from './diagnose.ts';
+import { planRepairsWithTagChanges } from './plan.ts';
 import { createPolicyLookup, lacksFailoverPolicy } from './policy.ts';
-import { describeCause } from './problems.ts';
+import { describeInstanceProblemCause } from './problems.ts';
 
 /**
  * The reasons why an instance would stay down if its primary node failed. The keys are labels of a metric, so
  * they must not change.
  */
-export const RISKS = {
+export const FAILOVER_RISK_TEXTS = {
   'local-disks': 'its disks are only on its node',
   'undeclared-storage': 'nobody has declared whether its storage is shared',
   'no-tag': 'no tag allows its failover',
@@ -31,13 +31,13 @@ export const RISKS = {
   unknown: 'a node has not answered',
 } as const;
 
-export type Risk = keyof typeof RISKS;
+export type FailoverRisk = keyof typeof FAILOVER_RISK_TEXTS;
 
 /**
  * Whether this risk only means that information is missing, so that the instance's failover may still
  * succeed.
  */
-export function isUncertainRisk(risk: string): boolean {
+export function mayFailOverDespiteRisk(risk: string): boolean {
   return risk === 'unknown' || risk === 'undeclared-storage';
 }
 
@@ -45,12 +45,12 @@ export function isUncertainRisk(risk: string): boolean {
  * What would happen to an instance if its primary node failed: it fails over, or stays down. `broken`
  * describes the soft placement rules that it would violate on its new node, and is empty if there are none.
  */
-export type InstancePrediction = {
+export type InstanceFailoverPrediction = {
   readonly instance: string;
   readonly from: string;
 } & (
   | { readonly kind: 'fails-over'; readonly to: string; readonly broken: string }
-  | { readonly kind: 'stays-down'; readonly risk: Risk; readonly because: string }
+  | { readonly kind: 'stays-down'; readonly risk: FailoverRisk; readonly because: string }
 );
 
 /**
@@ -87,14 +87,14 @@ function assumeGuestLost(instance: RepairInstance): RepairInstance {
  * @param facts The current facts, with the free resources of all nodes and the advice of `hail` for this
  * failure.
  */
-export function predictInstances(
+export function predictInstanceFailovers(
   facts: RepairFacts,
   failed: readonly string[],
-): readonly InstancePrediction[] {
-  const repairPlan = planTagsAndSteps(assumeNodeFailure(facts, failed), () => 'prediction');
+): readonly InstanceFailoverPrediction[] {
+  const repairPlan = planRepairsWithTagChanges(assumeNodeFailure(facts, failed), () => 'prediction');
   const plans = new Map(repairPlan.instances.map((plan) => [plan.instance, plan]));
 
-  const predictions: InstancePrediction[] = [];
+  const predictions: InstanceFailoverPrediction[] = [];
   for (const instance of facts.instances) {
     const plan = plans.get(instance.name);
     const shouldRun = instance.adminState === 'up' && instance.observed.state.kind !== 'user-down';
@@ -103,9 +103,16 @@ export function predictInstances(
   return predictions;
 }
 
-function toPrediction(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): InstancePrediction {
+function toPrediction(
+  instance: RepairInstance,
+  plan: InstanceRepairPlan,
+  facts: RepairFacts,
+): InstanceFailoverPrediction {
   const common = { instance: instance.name, from: instance.primary };
-  const staysDown = (risk: Risk, because: string = RISKS[risk]): InstancePrediction => ({
+  const staysDown = (
+    risk: FailoverRisk,
+    because: string = FAILOVER_RISK_TEXTS[risk],
+  ): InstanceFailoverPrediction => ({
     ...common,
     kind: 'stays-down',
     risk,
@@ -113,10 +120,11 @@ function toPrediction(instance: RepairInstance, plan: InstancePlan, facts: Repai
   });
 
   const risk = findRisk(instance, plan, facts);
-  if (risk === 'undeclared-storage')
-    return staysDown(risk, describeUndeclaredStorage(instance.undeclared ?? ''));
+  if (risk === 'undeclared-storage') {
+    return staysDown(risk, describeStorageNotDeclaredShared(instance.undeclared ?? ''));
+  }
   if (risk === 'node-lacks') return staysDown(risk, plan.lack);
-  if (risk === 'blocked') return staysDown(risk, describeCause(plan));
+  if (risk === 'blocked') return staysDown(risk, describeInstanceProblemCause(plan));
   if (risk !== undefined || plan.action.kind !== 'repair') return staysDown(risk ?? 'unknown');
 
   const target = plan.action.target ?? instance.secondary ?? '';
@@ -131,7 +139,11 @@ function toPrediction(instance: RepairInstance, plan: InstancePlan, facts: Repai
   return { ...common, kind: 'fails-over', to: target, broken: describeBrokenRules(plan.action.broken ?? []) };
 }
 
-function findRisk(instance: RepairInstance, plan: InstancePlan, facts: RepairFacts): Risk | undefined {
+function findRisk(
+  instance: RepairInstance,
+  plan: InstanceRepairPlan,
+  facts: RepairFacts,
+): FailoverRisk | undefined {
   const risk = findEvidentRisk(instance, plan.policy, facts) ?? findPlanRisk(plan);
   if (risk !== undefined) return risk;
   if (facts.hasLastingExport === true) return 'backup-runs';
@@ -142,7 +154,7 @@ function findRisk(instance: RepairInstance, plan: InstancePlan, facts: RepairFac
 }
 
 /** Returns why the plan for an instance is not a failover, or undefined if it is one. */
-function findPlanRisk({ state, diagnosis, action, lack }: InstancePlan): Risk | undefined {
+function findPlanRisk({ state, diagnosis, action, lack }: InstanceRepairPlan): FailoverRisk | undefined {
   const wait = action.kind === 'wait' ? action.wait : undefined;
 
   if (state === 'failed' && action.kind === 'none') return 'repair-failed';
@@ -164,7 +176,7 @@ function findEvidentRisk(
   instance: RepairInstance,
   policy: RepairPolicy,
   facts: RepairFacts,
-): Risk | undefined {
+): FailoverRisk | undefined {
   const { template, observed, mayUseOldCopy } = instance;
   if (getStorageKind(instance) === 'local') return 'local-disks';
   if (lacksFailoverPolicy(policy)) return 'no-tag';
@@ -175,7 +187,8 @@ function findEvidentRisk(
   if (secondaryRisk !== undefined) return secondaryRisk;
   if (observed.isAsynchronous && mayUseOldCopy !== true) return 'mirror-behind';
 
-  const isAccepted = (copy: BadCopy): boolean => mayUseOldCopy === true && isUsableWithConsent(copy);
+  const isAccepted = (copy: UnusableDrbdCopy): boolean =>
+    mayUseOldCopy === true && isUsableIfDataLossAccepted(copy);
   const hasBadCopy = observed.givenUp !== undefined || observed.badCopies?.some((copy) => !isAccepted(copy));
   return hasBadCopy || observed.mirror === 'syncing' ? 'mirror-behind' : undefined;
 }
@@ -185,16 +198,16 @@ function findEvidentRisk(
  * querying the nodes. The function returns `accepted` instead if the instance is tagged as knowingly
  * unprotected.
  */
-export function createRiskLookup(
+export function createFailoverRiskLookup(
   facts: RepairFacts,
-): (instance: RepairInstance) => Risk | 'accepted' | undefined {
+): (instance: RepairInstance) => FailoverRisk | 'accepted' | undefined {
   const policyOf = createPolicyLookup(facts);
 
   return (instance) => {
     if (instance.adminState !== 'up') return undefined;
 
     const risk = findEvidentRisk(instance, policyOf(instance), facts);
-    return risk !== undefined && instance.tags.includes(UNPROTECTED_TAG) ? 'accepted' : risk;
+    return risk !== undefined && instance.tags.includes(UNPROTECTED_INSTANCE_TAG) ? 'accepted' : risk;
   };
 }
 
@@ -206,7 +219,7 @@ export function createRiskLookup(
 function findSecondaryRisk(
   { name, secondary = '' }: RepairInstance,
   { jobs, nodes }: RepairFacts,
-): Risk | undefined {
+): FailoverRisk | undefined {
   const isBeingCopied = jobs.some(
     ({ status, step, instances }) =>
       status === 'unfinished' && step === 'replace-secondary' && instances.includes(name),
@@ -217,14 +230,14 @@ function findSecondaryRisk(
 }
 
 /**
- * Returns a function that says whether an administrator has accepted, with the tag `UNPROTECTED_TAG`, that an
+ * Returns a function that says whether an administrator has accepted, with the tag `UNPROTECTED_INSTANCE_TAG`, that an
  * instance stays down. `gnt-ha check` and the metrics leave such instances out.
  */
-export function createAcceptedRiskFilter({
+export function createUnprotectedTagMatcher({
   instances,
-}: RepairFacts): (prediction: InstancePrediction) => boolean {
+}: RepairFacts): (prediction: InstanceFailoverPrediction) => boolean {
   const accepted = new Set(
-    instances.filter(({ tags }) => tags.includes(UNPROTECTED_TAG)).map(({ name }) => name),
+    instances.filter(({ tags }) => tags.includes(UNPROTECTED_INSTANCE_TAG)).map(({ name }) => name),
   );
   return ({ instance }) => accepted.has(instance);
 }

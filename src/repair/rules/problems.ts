@@ -2,20 +2,28 @@
 
 import { formatTruncatedList } from '../../env/format.ts';
 import { isGuestAbsent, toShownState } from '../../instances/rules/health.ts';
-import { findRefusal } from '../../permissions/rules/table.ts';
+import { findPermissionRefusal } from '../../permissions/rules/table.ts';
 import { Reason, type ReasonCode } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
-import { matchReason } from '../../problems/reasons.ts';
+import { createReasonCodeFilter } from '../../problems/reasons.ts';
 import type { Remedy } from '../../problems/remedy.ts';
-import type { BlockReason, InstancePlan, RepairFacts, RepairInstance, WaitReason } from '../facts.ts';
-import { adviseOnInstance } from './advice.ts';
-import { isBlockedByGuestState } from './observed.ts';
+import type {
+  InstanceRepairPlan,
+  RepairBlockReason,
+  RepairFacts,
+  RepairInstance,
+  RepairWaitReason,
+} from '../facts.ts';
+import { adviseOnUnhealthyInstance } from './advice.ts';
+import { isBlockedByGuestState } from './guest-diagnosis.ts';
 
 /**
  * The reason code under which each cause of a blocked or waiting repair is reported. Causes that are
  * intentional or short-lived have no code.
  */
-export const CODE_BY_HOLDUP: Partial<Readonly<Record<BlockReason | WaitReason, ReasonCode>>> = {
+export const REASON_CODE_BY_REPAIR_OBSTACLE: Partial<
+  Readonly<Record<RepairBlockReason | RepairWaitReason, ReasonCode>>
+> = {
   'node-unknown': Reason.repairNodeMayBeUp,
   'node-running': Reason.repairNodeMayBeUp,
   'last-copy': Reason.lastGoodCopy,
@@ -35,23 +43,26 @@ export const CODE_BY_HOLDUP: Partial<Readonly<Record<BlockReason | WaitReason, R
 };
 
 /** Whether a repair is pending, or allowed by the policy. */
-export function isRepairRequested({ state, policy }: InstancePlan): boolean {
+export function isRepairRequested({ state, policy }: InstanceRepairPlan): boolean {
   return state === 'pending' || policy.kind === 'allowed';
 }
 
 /** Returns what blocks the repair, or else what it waits for. */
-export function findHoldup({ diagnosis, action }: InstancePlan): BlockReason | WaitReason | undefined {
+export function findRepairObstacle({
+  diagnosis,
+  action,
+}: InstanceRepairPlan): RepairBlockReason | RepairWaitReason | undefined {
   if (diagnosis.kind === 'blocked') return diagnosis.rule;
   return action.kind === 'wait' ? action.wait : undefined;
 }
 
 /** Whether the first attempts to start an instance have failed, so that the next one may be minutes away. */
-export function isWaitingForSlowRetry({ state, action }: InstancePlan): boolean {
+export function isInLongRetryBackoff({ state, action }: InstanceRepairPlan): boolean {
   return state === 'failed' && action.kind === 'wait' && action.wait === 'retry-later';
 }
 
 /** Returns a clause on what is wrong with the instance, and why it is not repaired yet. */
-export function describeCause({ diagnosis, because, state }: InstancePlan): string {
+export function describeInstanceProblemCause({ diagnosis, because, state }: InstanceRepairPlan): string {
   if (diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear') return diagnosis.because;
 
   const isComplete = diagnosis.kind === 'healthy' || because.includes(diagnosis.because);
@@ -62,18 +73,20 @@ export function describeCause({ diagnosis, because, state }: InstancePlan): stri
  * Returns the reason code for a fault of the guest or its mirror, such as a crash. Such a fault is reported
  * even if no policy allows a repair.
  */
-export function findGuestFaultCode({ diagnosis }: InstancePlan): ReasonCode | undefined {
-  if (diagnosis.kind === 'blocked' && isBlockedByGuestState(diagnosis)) return CODE_BY_HOLDUP[diagnosis.rule];
+export function findGuestFaultCode({ diagnosis }: InstanceRepairPlan): ReasonCode | undefined {
+  if (diagnosis.kind === 'blocked' && isBlockedByGuestState(diagnosis)) {
+    return REASON_CODE_BY_REPAIR_OBSTACLE[diagnosis.rule];
+  }
   return diagnosis.kind === 'broken' && diagnosis.step === 'start' ? Reason.instanceDown : undefined;
 }
 
 /** Returns the code for a repair that has failed or is held up. */
-function findRepairCode(plan: InstancePlan): ReasonCode | undefined {
+function findRepairCode(plan: InstanceRepairPlan): ReasonCode | undefined {
   if (plan.state === 'failed') return Reason.repairFailed;
   if (plan.state === 'unclear' || !isRepairRequested(plan)) return undefined;
 
-  const holdup = findHoldup(plan);
-  return holdup && CODE_BY_HOLDUP[holdup];
+  const holdup = findRepairObstacle(plan);
+  return holdup && REASON_CODE_BY_REPAIR_OBSTACLE[holdup];
 }
 
 /**
@@ -84,16 +97,16 @@ function findRepairCode(plan: InstancePlan): ReasonCode | undefined {
  * problem is then reported even if the cause is normally harmless.
  */
 export function listInstanceProblems(
-  plan: InstancePlan,
+  plan: InstanceRepairPlan,
   { nodes, situation }: RepairFacts,
   overdueSinceMs?: number,
 ): readonly Problem[] {
   const { name, observed } = plan.subject;
   const heading = toShownState(observed.state) === 'down' ? `${name} is down` : name;
-  const remedy = adviseOnInstance(plan, nodes, findRefusal(situation, 'start-instance'));
+  const remedy = adviseOnUnhealthyInstance(plan, nodes, findPermissionRefusal(situation, 'start-instance'));
   const common = {
     instances: [name],
-    text: `${heading}: ${describeCause(plan)}`,
+    text: `${heading}: ${describeInstanceProblemCause(plan)}`,
     remedy,
     cause: toInstanceCause(plan, remedy),
     ...(isCausePublic(plan) && { isPublic: true as const }),
@@ -102,7 +115,7 @@ export function listInstanceProblems(
   // Prefer the reason codes that name a specific cause to those that only say that the guest is not seen
   // running.
   const codes = listCodes(plan);
-  const specificCodes = codes.filter((code) => !matchReason('absence')({ code }));
+  const specificCodes = codes.filter((code) => !createReasonCodeFilter('absence')({ code }));
   if (specificCodes.length > 0) return specificCodes.map((code) => ({ ...common, code }));
   if (overdueSinceMs === undefined) return codes.map((code) => ({ ...common, code }));
 
@@ -110,7 +123,7 @@ export function listInstanceProblems(
   return [{ ...common, code: chooseOverdueCode(plan.subject, codes), job, sinceMs: overdueSinceMs }];
 }
 
-function listCodes(plan: InstancePlan): readonly ReasonCode[] {
+function listCodes(plan: InstanceRepairPlan): readonly ReasonCode[] {
   // For an instance that was stopped on purpose, report a delayed repair rather than an outage.
   const isStopped = toShownState(plan.subject.observed.state) === 'stopped';
   const codes = [findRepairCode(plan), findGuestFaultCode(plan)]
@@ -132,7 +145,7 @@ function chooseOverdueCode(
  * Whether the text of the problem is safe to show publicly, because it quotes nothing that may be
  * confidential: no tag, no reason for a pause and no error message.
  */
-function isCausePublic({ state, diagnosis }: InstancePlan): boolean {
+function isCausePublic({ state, diagnosis }: InstanceRepairPlan): boolean {
   if (diagnosis.kind !== 'blocked') return state === 'not-allowed';
   return state !== 'failed' && state !== 'unclear' && diagnosis.rule !== 'not-observed';
 }
@@ -141,15 +154,19 @@ function isCausePublic({ state, diagnosis }: InstancePlan): boolean {
  * The most entries in each list of the stored repair state. The file must stay small, because every Pacemaker
  * monitor operation on the master reads it.
  */
-export const MAX_LISTED_ENTRIES = 200;
+export const MAX_REPAIR_STATE_LIST_LENGTH = 200;
 
 /**
  * Returns a key that is equal for instances with the same fault, the same obstacle and the same remedy steps.
  */
-function toInstanceCause(plan: InstancePlan, remedy: Remedy): string {
+function toInstanceCause(plan: InstanceRepairPlan, remedy: Remedy): string {
   const { state, policy, diagnosis, lack, subject } = plan;
   const observed = subject.observed.state;
-  const common = [toShownState(observed) === 'down', findHoldup(plan), remedy.map(({ text }) => text)];
+  const common = [
+    toShownState(observed) === 'down',
+    findRepairObstacle(plan),
+    remedy.map(({ text }) => text),
+  ];
 
   // Leave the repair policy out of the grouping key of a blocked instance, because its message shows only the
   // diagnosis.
@@ -166,7 +183,7 @@ function toInstanceCause(plan: InstancePlan, remedy: Remedy): string {
 }
 
 /** Merges the problems that have the same code and cause into one that lists all their instances. */
-export function groupByCause(problems: readonly Problem[]): readonly Problem[] {
+export function mergeProblemsWithSameCause(problems: readonly Problem[]): readonly Problem[] {
   const groups = Map.groupBy(problems, ({ code, cause, text }) => `${code} ${cause ?? text}`);
   const merged: Problem[] = [];
 
@@ -183,7 +200,7 @@ function mergeInstanceProblems(problem: Problem, others: readonly Problem[]): Pr
   const more = others.flatMap(({ instances = [] }) => instances);
   if (more.length === 0) return first;
 
-  const instances = [...(first.instances ?? []), ...more].slice(0, MAX_LISTED_ENTRIES);
+  const instances = [...(first.instances ?? []), ...more].slice(0, MAX_REPAIR_STATE_LIST_LENGTH);
   const group = { ...first, instances, text: `${first.text}. Also affected: ${formatTruncatedList(more)}` };
 
   // The merged advice shows the commands for the first instance only. If the other instances need different

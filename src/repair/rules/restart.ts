@@ -1,14 +1,14 @@
 // Decides which node is tried next, and when, if a guest is still down after the jobs that were to start it.
 
 import type {
-  BrokenDiagnosis,
+  ExplainedRepairWait,
+  RepairableDiagnosis,
   RepairFacts,
   RepairJob,
   RepairPolicy,
+  RepairStepKind,
   RepairType,
-  RepairWait,
-  RetryPlacement,
-  StepKind,
+  RetryNodePreferences,
 } from '../facts.ts';
 import type { RepairTagState } from '../tags.ts';
 import { permitsRepairType } from './policy.ts';
@@ -27,7 +27,7 @@ const MIN_UPTIME_MS = 60_000;
  * crashes at boot would be started every few seconds and never move to another node.
  * Scenario: `a-guest-that-crashes-after-each-start-tries-each-node-once`.
  */
-export function findRecentStartRepairId({ success }: RepairTagState, nowMs: number): string | undefined {
+export function findRepairIdOfRecentRestart({ success }: RepairTagState, nowMs: number): string | undefined {
   const isRecent = success?.type === 'fix-storage' && Math.abs(nowMs - success.at * 1_000) < MIN_UPTIME_MS;
   return isRecent ? success.id : undefined;
 }
@@ -48,7 +48,7 @@ const QUIET_MS = 3_600_000;
 export function listFailedAttempts(
   jobs: readonly RepairJob[],
   step: 'start' | 'failover',
-  { nowMs, instance }: Pick<AttemptFacts, 'nowMs' | 'instance'>,
+  { nowMs, instance }: Pick<RepairRetryFacts, 'nowMs' | 'instance'>,
 ): readonly RepairJob[] {
   // Ignore the attempts from before the guest last ran. A repair may stay open for days, for example without
   // a node for a new mirror, and unrelated crashes in that time must not lengthen the backoff.
@@ -61,7 +61,8 @@ export function listFailedAttempts(
 
   // Select the jobs that tried to bring the guest up. A job that is gone from Ganeti's queue is included,
   // because nothing shows what it did.
-  const countedSteps: readonly StepKind[] = step === 'start' ? ['start', 'failover', 'move'] : ['failover'];
+  const countedSteps: readonly RepairStepKind[] =
+    step === 'start' ? ['start', 'failover', 'move'] : ['failover'];
   const attempts = jobs
     .slice(Math.max(lastRunIndex, lastOnPrimaryIndex) + 1)
     .filter((job) => job.step === undefined || countedSteps.includes(job.step));
@@ -83,7 +84,7 @@ function hasRunAfter(job: RepairJob, next: RepairJob | undefined, nowMs: number)
 }
 
 /** What is needed, besides the earlier jobs, to decide when and where a repair is tried again. */
-export interface AttemptFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
+export interface RepairRetryFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
   readonly instance: { readonly primary: string };
   readonly policy: RepairPolicy;
   /** Why the instance must not leave its primary node, or undefined if it may. */
@@ -91,14 +92,14 @@ export interface AttemptFacts extends Pick<RepairFacts, 'nowMs' | 'nodes'> {
 }
 
 /** Whether the next attempt of a repair begins now, or has to wait. */
-export type NextAttempt =
+export type NextRepairAttempt =
   | {
       readonly kind: 'go';
       /** The repair step to take in place of the diagnosed one, such as a failover after a failed start. */
-      readonly instead?: { readonly step: StepKind; readonly because: string };
-      readonly retry?: RetryPlacement;
+      readonly instead?: { readonly step: RepairStepKind; readonly because: string };
+      readonly retry?: RetryNodePreferences;
     }
-  | ({ readonly kind: 'wait' } & RepairWait);
+  | ({ readonly kind: 'wait' } & ExplainedRepairWait);
 
 /**
  * Decides the next attempt for a guest that is down. A node on which it has failed is tried again only after
@@ -111,9 +112,9 @@ export type NextAttempt =
 export function decideRestart(
   failures: readonly RepairJob[],
   type: RepairType,
-  diagnosis: BrokenDiagnosis,
-  facts: AttemptFacts,
-): NextAttempt {
+  diagnosis: RepairableDiagnosis,
+  facts: RepairRetryFacts,
+): NextRepairAttempt {
   const { primary } = facts.instance;
   const last = failures.at(-1);
   if (last === undefined) return { kind: 'go' };
@@ -123,7 +124,7 @@ export function decideRestart(
 
   // A failure that cannot be blamed on one node delays the attempts on all nodes.
   const isGeneralFailure = findFailingNode(last, primary) === undefined && !isWithdrawn(failures);
-  if (isGeneralFailure && hasEndedWithin(last, backoffMs, facts.nowMs)) return { kind: 'wait', ...wait };
+  if (isGeneralFailure && hasJobEndedWithin(last, backoffMs, facts.nowMs)) return { kind: 'wait', ...wait };
 
   // Without `diagnosis.escape`, the guest needs a failover rather than a start. The failover tries another
   // target node, and waits if all nodes are still in their backoff after a failure.
@@ -140,7 +141,7 @@ export function decideRestart(
   const isPrimaryResting = retry.resting.includes(primary);
   const mayMove =
     move.kind === 'possible' &&
-    explainForbiddenMove(diagnosis, type, facts) === undefined &&
+    explainWhyInstanceCannotMove(diagnosis, type, facts) === undefined &&
     (move.step !== 'move' || isWorthCopying(failures, primary));
   if (!mayMove) return isPrimaryResting ? { kind: 'wait', ...wait } : { kind: 'go' };
 
@@ -148,7 +149,7 @@ export function decideRestart(
   return { kind: 'go', instead, retry: { ...retry, otherwise: isPrimaryResting ? wait : 'start' } };
 }
 
-function describeBackoff(last: RepairJob, backoffMs: number): RepairWait {
+function describeBackoff(last: RepairJob, backoffMs: number): ExplainedRepairWait {
   const seconds = Math.ceil(backoffMs / 1_000);
   return {
     wait: last.noResources ? 'no-resources' : 'retry-later',
@@ -205,11 +206,11 @@ function isStuck({ error = '' }: RepairJob): boolean {
 function isWithdrawn(failures: readonly RepairJob[]): boolean {
   if (failures.at(-1)?.step !== 'failover') return false;
 
-  const cancels = countTrailingJobs(
+  const cancels = countTrailingMatchingJobs(
     failures,
     ({ status, untouched }) => status === 'canceled' && untouched === true,
   );
-  const deaths = countTrailingJobs(failures, ({ hasDied }) => hasDied === true);
+  const deaths = countTrailingMatchingJobs(failures, ({ hasDied }) => hasDied === true);
   return (cancels > 0 && cancels <= MAX_STARTS) || deaths === 1;
 }
 
@@ -219,10 +220,10 @@ function isWithdrawn(failures: readonly RepairJob[]): boolean {
  */
 function planRetry(
   failures: readonly RepairJob[],
-  step: StepKind,
+  step: RepairStepKind,
   backoffMs: number,
-  { nowMs, instance }: AttemptFacts,
-): Required<Omit<RetryPlacement, 'otherwise'>> {
+  { nowMs, instance }: RepairRetryFacts,
+): Required<Omit<RetryNodePreferences, 'otherwise'>> {
   const lastFailureByNode = new Map<string, RepairJob>();
   for (const job of failures) {
     const node = findFailingNode(job, instance.primary);
@@ -236,7 +237,7 @@ function planRetry(
     // Do not move the guest back to a node on which it has booted and then crashed. The fault then lies with
     // the guest, so another move would not help.
     const hasCrashedThere = job.status === 'success' && step === 'start' && node !== instance.primary;
-    if (hasCrashedThere || hasEndedWithin(job, backoffMs, nowMs)) {
+    if (hasCrashedThere || hasJobEndedWithin(job, backoffMs, nowMs)) {
       resting.push(node);
     } else {
       due.push(node);
@@ -261,10 +262,10 @@ function isWorthCopying(failures: readonly RepairJob[], primary: string): boolea
  * Returns why an instance that needs a start may not leave its node, or undefined if it may or needs no
  * start.
  */
-export function explainForbiddenMove(
-  { escape: move }: BrokenDiagnosis,
+export function explainWhyInstanceCannotMove(
+  { escape: move }: RepairableDiagnosis,
   type: RepairType,
-  { policy, noMove }: AttemptFacts,
+  { policy, noMove }: RepairRetryFacts,
 ): string | undefined {
   if (move === undefined) return undefined;
 
@@ -318,12 +319,15 @@ export function describeJobOutcome({ id, status, error, noResources }: RepairJob
  * Whether the end time of a job is less than `durationMs` away from now, in either direction. The end time
  * can lie in the future if the nodes' clocks differ or a clock was set back.
  */
-export function hasEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs: number): boolean {
+export function hasJobEndedWithin({ endedMs }: RepairJob, durationMs: number, nowMs: number): boolean {
   return endedMs !== undefined && Math.abs(nowMs - endedMs) < durationMs;
 }
 
 /** Counts the consecutive jobs at the end of the list that match. */
-export function countTrailingJobs(jobs: readonly RepairJob[], matches: (job: RepairJob) => unknown): number {
+export function countTrailingMatchingJobs(
+  jobs: readonly RepairJob[],
+  matches: (job: RepairJob) => unknown,
+): number {
   const lastMismatch = jobs.findLastIndex((job) => !matches(job));
   return jobs.length - 1 - lastMismatch;
 }

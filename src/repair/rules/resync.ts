@@ -5,8 +5,8 @@ import { formatTimeOfDay } from '../../env/format.ts';
 import type { InstanceJob } from '../../ganeti/instances.ts';
 import { OPCODES_CONTINUING_AFTER_RESYNC } from '../../ganeti/resync-jobs.ts';
 import { findEvacuationMode } from '../../state/incident-tags.ts';
-import type { InstancePlan, RepairFacts, RepairInstance, RepairWait } from '../facts.ts';
-import { isUrgentStep, readRepairId } from './jobs.ts';
+import type { ExplainedRepairWait, InstanceRepairPlan, RepairFacts, RepairInstance } from '../facts.ts';
+import { isStartOrFailover, readRepairId } from './jobs.ts';
 import { mayStartRepair } from './policy.ts';
 
 /**
@@ -15,10 +15,10 @@ import { mayStartRepair } from './policy.ts';
  * needs a full copy.
  * Scenarios: `a-node-that-only-reboots-keeps-its-mirrors`, `a-new-mirror-is-made-when-its-node-stays-away`.
  */
-export function findMirrorWait(
+export function findReplaceSecondaryDelay(
   { primary, secondary = '', observed }: RepairInstance,
   { nodes, nowMs, mirrorWaitMs = 0 }: Pick<RepairFacts, 'nodes' | 'nowMs' | 'mirrorWaitMs'>,
-): RepairWait | undefined {
+): ExplainedRepairWait | undefined {
   const { state, changedMs, tags: nodeTags } = nodes.get(secondary) ?? {};
   const isSecondaryOffline = state === 'dead' || state === 'offline-running';
   if (!isSecondaryOffline || changedMs === undefined) return undefined;
@@ -46,16 +46,16 @@ export function findMirrorWait(
  *
  * @param isDead Whether a node is proven to be down.
  */
-export function explainBlockingResync(
+export function findReasonToKillResyncJob(
   { primary, secondary = '' }: RepairInstance,
-  plan: InstancePlan | undefined,
+  plan: InstanceRepairPlan | undefined,
   isDead: (node: string) => boolean,
 ): string | undefined {
   const dead = [primary, secondary].find(isDead);
   if (dead !== undefined) return `${dead} is dead`;
   if (plan?.diagnosis.kind !== 'broken') return undefined;
 
-  const isDue = isUrgentStep(plan.diagnosis.step) && mayStartRepair(plan.policy, plan.diagnosis);
+  const isDue = isStartOrFailover(plan.diagnosis.step) && mayStartRepair(plan.policy, plan.diagnosis);
   return isDue ? 'its guest has to be started' : undefined;
 }
 

@@ -1,26 +1,26 @@
 // Decides from the ended jobs of a repair whether it continues, waits, or has failed.
 
 import type {
-  BrokenDiagnosis,
+  ExplainedRepairWait,
   PendingRepair,
+  RepairableDiagnosis,
   RepairJob,
+  RepairStepKind,
   RepairType,
-  RepairWait,
-  StepKind,
 } from '../facts.ts';
 import {
-  type AttemptFacts,
-  countTrailingJobs,
+  countTrailingMatchingJobs,
   decideRestart,
   describeJobOutcome,
-  hasEndedWithin,
+  hasJobEndedWithin,
   listFailedAttempts,
-  type NextAttempt,
+  type NextRepairAttempt,
+  type RepairRetryFacts,
 } from './restart.ts';
 
 /** What the earlier jobs of a repair mean for its next step. */
 type RetryDecision =
-  | NextAttempt
+  | NextRepairAttempt
   /** The repair has failed, because no safe step is left. */
   | { readonly kind: 'failure'; readonly because: string };
 
@@ -59,7 +59,7 @@ const CONFIG_VISIBLE_AFTER_MS = 5_000;
 function decideRetry(
   jobs: readonly RepairJob[],
   type: RepairType,
-  step: StepKind,
+  step: RepairStepKind,
   nowMs: number,
 ): RetryDecision {
   const last = jobs.at(-1);
@@ -69,7 +69,10 @@ function decideRetry(
   if (last.status === 'canceled' && step === 'reinstall') return giveUp(describeJobOutcome(last));
   if (last.status !== 'success') return decideAfterFailure(jobs, last, type, nowMs);
 
-  const repetitions = countTrailingJobs(jobs, (job) => job.status === 'success' && isSameStep(job, step));
+  const repetitions = countTrailingMatchingJobs(
+    jobs,
+    (job) => job.status === 'success' && isSameStep(job, step),
+  );
   if (repetitions >= MAX_SAME_STEPS) {
     return giveUp(`its last ${MAX_SAME_STEPS} jobs succeeded, but it is still not healthy`);
   }
@@ -80,7 +83,7 @@ function decideRetry(
 
 /** Whether a job has ended so recently that luxid may not show its result yet. */
 function isResultFresh(job: RepairJob, nowMs: number): boolean {
-  return hasEndedWithin(job, CONFIG_VISIBLE_AFTER_MS, nowMs);
+  return hasJobEndedWithin(job, CONFIG_VISIBLE_AFTER_MS, nowMs);
 }
 
 function waitForResult({ id }: RepairJob): RetryDecision {
@@ -92,7 +95,7 @@ function waitForResult({ id }: RepairJob): RetryDecision {
  * Whether a job may have carried out this repair step. Failover and migration are treated as the same step,
  * because a stopped instance is migrated with the failover opcode.
  */
-function isSameStep(job: RepairJob, step: StepKind): boolean {
+function isSameStep(job: RepairJob, step: RepairStepKind): boolean {
   if (job.step === undefined || job.step === step) return true;
   return [job.step, step].every((kind) => kind === 'failover' || kind === 'migrate');
 }
@@ -104,23 +107,23 @@ function decideAfterFailure(
   nowMs: number,
 ): RetryDecision {
   const outcomeText = describeJobOutcome(last);
-  const retryAfter = (delayMs: number, wait: RepairWait['wait']): RetryDecision => {
+  const retryAfter = (delayMs: number, wait: ExplainedRepairWait['wait']): RetryDecision => {
     const because = `${outcomeText}; the next attempt starts ${delayMs / 1_000} s after that`;
-    return hasEndedWithin(last, delayMs, nowMs) ? { kind: 'wait', wait, because } : { kind: 'go' };
+    return hasJobEndedWithin(last, delayMs, nowMs) ? { kind: 'wait', wait, because } : { kind: 'go' };
   };
 
   if (last.noResources) {
-    const refusals = countTrailingJobs(jobs, ({ noResources }) => noResources);
+    const refusals = countTrailingMatchingJobs(jobs, ({ noResources }) => noResources);
     const { soon, later } = RESOURCES_RETRY_MS;
     return retryAfter(refusals <= MAX_SOON_RETRIES ? soon : later, 'no-resources');
   }
 
-  if (mayHaveEmptyDisks(last, type)) return giveUp(`${outcomeText}, and its disks may be empty`);
+  if (mayJobHaveLeftEmptyDisks(last, type)) return giveUp(`${outcomeText}, and its disks may be empty`);
 
   // Jobs that failed for lack of resources do not count towards giving up, because they do not show whether
   // the repair itself would work.
   const attempts = jobs.filter(({ noResources }) => !noResources);
-  const failures = countTrailingJobs(attempts, ({ status }) => status !== 'success');
+  const failures = countTrailingMatchingJobs(attempts, ({ status }) => status !== 'success');
   const retryMs = RETRY_AFTER_MS[failures - 1];
   if (retryMs === undefined) return giveUp(`${outcomeText}, after ${failures - 1} other failures`);
   return retryAfter(retryMs, 'retry-later');
@@ -138,14 +141,14 @@ function decideAfterFailure(
 export function decideNextAttempt(
   jobs: readonly RepairJob[],
   { type }: PendingRepair,
-  diagnosis: BrokenDiagnosis,
-  facts: AttemptFacts,
+  diagnosis: RepairableDiagnosis,
+  facts: RepairRetryFacts,
 ): RetryDecision {
   const { step } = diagnosis;
   const last = jobs.at(-1);
   if (last === undefined) return { kind: 'go' };
 
-  const hasIntactDisks = last.noResources || !mayHaveEmptyDisks(last, type);
+  const hasIntactDisks = last.noResources || !mayJobHaveLeftEmptyDisks(last, type);
   if ((step === 'start' || step === 'failover') && hasIntactDisks) {
     const mayHaveDoneStep = step === 'start' || (last.step !== undefined && isSameStep(last, step));
     if (last.status === 'success' && mayHaveDoneStep && isResultFresh(last, facts.nowMs)) {
@@ -166,7 +169,7 @@ export function decideNextAttempt(
  * Returns the nodes on which the jobs since the last success have failed, the latest last.
  * Scenario: `a-new-mirror-that-has-failed-on-one-node-tries-another`.
  */
-function listTriedNodes(jobs: readonly RepairJob[], nodes: AttemptFacts['nodes']): readonly string[] {
+function listTriedNodes(jobs: readonly RepairJob[], nodes: RepairRetryFacts['nodes']): readonly string[] {
   const failed = jobs.slice(jobs.findLastIndex(({ status }) => status === 'success') + 1);
 
   const tried: string[] = [];
@@ -195,7 +198,7 @@ export function mayBeReinstallJob({ reinstalls }: RepairJob, type: RepairType): 
  * Whether a job may have left the instance with empty disks, because it may be a reinstallation that began
  * but did not succeed.
  */
-export function mayHaveEmptyDisks(job: RepairJob, type: RepairType): boolean {
+export function mayJobHaveLeftEmptyDisks(job: RepairJob, type: RepairType): boolean {
   return job.status !== 'success' && mayBeReinstallJob(job, type) && job.untouched !== true;
 }
 

@@ -7,10 +7,10 @@ import type { InstancesSnapshot, Membership } from '../../instances/observe.ts';
 import { Reason } from '../../problems/codes.ts';
 import type { Problem } from '../../problems/problem.ts';
 import type { RepairFacts } from '../../repair/facts.ts';
-import type { CrashRecord } from '../records.ts';
+import type { GuestCrashRecord } from '../records.ts';
 
 /** A guest that was last seen with a process on its primary node. */
-export interface LastSeenGuest {
+export interface LastSeenGuestProcess {
   readonly node: string;
   /** The id of the guest's process. Only KVM reports one. */
   readonly pid: number | undefined;
@@ -23,21 +23,21 @@ export interface LastSeenGuest {
 }
 
 /** A guest whose process has ended while its node was up. */
-export interface EndedGuest extends LastSeenGuest {
+export interface ExitedGuestProcess extends LastSeenGuestProcess {
   readonly instance: string;
   /** Whether the guest already has a new process. */
   readonly isReplaced: boolean;
 }
 
-export interface GuestFacts {
+export interface GuestCrashDetectionFacts {
   readonly instancesSnapshot: Pick<InstancesSnapshot, 'cluster' | 'instances' | 'askedMs'>;
   readonly membership: Membership;
 }
 
 interface GuestChanges {
   /** The guests that were last seen running, by instance name, as the baseline for the next comparison. */
-  readonly seen: ReadonlyMap<string, LastSeenGuest>;
-  readonly ended: readonly EndedGuest[];
+  readonly seen: ReadonlyMap<string, LastSeenGuestProcess>;
+  readonly ended: readonly ExitedGuestProcess[];
 }
 
 /**
@@ -46,11 +46,11 @@ interface GuestChanges {
  * Scenario: `a-reboot-of-the-node-or-a-job-of-an-administrator-is-no-crash`.
  */
 export function trackGuestProcesses(
-  before: ReadonlyMap<string, LastSeenGuest>,
-  { instancesSnapshot, membership }: GuestFacts,
+  before: ReadonlyMap<string, LastSeenGuestProcess>,
+  { instancesSnapshot, membership }: GuestCrashDetectionFacts,
 ): GuestChanges {
-  const seen = new Map<string, LastSeenGuest>();
-  const ended: EndedGuest[] = [];
+  const seen = new Map<string, LastSeenGuestProcess>();
+  const ended: ExitedGuestProcess[] = [];
   const ring = membership.cluster?.ring;
   const isAway = (node: string): boolean =>
     membership.cluster !== undefined && membership.states.get(node)?.state !== 'member';
@@ -82,7 +82,7 @@ export function trackGuestProcesses(
 
 /** Returns how the guest's process has ended, or undefined if it still exists or had an orderly end. */
 function findProcessEnd(
-  last: LastSeenGuest,
+  last: LastSeenGuestProcess,
   state: InstanceState,
   pid: number | undefined,
 ): 'gone' | 'replaced' | undefined {
@@ -105,7 +105,7 @@ const RESTARTS = [
 ];
 
 /** A guest whose process has ended without a job that explains it. */
-export interface Crash extends EndedGuest {
+export interface GuestCrash extends ExitedGuestProcess {
   readonly atMs: number;
 }
 
@@ -114,7 +114,11 @@ export interface Crash extends EndedGuest {
  *
  * @param jobs Ganeti's jobs, with fully qualified instance names.
  */
-export function findCrash(guest: EndedGuest, jobs: readonly InstanceJob[], nowMs: number): Crash | undefined {
+export function detectGuestCrash(
+  guest: ExitedGuestProcess,
+  jobs: readonly InstanceJob[],
+  nowMs: number,
+): GuestCrash | undefined {
   const { instance, seenMs, isReplaced } = guest;
   const recentJobs = jobs.filter(
     ({ instances, endedMs = seenMs }) => instances.includes(instance) && endedMs >= seenMs,
@@ -134,17 +138,17 @@ export function findCrash(guest: EndedGuest, jobs: readonly InstanceJob[], nowMs
 /** The time without a crash after which an instance's crash count starts again from zero. */
 const SERIES_MS = 86_400_000;
 
-function isRecent({ atMs }: CrashRecord, nowMs: number): boolean {
+function isRecent({ atMs }: GuestCrashRecord, nowMs: number): boolean {
   return Math.abs(nowMs - atMs) < SERIES_MS;
 }
 
 /** Returns the crash records, updated with the new crashes and with the restarts of guests that run again. */
 export function updateCrashRecords(
-  before: readonly CrashRecord[],
-  crashed: readonly Crash[],
-  running: ReadonlyMap<string, LastSeenGuest>,
+  before: readonly GuestCrashRecord[],
+  crashed: readonly GuestCrash[],
+  running: ReadonlyMap<string, LastSeenGuestProcess>,
   nowMs: number,
-): CrashRecord[] {
+): GuestCrashRecord[] {
   const records = new Map(before.map((record) => [record.instance, record]));
 
   for (const { instance, node, atMs } of crashed) {
@@ -168,7 +172,7 @@ export function updateCrashRecords(
  * Scenario: `the-first-restart-is-told-and-repeated-crashes-are-a-problem`.
  */
 export function findRepeatedCrashes(
-  records: readonly CrashRecord[],
+  records: readonly GuestCrashRecord[],
   { instances, nowMs }: Pick<RepairFacts, 'instances' | 'nowMs'>,
 ): readonly Problem[] {
   const wanted = new Set(instances.filter(({ adminState }) => adminState === 'up').map(({ name }) => name));

@@ -4,7 +4,7 @@ import { formatCount, formatTruncatedList } from '../../env/format.ts';
 import { type InstanceHealth, isInstanceUnavailable } from '../../health/rules/instances.ts';
 
 /** The outage of one instance, as a failure report shows it. */
-export interface ReportInstance {
+export interface InstanceOutage {
   readonly instance: string;
   readonly from: string;
   /** The node on which the recovery started the instance, or null if it has not. */
@@ -21,7 +21,7 @@ export interface ReportInstance {
  * One or more instances, shown as a line of a failure report or as a bar on the status page. `seconds` is
  * when the last of these instances started.
  */
-export interface InstanceRow extends Pick<ReportInstance, 'sinceSeconds' | 'seconds'> {
+export interface InstanceRow extends Pick<InstanceOutage, 'sinceSeconds' | 'seconds'> {
   readonly text: string;
 }
 
@@ -34,7 +34,7 @@ const MAX_ROWS = 12;
  * Returns the report rows for the instances, grouped by outcome if there are many. The rows are in the order
  * in which the instances ran again, and instances that have not started come last.
  */
-export function listInstanceRows(instances: readonly ReportInstance[]): readonly InstanceRow[] {
+export function listInstanceRows(instances: readonly InstanceOutage[]): readonly InstanceRow[] {
   if (instances.length <= MAX_ROWS) return instances.map((instance) => toInstanceRow([instance]));
 
   const byState = Map.groupBy(instances, (instance) =>
@@ -49,7 +49,7 @@ export function listInstanceRows(instances: readonly ReportInstance[]): readonly
  * Returns one report row for instances with the same outcome. A row for several instances gives their number,
  * and adds their names only if any of them was not restarted or is unavailable now.
  */
-export function toInstanceRow(group: readonly ReportInstance[]): InstanceRow {
+export function toInstanceRow(group: readonly InstanceOutage[]): InstanceRow {
   const names = group.map(({ instance }) => instance);
   const started = group.map(({ seconds }) => seconds).filter((seconds) => seconds !== null);
   const times = {
@@ -68,7 +68,7 @@ export function toInstanceRow(group: readonly ReportInstance[]): InstanceRow {
 }
 
 /** Whether the instance still runs where the recovery started it, as far as is known. */
-function isAsStarted({ to, now }: ReportInstance): boolean {
+function isAsStarted({ to, now }: InstanceOutage): boolean {
   return now === null || (now.state === 'running' && now.node === to);
 }
 
@@ -76,7 +76,7 @@ const SINGULAR = { runs: 'runs', is: 'is', was: 'was', it: 'it', them: 'it' };
 const PLURAL = { runs: 'run', is: 'are', was: 'were', it: 'they', them: 'them' };
 
 /** Describes what became of the instances, as a phrase that follows their names, such as "runs on node2". */
-function describeOutcome(group: readonly ReportInstance[]): string {
+function describeOutcome(group: readonly InstanceOutage[]): string {
   const { runs, is, was, it, them } = group.length === 1 ? SINGULAR : PLURAL;
   const targets = group.map(({ to }) => to).filter((to) => to !== null);
   const state = group[0]?.now?.state ?? 'unknown';

@@ -1,6 +1,6 @@
 // Merges two copies of the logbook, and keeps it small.
 
-import type { CrashRecord, FailureRecord, Logbook, NotificationRecord } from '../records.ts';
+import type { FailureRecord, GuestCrashRecord, Logbook, NotificationRecord } from '../records.ts';
 
 const MAX = { failures: 200, crashes: 500, messages: 60, characters: 400_000 } as const;
 
@@ -47,8 +47,9 @@ function isSameFailure(left: FailureRecord, right: FailureRecord): boolean {
  * Keeps each instance's latest crash record. Of two records of the same crash, prefers the one that also has
  * the restart or the notification.
  */
-function mergeCrashes(records: readonly CrashRecord[]): CrashRecord[] {
-  const progress = ({ restart, isTold }: CrashRecord): number => Number(restart !== null) + Number(isTold);
+function mergeCrashes(records: readonly GuestCrashRecord[]): GuestCrashRecord[] {
+  const progress = ({ restart, isTold }: GuestCrashRecord): number =>
+    Number(restart !== null) + Number(isTold);
   const oldestFirst = records.toSorted(
     (left, right) =>
       left.atMs - right.atMs ||

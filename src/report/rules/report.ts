@@ -1,23 +1,23 @@
 // Turns a failure record into the report that `gnt-ha report`, the status page and the notifications show.
 
 import { formatCount, formatTime, formatTruncatedList } from '../../env/format.ts';
-import { type ClusterHealth, isIncomplete } from '../../health/rules/health.ts';
+import { type ClusterHealth, isHealthPartlyUnknown } from '../../health/rules/health.ts';
 import { isInstanceUnavailable } from '../../health/rules/instances.ts';
 import { formatProblemLines } from '../../health/texts.ts';
-import { describeGivenUpWrites } from '../../instances/rules/mirror.ts';
-import { findRequesterOf } from '../../pacemaker/fencing.ts';
-import { HOLD_REASON_TEXTS } from '../../pacemaker/holds.ts';
-import { adviseRecovery, OBSERVE_MODE_REASON } from '../../permissions/rules/observe-only.ts';
+import { describeAcceptedDataLoss } from '../../instances/rules/mirror.ts';
+import { parseFencingRequester } from '../../pacemaker/fencing.ts';
+import { FENCING_DELAY_REASON_TEXTS } from '../../pacemaker/fencing-delays.ts';
+import { adviseRecoverCommand, OBSERVE_MODE_REASON } from '../../permissions/rules/observe-only.ts';
 import { formatProblem } from '../../problems/problem.ts';
 import { formatRemedyLines } from '../../problems/remedy.ts';
 import type { AffectedInstance, FailedNode, FailureRecord } from '../records.ts';
-import { listInstanceRows, type ReportInstance, toInstanceRow } from './instance-rows.ts';
+import { type InstanceOutage, listInstanceRows, toInstanceRow } from './instance-rows.ts';
 
 /**
  * The kind of event in a report: a node `failure`, the `fencing` of a node that was not seen to fail first,
  * or a `rehearsal`, which is a test with `gnt-ha rehearse`.
  */
-export type ReportKind = 'failure' | 'fencing' | 'rehearsal';
+export type FailureReportKind = 'failure' | 'fencing' | 'rehearsal';
 
 const STEP_TEXTS = {
   died: 'NODE stops answering',
@@ -42,7 +42,7 @@ export interface FailureReport {
   readonly id: string;
   /** The first known moment of the failure, from which all seconds in the report count. */
   readonly atMs: number;
-  readonly kind: ReportKind;
+  readonly kind: FailureReportKind;
   readonly nodes: readonly string[];
   /** What happened to the nodes, such as "node3 failed". */
   readonly what: string;
@@ -52,7 +52,7 @@ export interface FailureReport {
   readonly isOver: boolean;
   readonly result: string;
   readonly steps: readonly ReportStep[];
-  readonly instances: readonly ReportInstance[] | null;
+  readonly instances: readonly InstanceOutage[] | null;
   /** What an administrator still has to do. */
   readonly left: readonly string[] | null;
 }
@@ -62,7 +62,7 @@ export interface FailureReport {
  *
  * @param health The cluster's current health, or undefined if only the record is available.
  */
-export function makeReport(record: FailureRecord, health: ClusterHealth | undefined): FailureReport {
+export function buildFailureReport(record: FailureRecord, health: ClusterHealth | undefined): FailureReport {
   const times = listTimes(record);
   const atMs = Math.round(Math.min(record.seenMs, ...times.map(({ endMs }) => endMs)));
   const instances = listOutages(record, health, atMs);
@@ -103,7 +103,7 @@ function listOutages(
   if (record.instances === null) return null;
 
   const current = new Map(health?.instances?.map(({ instance, node, state }) => [instance, { node, state }]));
-  const toOutage = ({ instance, from, to, runningMs }: AffectedInstance): ReportInstance => {
+  const toOutage = ({ instance, from, to, runningMs }: AffectedInstance): InstanceOutage => {
     const failed = record.nodes.find(({ node }) => node === from);
     const startableMs = failed?.offlineMs ?? failed?.returnedMs ?? atMs;
     const sinceMs = Math.min(startableMs, runningMs ?? Number.POSITIVE_INFINITY);
@@ -128,10 +128,12 @@ function listOutages(
  * Classifies an event as a node failure, the fencing of a running node, or a rehearsal. All outputs use this
  * function, so that notifications and status displays use the same word for the event.
  */
-export function classifyFailure(nodes: readonly FailedNode[]): ReportKind {
+export function classifyFailure(nodes: readonly FailedNode[]): FailureReportKind {
   if (nodes.some(({ hasFailed }) => hasFailed)) return 'failure';
 
-  const isRehearsal = nodes.every(({ request }) => findRequesterOf(request?.client ?? '') === 'rehearsal');
+  const isRehearsal = nodes.every(
+    ({ request }) => parseFencingRequester(request?.client ?? '') === 'rehearsal',
+  );
   return isRehearsal ? 'rehearsal' : 'fencing';
 }
 
@@ -162,8 +164,9 @@ function listFencingNotes(nodes: readonly FailedNode[]): readonly string[] {
   const notes: string[] = [];
 
   for (const { node, heldFor } of nodes) {
-    if (heldFor !== undefined)
-      notes.push(`The fencing of ${node} was held back ${HOLD_REASON_TEXTS[heldFor]}.`);
+    if (heldFor !== undefined) {
+      notes.push(`The fencing of ${node} was held back ${FENCING_DELAY_REASON_TEXTS[heldFor]}.`);
+    }
   }
 
   for (const { node, hasFailedFencing } of nodes) {
@@ -173,7 +176,7 @@ function listFencingNotes(nodes: readonly FailedNode[]): readonly string[] {
   // Add a note if an administrator has confirmed that the node is off. Skip the note if `gnt-ha recover` also
   // requested the fencing, because `describeCause` then says the same.
   for (const { node, isConfirmed, request } of nodes) {
-    if (isConfirmed && findRequesterOf(request?.client ?? '') !== 'recover') {
+    if (isConfirmed && parseFencingRequester(request?.client ?? '') !== 'recover') {
       notes.push(`An administrator confirmed with gnt-ha recover that ${node} is off.`);
     }
   }
@@ -187,7 +190,9 @@ function listInstanceNotes(instances: readonly AffectedInstance[]): readonly str
     .map(({ instance, to }) => `${instance} kept running: a migration had already taken it to ${to}.`);
 
   for (const { instance, from, givenUpSinceMs: sinceMs } of instances) {
-    if (sinceMs !== undefined) notes.push(`${instance}: ${describeGivenUpWrites({ node: from, sinceMs })}.`);
+    if (sinceMs !== undefined) {
+      notes.push(`${instance}: ${describeAcceptedDataLoss({ node: from, sinceMs })}.`);
+    }
   }
 
   return notes;
@@ -223,7 +228,9 @@ function describeWithheld(failed: FailedNode): readonly string[] {
   const { atMs, heldFor, wasMaster } = withheld;
   const notes: string[] = [];
   if (heldFor !== undefined) {
-    notes.push(`Armed, ganeti-ha would have held the fencing of ${node} back ${HOLD_REASON_TEXTS[heldFor]}.`);
+    notes.push(
+      `Armed, ganeti-ha would have held the fencing of ${node} back ${FENCING_DELAY_REASON_TEXTS[heldFor]}.`,
+    );
   }
   if (findWouldFence(failed) === undefined) {
     return [...notes, `${node} was back before ${formatTime(atMs)}, so it would have kept its power.`];
@@ -237,7 +244,7 @@ function describeWithheld(failed: FailedNode): readonly string[] {
       `Then it would have ${role}marked the node offline, and started its instances on other nodes, as far as their tags allow.`,
     );
   }
-  if (needsManualRecovery(failed)) notes.push(...formatRemedyLines(adviseRecovery(node)));
+  if (needsManualRecovery(failed)) notes.push(...formatRemedyLines(adviseRecoverCommand(node)));
 
   return notes;
 }
@@ -265,7 +272,7 @@ function describeCause({ node, request, fencedMs }: FailedNode): string | undefi
     other: `${requested} manually, with ${client.replace(/\.\d+$/, '')} on ${origin}.`,
   };
 
-  return byRequester[findRequesterOf(client)];
+  return byRequester[parseFencingRequester(client)];
 }
 
 /** Returns an explanation for the two fencing reasons that only Pacemaker experts understand. */
@@ -312,7 +319,7 @@ function listTimes({ nodes, masters }: FailureRecord): readonly TimedStep[] {
 /** Summarizes the outcome of a recovery in one sentence. `first` is the earliest step whose time is known. */
 function describeResult(
   record: FailureRecord,
-  instances: readonly ReportInstance[] | null,
+  instances: readonly InstanceOutage[] | null,
   first: ReportStepKind | undefined,
 ): string {
   const { endedMs, nodes } = record;
@@ -341,7 +348,7 @@ function describeResult(
 }
 
 /** Describes the instances that had not started when the recovery ended. */
-function describeMissed(record: FailureRecord, instances: readonly ReportInstance[]): string {
+function describeMissed(record: FailureRecord, instances: readonly InstanceOutage[]): string {
   const all = formatCount(instances.length, 'instance');
   const missed = instances.filter((instance) => instance.seconds === null);
   const late = new Map(record.instances?.map(({ instance, lateOn }) => [instance, lateOn]));
@@ -361,7 +368,7 @@ function isDeath(step: ReportStepKind | undefined): boolean {
 /** Lists what an administrator still has to do after a failure, or returns null if that is unknown. */
 function listRemainingWork(
   { nodes, endedMs }: FailureRecord,
-  instances: readonly ReportInstance[],
+  instances: readonly InstanceOutage[],
   health: ClusterHealth | undefined,
 ): readonly string[] | null {
   if (health === undefined) return null;
@@ -372,7 +379,7 @@ function listRemainingWork(
     endedMs === null ||
     nodes.some(({ node }) => health.problems.some((problem) => problem.node === node)) ||
     instances.some(({ now }) => now !== null && isInstanceUnavailable(now));
-  if (isOpen || isIncomplete(health)) return health.problems.map(formatProblem);
+  if (isOpen || isHealthPartlyUnknown(health)) return health.problems.map(formatProblem);
   if (health.instances === null) return null;
 
   const displaced = instances.filter(({ from, now }) => now !== null && now.node !== from);
@@ -388,7 +395,7 @@ export function describeFailure({ kind, what, atMs, steps }: FailureReport): str
   return `${what} ${isExact ? 'at' : 'no later than'} ${formatTime(atMs)}`;
 }
 
-export function describeReportStep({ step, node }: FailureReport['steps'][number]): string {
+export function describeRecoveryStep({ step, node }: FailureReport['steps'][number]): string {
   return STEP_TEXTS[step].replace('NODE', node);
 }
 
@@ -398,7 +405,7 @@ export function describeReportStep({ step, node }: FailureReport['steps'][number
  * @param health The health that the report was built with.
  * @param isAll Whether to show one row for each instance, however many there are.
  */
-export function formatReport(report: FailureReport, health?: ClusterHealth, isAll = false): string {
+export function formatFailureReport(report: FailureReport, health?: ClusterHealth, isAll = false): string {
   const instances = report.instances ?? [];
   const rows = isAll ? instances.map((instance) => toInstanceRow([instance])) : listInstanceRows(instances);
 
@@ -406,7 +413,7 @@ export function formatReport(report: FailureReport, health?: ClusterHealth, isAl
     `${describeFailure(report)}. ${report.result}`,
     ...report.notes,
     '',
-    ...report.steps.map((step) => formatRow(step.seconds, describeReportStep(step))),
+    ...report.steps.map((step) => formatRow(step.seconds, describeRecoveryStep(step))),
     ...rows.map(({ seconds, text }) => formatRow(seconds, text)),
   ];
   if (rows.length < instances.length) lines.push('', 'To list every instance, run: gnt-ha report --all');

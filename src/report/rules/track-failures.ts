@@ -1,23 +1,23 @@
 // Tracks each node failure from its first sign to the end of the recovery, and records the time of each step.
 
 import { findNode } from '../../cluster/rules/node.ts';
-import { hasVanished } from '../../cluster/rules/node-state.ts';
+import { isLostOrFenced } from '../../cluster/rules/node-state.ts';
 import { type ClusterSnapshot, findNodeState } from '../../cluster/rules/snapshot.ts';
 import { formatIsoSeconds } from '../../env/format.ts';
 import type { Ssconf } from '../../ganeti/ssconf.ts';
 import type { FenceEvent } from '../../pacemaker/crm-mon.ts';
-import { findLastFencing, findRequesterOf } from '../../pacemaker/fencing.ts';
+import { findLastFencing, parseFencingRequester } from '../../pacemaker/fencing.ts';
 import type { RepairSnapshot } from '../../repair/load.ts';
 import { isRepairProgressing } from '../../repair/summary.ts';
 import type { LogEntry } from '../../state/event-log.ts';
-import type { AffectedInstance, FailedNode, FailureRecord, WithheldFencing } from '../records.ts';
+import type { AffectedInstance, FailedNode, FailureRecord, FencingSkippedInObserveMode } from '../records.ts';
 
 /** The facts from which the master updates the failure records. Times are in milliseconds since the epoch. */
-export interface FailureFacts {
+export interface FailureTrackingFacts {
   readonly nowMs: number;
   readonly ssconf: Pick<Ssconf, 'nodeList' | 'offlineNodes'>;
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'states'>;
-  /** This host's event log entries of the last `RECENT_FAILURE_MS`. */
+  /** This host's event log entries of the last `RECENT_FAILURE_WINDOW_MS`. */
   readonly entries: readonly LogEntry[];
   /** When Corosync's membership last changed, or undefined if this host joined with that change. */
   readonly ringMs: number | undefined;
@@ -28,7 +28,7 @@ export interface FailureFacts {
   /** Pacemaker's reason for fencing each node, by Ganeti name. */
   readonly reasons?: ReadonlyMap<string, string>;
   /** In observe mode, when each lost node would have been fenced with fencing enabled, by Ganeti name. */
-  readonly withheld?: ReadonlyMap<string, WithheldFencing>;
+  readonly withheld?: ReadonlyMap<string, FencingSkippedInObserveMode>;
   /** The end times of the jobs that marked nodes offline, by job id. */
   readonly jobEnds: ReadonlyMap<number, number>;
   /** What the repair pass observed, `off` if repairs are disabled, or undefined if the pass has no result. */
@@ -41,7 +41,7 @@ type PassFacts = Pick<RepairSnapshot, 'facts' | 'plan' | 'instancesSnapshot'>;
  * How long a failure is considered recent. Log entries and fencings that are older start no new failure
  * record, and a recovery that makes no progress for this long is considered over.
  */
-export const RECENT_FAILURE_MS = 600_000;
+export const RECENT_FAILURE_WINDOW_MS = 600_000;
 
 /**
  * The most instances in one failure record. The limit keeps the logbook small enough to send to other nodes.
@@ -49,7 +49,10 @@ export const RECENT_FAILURE_MS = 600_000;
 export const MAX_INSTANCES_PER_FAILURE = 1_000;
 
 /** Returns the failure records, updated with new failures and with the progress of known ones. */
-export function updateFailureRecords(before: readonly FailureRecord[], facts: FailureFacts): FailureRecord[] {
+export function updateFailureRecords(
+  before: readonly FailureRecord[],
+  facts: FailureTrackingFacts,
+): FailureRecord[] {
   const { cluster, ssconf, nowMs } = facts;
 
   // Record nothing without quorum: the other nodes may seem lost only because this host is cut off.
@@ -60,7 +63,7 @@ export function updateFailureRecords(before: readonly FailureRecord[], facts: Fa
     .map((node) => findNewFailure(node, before, facts))
     .filter((node) => node !== undefined);
   const last = before.at(-1);
-  const isRecovering = last?.endedMs === null && nowMs - last.changedMs < RECENT_FAILURE_MS;
+  const isRecovering = last?.endedMs === null && nowMs - last.changedMs < RECENT_FAILURE_WINDOW_MS;
   const [first] = failed;
   const records = first === undefined || isRecovering ? before : [...before, beginRecord(first.node, facts)];
 
@@ -73,7 +76,7 @@ export function updateFailureRecords(before: readonly FailureRecord[], facts: Fa
 function advanceRecord(
   record: FailureRecord,
   newNodes: readonly FailedNode[],
-  facts: FailureFacts,
+  facts: FailureTrackingFacts,
 ): FailureRecord {
   const next = followRecord({ ...record, nodes: [...record.nodes, ...newNodes] }, facts);
   const isSame = JSON.stringify(next) === JSON.stringify(record);
@@ -83,7 +86,7 @@ function advanceRecord(
   return hasJustEnded ? { ...updated, serial: updated.serial + 1, endedMs: facts.nowMs } : updated;
 }
 
-function beginRecord(node: string, { nowMs }: FailureFacts): FailureRecord {
+function beginRecord(node: string, { nowMs }: FailureTrackingFacts): FailureRecord {
   const timestamp = formatIsoSeconds(nowMs).replaceAll(/[-:Z]/g, '').replace('T', '-');
   const [shortName] = node.split('.');
 
@@ -108,14 +111,14 @@ function beginRecord(node: string, { nowMs }: FailureFacts): FailureRecord {
 function findNewFailure(
   node: string,
   records: readonly FailureRecord[],
-  facts: FailureFacts,
+  facts: FailureTrackingFacts,
 ): FailedNode | undefined {
   const { nowMs, ssconf, cluster, entries, ringMs, detectionMs, taken } = facts;
   const known = records.flatMap(({ nodes }) => nodes.filter((failed) => failed.node === node));
   if (known.some(({ returnedMs }) => returnedMs === null)) return undefined;
 
   const returnMs = Math.max(0, ...known.map(({ returnedMs }) => returnedMs ?? 0));
-  const sinceMs = Math.max(nowMs - RECENT_FAILURE_MS, returnMs);
+  const sinceMs = Math.max(nowMs - RECENT_FAILURE_WINDOW_MS, returnMs);
   const isMarkedOffline = entries.some(
     (entry) =>
       entry.event === 'offline-submitted' && entry.node === node && entry.at > sinceMs && entry.at <= nowMs,
@@ -126,7 +129,7 @@ function findNewFailure(
   const fencedMs = findFirstFencing(node, sinceMs, facts)?.completedMs ?? null;
   const wasMaster = fencedMs !== null && taken?.from === node && taken.atMs > sinceMs;
   const { state, pacemaker } = findNode(cluster, node);
-  const isGone = hasVanished(state) || wasMaster;
+  const isGone = isLostOrFenced(state) || wasMaster;
   if (!isMarkedOffline && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
 
   // Distinguish a node that failed by itself from a running node that was fenced. Corosync loses both, but
@@ -160,7 +163,7 @@ const GONE_REASONS: readonly (string | null)[] = [
 ];
 
 /** Returns the fencing request, successful or not, that belongs to a node's failure after `sinceMs`. */
-function findRequest(node: string, sinceMs: number, facts: FailureFacts): FailedNode['request'] {
+function findRequest(node: string, sinceMs: number, facts: FailureTrackingFacts): FailedNode['request'] {
   const { cluster, reasons, ringMs = Number.POSITIVE_INFINITY } = facts;
   const fenceEvents = listFencings(cluster, node);
   const pending = fenceEvents.find(({ status }) => status === 'pending');
@@ -177,7 +180,7 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
     ({ status, client, completedMs = 0 }) =>
       status === 'failed' &&
       completedMs >= ringMs - WHOLE_SECOND_MS &&
-      findRequesterOf(client) === 'pacemaker',
+      parseFencingRequester(client) === 'pacemaker',
   );
 
   // If the node was fenced twice, use the first fencing, because the second only confirmed that it is off.
@@ -192,7 +195,7 @@ function findRequest(node: string, sinceMs: number, facts: FailureFacts): Failed
 const WHOLE_SECOND_MS = 1_000;
 
 /** Lists a node's fencing history without the requests to power it on. */
-function listFencings(cluster: FailureFacts['cluster'], node: string): readonly FenceEvent[] {
+function listFencings(cluster: FailureTrackingFacts['cluster'], node: string): readonly FenceEvent[] {
   return findNode(cluster, node).fencings.filter(({ action }) => action !== 'on');
 }
 
@@ -200,7 +203,7 @@ function listFencings(cluster: FailureFacts['cluster'], node: string): readonly 
 function findFirstFencing(
   node: string,
   sinceMs: number,
-  { cluster, nowMs }: FailureFacts,
+  { cluster, nowMs }: FailureTrackingFacts,
 ): FenceEvent | undefined {
   const fencings = listFencings(cluster, node).filter(
     ({ status, completedMs = 0 }) => status === 'success' && completedMs > sinceMs && completedMs <= nowMs,
@@ -208,7 +211,7 @@ function findFirstFencing(
   return fencings.toSorted((left, right) => (left.completedMs ?? 0) - (right.completedMs ?? 0))[0];
 }
 
-function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord {
+function followRecord(record: FailureRecord, facts: FailureTrackingFacts): FailureRecord {
   const nodes = record.nodes.map((failed) => followNode(failed, record, facts));
   if (record.endedMs !== null) {
     return { ...record, nodes, instances: addGivenUp(addLateStarts(record, facts), nodes, facts) };
@@ -231,7 +234,10 @@ function followRecord(record: FailureRecord, facts: FailureFacts): FailureRecord
  * otherwise rely on the instance's current state, and an unrelated later outage would change the report.
  * Scenario: `a-later-outage-does-not-change-a-report`.
  */
-function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): AffectedInstance[] | null {
+function addLateStarts(
+  { instances }: FailureRecord,
+  { pass }: FailureTrackingFacts,
+): AffectedInstance[] | null {
   if (instances === null || pass === undefined || pass === 'off') return instances;
 
   return instances.map((hit) => {
@@ -251,7 +257,7 @@ function addLateStarts({ instances }: FailureRecord, { pass }: FailureFacts): Af
 function addGivenUp(
   hits: AffectedInstance[] | null,
   nodes: readonly FailedNode[],
-  { pass }: FailureFacts,
+  { pass }: FailureTrackingFacts,
 ): AffectedInstance[] | null {
   if (hits === null || pass === undefined || pass === 'off') return hits;
 
@@ -272,7 +278,7 @@ function addGivenUp(
 }
 
 /** Updates the record of a failed node, until the node has returned. */
-function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: FailureFacts): FailedNode {
+function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: FailureTrackingFacts): FailedNode {
   if (failed.returnedMs !== null) return failed;
 
   const { node, noticedMs } = failed;
@@ -304,7 +310,7 @@ function followNode(failed: FailedNode, { seenMs }: FailureRecord, facts: Failur
 }
 
 function isRequestedBy(fencing: FenceEvent | undefined, requester: 'recover' | 'powercycle'): boolean {
-  return fencing !== undefined && findRequesterOf(fencing.client) === requester;
+  return fencing !== undefined && parseFencingRequester(fencing.client) === requester;
 }
 
 /**
@@ -320,7 +326,7 @@ function toPowerCycleRequest(fencing: FenceEvent | undefined): FailedNode['reque
  * Returns when a node was marked offline: the end time of the job that ganeti-ha submitted for this failure,
  * or the current time if no such job is known. Returns null if the node is not offline.
  */
-function findOfflineTime(node: string, failedMs: number | null, facts: FailureFacts): number | null {
+function findOfflineTime(node: string, failedMs: number | null, facts: FailureTrackingFacts): number | null {
   const { nowMs, ssconf, entries, jobEnds } = facts;
   if (!ssconf.offlineNodes.includes(node)) return null;
 
@@ -331,7 +337,7 @@ function findOfflineTime(node: string, failedMs: number | null, facts: FailureFa
 }
 
 /** Updates the list of instances that a failure has affected. */
-function followInstances(record: FailureRecord, facts: FailureFacts): AffectedInstance[] | null {
+function followInstances(record: FailureRecord, facts: FailureTrackingFacts): AffectedInstance[] | null {
   const { pass, cluster, nowMs } = facts;
   if (pass === undefined || pass === 'off') return record.instances;
 
@@ -354,7 +360,7 @@ function followInstances(record: FailureRecord, facts: FailureFacts): AffectedIn
   return isComplete ? dropUnwanted([...hits.values()], pass.facts) : [...hits.values()];
 }
 
-interface OutageFacts extends Pick<FailureFacts, 'cluster' | 'nowMs'> {
+interface OutageFacts extends Pick<FailureTrackingFacts, 'cluster' | 'nowMs'> {
   readonly record: FailureRecord;
   /** The failed nodes that have not returned. */
   readonly gone: readonly string[];
@@ -461,14 +467,17 @@ const BOOT_MS = 120_000;
  * Whether the recovery is over: each node is offline or back, and each instance runs or needs an
  * administrator.
  */
-function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs }: FailureFacts): boolean {
+function hasEnded(
+  { nodes, instances, changedMs }: FailureRecord,
+  { pass, nowMs }: FailureTrackingFacts,
+): boolean {
   if (nodes.some(({ offlineMs, returnedMs }) => offlineMs === null && returnedMs === null)) return false;
   if (pass === 'off') return true;
 
   const waiting = instances?.filter(({ runningMs }) => runningMs === null) ?? [];
   const homes = nodes.filter(({ node }) => waiting.some(({ from }) => from === node));
   if (homes.some((failed) => isStartExpected(failed, nowMs))) return false;
-  if (nowMs - changedMs >= RECENT_FAILURE_MS) return true;
+  if (nowMs - changedMs >= RECENT_FAILURE_WINDOW_MS) return true;
 
   const names = new Set(waiting.map(({ instance }) => instance));
   if (pass === undefined) return false;
@@ -486,7 +495,7 @@ function hasEnded({ nodes, instances, changedMs }: FailureRecord, { pass, nowMs 
 function isStartExpected({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode, nowMs: number): boolean {
   const sinceReturnMs = nowMs - (returnedMs ?? nowMs);
   const isOnlyObserved = withheld !== undefined && fencedMs === null;
-  if (isOnlyObserved) return sinceReturnMs < RECENT_FAILURE_MS;
+  if (isOnlyObserved) return sinceReturnMs < RECENT_FAILURE_WINDOW_MS;
 
   return offlineMs === null && sinceReturnMs < BOOT_MS;
 }

@@ -4,12 +4,17 @@
 // it, or has configured a BMC network that contains it.
 
 import { talksToBmc } from '../../fencing/rules.ts';
-import { toAgentName } from './devices.ts';
-import { type ConfigMistake, type DeviceEntry, findKeyForNode, toConfigMistake } from './entries.ts';
+import {
+  type ConfigMistake,
+  type FenceDeviceSettings,
+  findMapKeyMatchingNodeName,
+  toConfigMistake,
+} from './config-values.ts';
 import type { HostReport } from './facts.ts';
+import { toFenceAgentName } from './fence-devices.ts';
 
 /** A BMC address that a node has reported, and that setup offers to use. */
-export interface BmcProposal {
+export interface BmcAddressProposal {
   readonly node: string;
   readonly address: string;
   /**
@@ -31,11 +36,13 @@ interface BmcFacts {
  * Proposes a BMC address for each reachable node that has none in the configuration file yet. Fails if any of
  * these nodes has not reported exactly one usable address.
  */
-export function proposeBmcs(
-  device: DeviceEntry | undefined,
+export function proposeBmcAddresses(
+  device: FenceDeviceSettings | undefined,
   { nodes, masterIp }: BmcFacts,
-): { readonly kind: 'proposed'; readonly proposals: readonly BmcProposal[] } | ConfigMistake {
-  if (device === undefined || !talksToBmc(toAgentName(device))) return { kind: 'proposed', proposals: [] };
+): { readonly kind: 'proposed'; readonly proposals: readonly BmcAddressProposal[] } | ConfigMistake {
+  if (device === undefined || !talksToBmc(toFenceAgentName(device))) {
+    return { kind: 'proposed', proposals: [] };
+  }
 
   const names = nodes.map(({ name }) => name);
   const used = [
@@ -44,9 +51,9 @@ export function proposeBmcs(
     ...Object.values(device.nodes ?? {}).map((address) => address.replace(/:\d+$/, '')),
   ];
 
-  const proposals: (BmcProposal & { readonly doubt: string | undefined })[] = [];
+  const proposals: (BmcAddressProposal & { readonly doubt: string | undefined })[] = [];
   for (const { name: node, report } of nodes) {
-    if (report === undefined || findKeyForNode(device.nodes, node, names) !== undefined) continue;
+    if (report === undefined || findMapKeyMatchingNodeName(device.nodes, node, names) !== undefined) continue;
 
     const [address = ''] = report.bmcAddresses;
     const doubt = findDoubt(report.bmcAddresses, used);
@@ -98,7 +105,7 @@ function isInNetwork(address: string, network: string | undefined): boolean {
 }
 
 /** Returns the /24 network that contains all proposed addresses, or undefined if there is none. */
-export function findCommonNetwork(proposals: readonly BmcProposal[]): string | undefined {
+export function findCommonNetwork(proposals: readonly BmcAddressProposal[]): string | undefined {
   const [network, ...others] = new Set(proposals.map(({ address }) => address.replace(/\d+$/, '0/24')));
   return others.length === 0 ? network : undefined;
 }

@@ -10,13 +10,13 @@ import {
   buildFenceDevicesXml,
   buildRemoteNodesXml,
   DISABLE_CLONE_NOTIFY_XML,
-  listCustomAgentIds,
+  listCustomAgentResourceIds,
   MASTER_ON_MEMBERS_ONLY_XML,
 } from '../cib.ts';
 import type { MembershipPlan, SetupStep } from './facts.ts';
 
 /** A part of Pacemaker's configuration. */
-export interface ConfigurationPart {
+export interface CibFragment {
   /** The description that the plan shows to the administrator. */
   readonly text: string;
   readonly xml: string;
@@ -31,12 +31,12 @@ export interface ConfigurationPart {
  * @param present The current configuration, or undefined if the cluster does not exist yet.
  * @returns The parts, and Pacemaker's names of the remote nodes.
  */
-export function planConfiguration(
+export function planCibFragments(
   membership: Extract<MembershipPlan, { kind: 'planned' }>,
   devices: readonly FenceDevice[] | undefined,
   present: XmlElement | undefined,
   isNodesOnly: boolean,
-): { readonly wanted: readonly ConfigurationPart[]; readonly remote: readonly string[] } {
+): { readonly wanted: readonly CibFragment[]; readonly remote: readonly string[] } {
   const connections = membership.remote.map(({ name, report, addresses }) => ({
     name: report?.hostname ?? name,
     address: addresses[0] ?? name,
@@ -51,7 +51,7 @@ export function planConfiguration(
   const early = devices?.filter((device) => !late.includes(device));
   const hasWatchdog = membership.waitSeconds !== undefined;
 
-  const wanted: ConfigurationPart[] = [];
+  const wanted: CibFragment[] = [];
   if (early !== undefined && (early.length > 0 || late.length === 0)) {
     wanted.push({ ...planFencingPart(early, hasWatchdog), needsConnections: false });
   }
@@ -69,7 +69,7 @@ export function planConfiguration(
   return { wanted, remote };
 }
 
-function planFencingPart(devices: readonly FenceDevice[], hasWatchdog: boolean): ConfigurationPart {
+function planFencingPart(devices: readonly FenceDevice[], hasWatchdog: boolean): CibFragment {
   return { text: describeFencing(devices, hasWatchdog), xml: buildFenceDevicesXml(devices, hasWatchdog) };
 }
 
@@ -78,8 +78,8 @@ function planFencingPart(devices: readonly FenceDevice[], hasWatchdog: boolean):
  *
  * @param remote Pacemaker's names of the remote nodes.
  */
-export function addWaitSteps(
-  parts: readonly ConfigurationPart[],
+export function toSetupStepsWithWaits(
+  parts: readonly CibFragment[],
   remote: readonly string[],
 ): readonly SetupStep[] {
   const connect = {
@@ -102,8 +102,8 @@ function planAgents(
   present: XmlElement | undefined,
   getsRemoteNodes: boolean,
   isNodesOnly: boolean,
-): readonly Pick<ConfigurationPart, 'text' | 'xml'>[] {
-  if (listCustomAgentIds(present).length > 0) return [];
+): readonly Pick<CibFragment, 'text' | 'xml'>[] {
+  if (listCustomAgentResourceIds(present).length > 0) return [];
 
   const hasRemoteNodes = getsRemoteNodes || listRemoteConnections(present).length > 0;
   const roles = buildAgentResourcesXml(present).xml.replace(
@@ -114,7 +114,7 @@ function planAgents(
     containers.some(({ attributes }) => attributes.id === 'ganeti-node-clone'),
   );
 
-  const parts: ConfigurationPart[] = [];
+  const parts: CibFragment[] = [];
   if (!isNodesOnly) {
     parts.push({ text: AGENTS, xml: roles });
   } else if (hasRemoteNodes && hasClone) {

@@ -5,9 +5,9 @@ import {
   type CorosyncNode,
   isWrittenBySetup,
   listLinks,
-  listOutdatedLinks,
+  listLinksWithOutdatedAddress,
   parseCorosyncNodes,
-  SETUP_HEADER,
+  WRITTEN_BY_SETUP_HEADER,
   withGanetiAddressesComment,
 } from '../../pacemaker/corosync-conf.ts';
 import {
@@ -25,7 +25,7 @@ import {
 } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
 import type { SetupFacts, SetupNode } from './facts.ts';
-import { findMasterReport, isNameOfNode } from './remote.ts';
+import { findMasterHostReport, isNameOfNode } from './remote.ts';
 
 /** The time that each member beyond two adds to the token timeout. Corosync's default is 650 ms. */
 const TOKEN_COEFFICIENT_MS = 125;
@@ -34,7 +34,7 @@ const TOKEN_COEFFICIENT_MS = 125;
  * Reads the members from a corosync.conf that setup wrote. Returns an empty list for any other corosync.conf,
  * because its node entries may have no `name`.
  */
-export function readManagedMembers(conf: string): readonly CorosyncNode[] {
+export function readMembersIfWrittenBySetup(conf: string): readonly CorosyncNode[] {
   return isWrittenBySetup(conf) ? parseCorosyncNodes(conf) : [];
 }
 
@@ -45,8 +45,8 @@ export function readManagedMembers(conf: string): readonly CorosyncNode[] {
  * @param facts The setup facts, without the remote nodes.
  */
 export function planCorosyncConf(facts: SetupFacts): string {
-  const before = findMasterReport(facts)?.corosyncConf ?? '';
-  const oldEntries = readManagedMembers(before);
+  const before = findMasterHostReport(facts)?.corosyncConf ?? '';
+  const oldEntries = readMembersIfWrittenBySetup(before);
 
   // Nodes keep their ids when others are added or removed: Corosync must not mix up two members.
   let lastId = Math.max(0, ...oldEntries.map(({ id }) => id));
@@ -78,7 +78,7 @@ export function planCorosyncConf(facts: SetupFacts): string {
 
 function createConf(clusterName: string): readonly ConfItem[] {
   return [
-    { kind: 'text', text: SETUP_HEADER },
+    { kind: 'text', text: WRITTEN_BY_SETUP_HEADER },
     section('totem', [
       setting('version', 2),
       setting('cluster_name', clusterName),
@@ -101,7 +101,7 @@ function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): ConfSec
 
   let items = withSetting(old.items, 'name', report?.hostname ?? old.name);
   items = withSetting(items, 'nodeid', old.id);
-  for (const { key, to } of listOutdatedLinks(old, addresses)) items = withSetting(items, key, to);
+  for (const { key, to } of listLinksWithOutdatedAddress(old, addresses)) items = withSetting(items, key, to);
 
   for (const [link, address] of addresses.entries()) {
     const key = `ring${link}_addr`;
@@ -120,8 +120,8 @@ function planEntry({ addresses, report }: SetupNode, old: CorosyncNode): ConfSec
  * link may be the only one that works.
  */
 export function hasChangedLinkAddresses(before: string, after: string): boolean {
-  const entries = readManagedMembers(after);
-  return readManagedMembers(before).some(({ id, items }) => {
+  const entries = readMembersIfWrittenBySetup(after);
+  return readMembersIfWrittenBySetup(before).some(({ id, items }) => {
     const entry = entries.find((other) => other.id === id);
     return entry && listLinks(items).some(([key, address]) => readConfValue(entry.items, key) !== address);
   });
@@ -170,8 +170,8 @@ function planQuorum(quorum: readonly ConfItem[], members: number): readonly Conf
  *
  * @param tokenMs The value of the setting `corosync.token`.
  */
-export function findConfObstacle(conf: string, tokenMs: number | undefined): string | undefined {
-  const entries = readManagedMembers(conf);
+export function explainUnusableCorosyncConf(conf: string, tokenMs: number | undefined): string | undefined {
+  const entries = readMembersIfWrittenBySetup(conf);
   const links = Math.max(...entries.map(({ addresses }) => addresses.length));
   const short = entries.filter(({ addresses }) => addresses.length < links).map(({ name }) => name);
   if (short.length > 0) {

@@ -1,14 +1,14 @@
 // Plans the setup steps that enable or disable the DRBD fence-peer handler of ganeti-ha.
 
+import { FENCE_PEER_HANDLER_PROPERTY } from '../../drbd/rules/ahead-records.ts';
 import { FENCING_POLICY } from '../../drbd/rules/device.ts';
-import { HANDLER_PROPERTY } from '../../drbd/rules/records.ts';
 import { DRBD_HELPER_PATH } from '../../env/paths.ts';
 import type { DrbdParameters } from '../../ganeti/guest-config.ts';
 import { PROPERTY_SET_ID } from '../../pacemaker/cib.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
 import { listOnlineNodes, planCommandOnNodes } from './remote.ts';
 
-export interface DrbdFacts {
+export interface DrbdHandlerSetupFacts {
   /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
   readonly parameters: DrbdParameters | undefined;
   /** The path of the site's own usermode helper, which is restored when our handler is disabled. */
@@ -22,22 +22,32 @@ export const FENCING_POLICY_OPTION = `--fencing=${FENCING_POLICY}`;
 
 const PROGRAM = '/usr/lib/ganeti-ha/ganeti-ha ganeti-drbd';
 
-const PROPERTY_ARGS = ['--type', 'crm_config', '--set-name', PROPERTY_SET_ID, '--name', HANDLER_PROPERTY];
+const PROPERTY_ARGS = [
+  '--type',
+  'crm_config',
+  '--set-name',
+  PROPERTY_SET_ID,
+  '--name',
+  FENCE_PEER_HANDLER_PROPERTY,
+];
 
 /**
  * Whether an administrator has set DRBD's `--fencing` option for a fence-peer handler other than ours. Setup
  * then changes neither the option nor the handler.
  */
-export function hasSiteFencingPolicy({ helper, diskOptions }: DrbdParameters): boolean {
+export function hasCustomDrbdFencingPolicy({ helper, diskOptions }: DrbdParameters): boolean {
   const isForeign = (options: string): boolean =>
     (helper === DRBD_HELPER_PATH ? removePolicy(options) : options).includes('--fencing');
   return diskOptions.some(({ options }) => isForeign(options));
 }
 
 /** Plans the steps that enable the fence-peer handler. */
-export function planEnableHandler(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
+export function planEnableFencePeerHandler(
+  facts: SetupFacts,
+  drbd: DrbdHandlerSetupFacts,
+): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;
-  if (parameters?.isEnabled !== true || hasSiteFencingPolicy(parameters)) return [];
+  if (parameters?.isEnabled !== true || hasCustomDrbdFencingPolicy(parameters)) return [];
 
   const text = 'enable the fence-peer handler of DRBD, which prevents failovers to an outdated copy';
   const steps: SetupStep[] = [];
@@ -67,7 +77,10 @@ export function planEnableHandler(facts: SetupFacts, drbd: DrbdFacts): readonly 
  * Ganeti's disk parameters, the cluster property that declares the handler active, and the handler from the
  * nodes. The cluster thus never relies on a handler that is gone.
  */
-export function planDisableHandler(facts: SetupFacts, drbd: DrbdFacts): readonly SetupStep[] {
+export function planDisableFencePeerHandler(
+  facts: SetupFacts,
+  drbd: DrbdHandlerSetupFacts,
+): readonly SetupStep[] {
   const { parameters, siteHelper, hasProperty } = drbd;
   const isOurs = parameters?.helper === DRBD_HELPER_PATH;
   if (!isOurs && !hasProperty) return [];

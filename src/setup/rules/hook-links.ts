@@ -12,7 +12,7 @@ const LINK_ALL = `cd ${SHIPPED_HOOKS_DIR} && for hook in */*; do mkdir -p "${HOO
 /**
  * Plans the step that restores our hooks on the nodes that lack some. The site's own hooks are left alone.
  */
-export function planHookLinks({ nodes }: SetupFacts): readonly SetupStep[] {
+export function planMissingHookSymlinks({ nodes }: SetupFacts): readonly SetupStep[] {
   const lacking = nodes.filter(({ report }) => report?.lacksHooks);
   return planCommandOnNodes(`restore the hooks of ganeti-ha in ${HOOKS_DIR}`, lacking, LINK_ALL);
 }

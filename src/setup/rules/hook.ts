@@ -1,7 +1,7 @@
 // Decides which node changes the Ganeti pre-hook rejects, and what the post-hook advises the administrator.
 
 import type { CommandOutcome } from '../../env/env.ts';
-import { FORCE_REASON } from '../../ganeti/conditions.ts';
+import { FORCED_JOB_REASON } from '../../ganeti/job-preconditions.ts';
 import type { GanetiNode } from '../../ganeti/queries.ts';
 import { EXIT_COMMAND_NOT_FOUND } from '../../ganeti/ssh.ts';
 import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
@@ -22,7 +22,7 @@ export function readNodeChange(vars: Readonly<Record<string, string | undefined>
   return isDemoted || vars.GANETI_DRAINED === 'True' ? 'demote' : undefined;
 }
 
-const FORCE = advise(`To do it anyway, add: --reason=${FORCE_REASON}`);
+const FORCE = advise(`To do it anyway, add: --reason=${FORCED_JOB_REASON}`);
 
 /**
  * Formats the message that rejects a job. It is one line, because Ganeti escapes line breaks in hook output.
@@ -46,7 +46,11 @@ interface HookFacts {
  * Returns the message that rejects a node change, or undefined if the change is allowed. A change is rejected
  * if no other node could take over as master afterwards, or if it marks a running node offline.
  */
-export function findChangeRefusal(node: string, change: NodeChange, facts: HookFacts): string | undefined {
+export function findReasonToRejectNodeChange(
+  node: string,
+  change: NodeChange,
+  facts: HookFacts,
+): string | undefined {
   const role = facts.nodes.find(({ name }) => name === node)?.role;
   if (!facts.members.has(node) || role === 'offline') return undefined;
 
@@ -94,7 +98,7 @@ interface RemovalFacts {
  * Returns the message that rejects `gnt-node remove` if the node could not safely stop its own Pacemaker
  * afterwards. The node has to do that itself, because the master cannot reach a removed node by ssh.
  */
-export function findRemovalRefusal(node: string, facts: RemovalFacts): string | undefined {
+export function findReasonToRejectNodeRemoval(node: string, facts: RemovalFacts): string | undefined {
   if (facts.isNeededForWatchdog) {
     return formatRefusal(
       'the watchdog needs three votes',
@@ -128,7 +132,7 @@ interface AdditionFacts {
  * Returns the message that rejects `gnt-node add` if the node could not join the Pacemaker cluster. If the
  * job were allowed, Ganeti would place instances on a node that has no automatic failover.
  */
-export function findAdditionRefusal(node: string, facts: AdditionFacts): string | undefined {
+export function findReasonToRejectNodeAdd(node: string, facts: AdditionFacts): string | undefined {
   const { missingOptions, version, answer } = facts;
   const lacksVersion =
     answer.kind === 'exited' &&
@@ -181,7 +185,10 @@ interface LeaveFacts {
  *
  * @param inService How many nodes are online in Ganeti, including the removed one.
  */
-export function mayLeaveCluster({ nodes, maintenanceMode }: LeaveFacts, inService: number): boolean {
+export function mayRemovedNodeStopPacemaker(
+  { nodes, maintenanceMode }: LeaveFacts,
+  inService: number,
+): boolean {
   const areAllUp = nodes.length === inService && nodes.every(({ online, shutdown }) => online && !shutdown);
   return areAllUp && !maintenanceMode;
 }

@@ -4,28 +4,28 @@
 import { findNode } from '../../cluster/rules/node.ts';
 import { type ClusterSnapshot, findNodesWithState } from '../../cluster/rules/snapshot.ts';
 import { formatTruncatedList } from '../../env/format.ts';
-import { CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import { MASTER_CANDIDATE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
 import { listConfiguredResources, listRemoteConnections } from '../../pacemaker/cib.ts';
 import type { XmlElement } from '../../pacemaker/xml.ts';
 import { isObserveOnly, OBSERVE_ONLY_TAG } from '../../permissions/rules/observe-only.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
-import { hasFenceDevices, isFencingEnabled, listCustomAgentIds, usesFenceDevices } from '../cib.ts';
-import type { ConfigEntries } from './entries.ts';
+import { hasFenceDevices, isFencingEnabled, listCustomAgentResourceIds, usesFenceDevices } from '../cib.ts';
+import type { ConfigFileValues } from './config-values.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
-import { findMasterReport } from './remote.ts';
-import { planPropertyChange } from './services.ts';
+import { findMasterHostReport } from './remote.ts';
+import { planClusterPropertyChange } from './services.ts';
 
 /**
  * Whether the cluster should be armed after setup, that is, handle failures automatically. If the
  * configuration file does not set `mode`, the current mode stays.
  */
-export function wantsArmed({ mode }: Pick<ConfigEntries, 'mode'>, { tags }: SetupFacts): boolean {
+export function isArmedModeWanted({ mode }: Pick<ConfigFileValues, 'mode'>, { tags }: SetupFacts): boolean {
   return mode === undefined ? !isObserveOnly(tags) : mode === 'armed';
 }
 
 /** Returns why this Pacemaker cluster cannot be put into observe mode. */
 export function findObserveModeObstacle(present: XmlElement | undefined): string | undefined {
-  const agents = listCustomAgentIds(present);
+  const agents = listCustomAgentResourceIds(present);
   if (agents.length > 0) {
     return `Observe mode needs the agents as setup configures them. First delete these resources: ${formatTruncatedList(agents)}`;
   }
@@ -52,7 +52,7 @@ export function findObserveModeObstacle(present: XmlElement | undefined): string
  *
  * @param offline The nodes that are offline in Ganeti. All others are members before fencing is enabled.
  */
-export function findArmingObstacle(
+export function findReasonNotToEnableFencing(
   offline: readonly string[],
   cluster: Pick<ClusterSnapshot, 'answer' | 'states'>,
 ): string | undefined {
@@ -72,7 +72,7 @@ export function findArmingObstacle(
 }
 
 /** The step that removes the observe-mode tag from the cluster. */
-export const REMOVE_OBSERVE_TAG_STEP: SetupStep = {
+export const REMOVE_OBSERVE_MODE_TAG_STEP: SetupStep = {
   text: `remove the tag ${OBSERVE_ONLY_TAG}`,
   program: 'gnt-cluster',
   args: ['remove-tags', OBSERVE_ONLY_TAG],
@@ -98,27 +98,27 @@ interface ModePlan {
  */
 export function planModeChange(
   facts: SetupFacts,
-  entries: Pick<ConfigEntries, 'mode'>,
+  entries: Pick<ConfigFileValues, 'mode'>,
   present?: XmlElement,
 ): ModePlan {
   const isObserving = isObserveOnly(facts.tags);
 
-  if (!wantsArmed(entries, facts)) {
+  if (!isArmedModeWanted(entries, facts)) {
     const addTag = { text: OBSERVE, program: 'gnt-cluster', args: ['add-tags', OBSERVE_ONLY_TAG] };
-    const off = planPropertyChange('switch fencing off', 'stonith-enabled', '--update', 'false');
-    const disable = findMasterReport(facts)?.isRunning && usesFenceDevices(present) ? [off] : [];
+    const off = planClusterPropertyChange('switch fencing off', 'stonith-enabled', '--update', 'false');
+    const disable = findMasterHostReport(facts)?.isRunning && usesFenceDevices(present) ? [off] : [];
     return { outline: isObserving ? [] : [OBSERVE], first: isObserving ? [] : [addTag], disable, last: [] };
   }
 
   // Set `stonith-enabled` explicitly. Setup otherwise sets it only together with the fence devices that it
   // creates, so fencing would stay off if all devices are an administrator's own.
-  const enable = planPropertyChange('switch fencing on', 'stonith-enabled', '--update', 'true');
+  const enable = planClusterPropertyChange('switch fencing on', 'stonith-enabled', '--update', 'true');
   const isDisabled = entries.mode === 'armed' && hasFenceDevices(present) && !isFencingEnabled(present);
   const last: SetupStep[] = [];
   if (isObserving || isDisabled) last.push(enable);
-  if (isObserving) last.push(REMOVE_OBSERVE_TAG_STEP, ...admitCandidates(facts));
+  if (isObserving) last.push(REMOVE_OBSERVE_MODE_TAG_STEP, ...admitCandidates(facts));
 
-  const isFirstSetup = findMasterReport(facts)?.isRunning === false;
+  const isFirstSetup = findMasterHostReport(facts)?.isRunning === false;
   return { outline: last.length > 0 || isFirstSetup ? [ARM] : [], first: [], disable: [], last };
 }
 
@@ -136,7 +136,7 @@ function admitCandidates({ nodes, self }: SetupFacts): readonly SetupStep[] {
   for (const { name, isCandidate, report } of nodes) {
     if (!isCandidate || name === self || report === undefined) continue;
 
-    const args = ['--name', CANDIDATE_ATTRIBUTE, '--update', 'true', '--node', report.hostname];
+    const args = ['--name', MASTER_CANDIDATE_ATTRIBUTE, '--update', 'true', '--node', report.hostname];
     steps.push({ text: `let ${name} become the master if the master fails`, program: 'attrd_updater', args });
   }
 

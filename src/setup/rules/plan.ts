@@ -6,11 +6,11 @@ import { isSameNode } from '../../ganeti/names.ts';
 import { COROSYNC_CONF_FILE, isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
 import { advise, formatWithRemedy } from '../../problems/remedy.ts';
 import {
-  findConfObstacle,
+  explainUnusableCorosyncConf,
   hasChangedLinkAddresses,
   haveDifferentSettings,
   planCorosyncConf,
-  readManagedMembers,
+  readMembersIfWrittenBySetup,
 } from './corosync.ts';
 import type { HostReport, MembershipPlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
 import {
@@ -24,9 +24,9 @@ import {
 import {
   chooseRemoteNodes,
   DEFAULT_MAX_MEMBERS,
-  findMasterReport,
-  findMemberWithoutKey,
-  findRemoteObstacle,
+  explainMemberMissingRemoteKey,
+  findMasterHostReport,
+  findRemoteNodeSetupObstacle,
   isConfiguredAsRemote,
   isNameOfNode,
   listOnlineNodes,
@@ -34,13 +34,13 @@ import {
   planCopyToNodes,
   planFenceDeviceRemoval,
   planPacemakerNodeRemoval,
+  planRemoteNodeRemovals,
   planRemoteNodes,
-  planRemoteRemovals,
 } from './remote.ts';
 import {
   buildClusterStartCommand,
   buildClusterStopCommand,
-  planCibDeletion,
+  planCibElementDeletion,
   planClusterStop,
   SETUP_MAINTENANCE_MODE_ID,
 } from './services.ts';
@@ -86,19 +86,19 @@ function quoteWords(...words: readonly string[]): string {
  * Plans the membership change when a Ganeti hook has started setup. No administrator reviews this plan, so it
  * is rejected unless the cluster is healthy and at most one member joins or leaves.
  */
-export function planUnattendedMembership(facts: SetupFacts): MembershipPlan {
+export function planMembershipChangeFromHook(facts: SetupFacts): MembershipPlan {
   if (!isManagedClusterRunning(facts)) {
     return { kind: 'refused', text: 'This node runs no Pacemaker cluster that setup has created' };
   }
 
-  const masterReport = findMasterReport(facts);
+  const masterReport = findMasterHostReport(facts);
   const before = readMemberNames(masterReport?.corosyncConf ?? '');
 
   // If the cluster already has remote nodes and `corosync.members` is at its default, assume that the
   // administrator wants no further full members.
   const isFull = masterReport?.connections.length !== 0 && facts.maxMembers === DEFAULT_MAX_MEMBERS;
   const maxMembers = isFull ? before.length : facts.maxMembers;
-  const plan = planMembership({ ...facts, maxMembers });
+  const plan = planClusterMembership({ ...facts, maxMembers });
   if (plan.kind === 'refused') return plan;
 
   const members = facts.nodes.filter((node) => !plan.remote.includes(node));
@@ -126,10 +126,12 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
     return `Pacemaker is stopped on ${name}`;
   }
 
-  const entry = readManagedMembers(report.corosyncConf).find((member) => isNameOfNode(member.name, node));
+  const entry = readMembersIfWrittenBySetup(report.corosyncConf).find((member) =>
+    isNameOfNode(member.name, node),
+  );
   const isAsWritten =
     entry?.addresses.join() === addresses.join() &&
-    !haveDifferentSettings(report.corosyncConf, findMasterReport(facts)?.corosyncConf ?? '');
+    !haveDifferentSettings(report.corosyncConf, findMasterHostReport(facts)?.corosyncConf ?? '');
   return isOwnCluster(report) && !isAsWritten
     ? `Somebody has edited ${COROSYNC_CONF_FILE} on ${name}`
     : undefined;
@@ -139,7 +141,7 @@ function findDoubt(facts: SetupFacts, node: SetupNode): string | undefined {
  * Plans how to form one Pacemaker cluster of all nodes. A cluster that an administrator created is used as it
  * is. The single-node cluster that Debian's packages start is replaced, unless it has resources.
  */
-export function planMembership(facts: SetupFacts): MembershipPlan {
+export function planClusterMembership(facts: SetupFacts): MembershipPlan {
   const online = listOnlineNodes(facts);
   const refused = findSetupObstacle(facts);
   if (refused !== undefined) return { kind: 'refused', text: refused };
@@ -147,16 +149,17 @@ export function planMembership(facts: SetupFacts): MembershipPlan {
   const isForeign = online.some(({ report }) => report !== undefined && !isReplaceable(report));
   if (isForeign) return planForeignCluster(facts);
 
-  const oldMembers = readMemberNames(findMasterReport(facts)?.corosyncConf ?? '');
+  const oldMembers = readMemberNames(findMasterHostReport(facts)?.corosyncConf ?? '');
   const remote = chooseRemoteNodes(facts, oldMembers);
   const members = online.filter((node) => !remote.includes(node));
-  const missing = findRemoteObstacle(members, remote) ?? findMemberWithoutKey(facts, oldMembers, remote);
+  const missing =
+    findRemoteNodeSetupObstacle(members, remote) ?? explainMemberMissingRemoteKey(facts, oldMembers, remote);
   if (missing !== undefined) return { kind: 'refused', text: missing };
 
   const conf = planCorosyncConf({ ...facts, nodes: facts.nodes.filter((node) => !remote.includes(node)) });
   const obstacles = [
-    [undefined, findConfObstacle(conf, undefined)],
-    ['corosync.token', findConfObstacle(conf, facts.tokenMs)],
+    [undefined, explainUnusableCorosyncConf(conf, undefined)],
+    ['corosync.token', explainUnusableCorosyncConf(conf, facts.tokenMs)],
     ['fencing.watchdog', findWatchdogObstacle(facts, members, conf)],
     ['corosync.qdevice', findQdeviceObstacle(members, conf)],
     ['fencing.watchdog', wantsWatchdog(facts) && remote.length > 0 ? ONLY_MEMBERS : undefined],
@@ -172,7 +175,7 @@ export function planMembership(facts: SetupFacts): MembershipPlan {
     kind: 'planned',
     // Distribute the Pacemaker Remote key before new members start, because Pacemaker may at once move the
     // connection to a remote node onto a new member.
-    steps: [...planRemoteNodes(facts, remote), ...steps, ...planRemoteRemovals(facts)],
+    steps: [...planRemoteNodes(facts, remote), ...steps, ...planRemoteNodeRemovals(facts)],
     remote,
     last,
     isRestart,
@@ -254,7 +257,7 @@ function listFailures({ nodes, offline }: SetupFacts): readonly string[] {
     .map(({ name, failure }) => failure ?? `${name} did not answer`);
 }
 
-export const JOBS_REFUSED_MESSAGE = formatWithRemedy(
+export const JOB_QUEUE_UNAVAILABLE_MESSAGE = formatWithRemedy(
   'Setup must submit a Ganeti job, but luxid does not answer, or its queue is drained',
   advise('See', 'gnt-cluster queue info'),
 );
@@ -264,8 +267,8 @@ export const JOBS_REFUSED_MESSAGE = formatWithRemedy(
  *
  * @param needsJob Whether the undo has to change a tag or a parameter in Ganeti.
  */
-export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string | undefined {
-  const report = findMasterReport(facts);
+export function findSetupUndoObstacle(facts: SetupFacts, needsJob: boolean): string | undefined {
+  const report = findMasterHostReport(facts);
   const failures = listFailures(facts);
   if (report === undefined) return failures.join('. ');
   if (isOwnCluster(report) && failures.length > 0) {
@@ -276,7 +279,7 @@ export function findUndoObstacle(facts: SetupFacts, needsJob: boolean): string |
   }
 
   const submitsJob = needsJob || report.connections.length > 0;
-  return facts.refusesJobs === true && submitsJob ? JOBS_REFUSED_MESSAGE : undefined;
+  return facts.refusesJobs === true && submitsJob ? JOB_QUEUE_UNAVAILABLE_MESSAGE : undefined;
 }
 
 /** Returns why setup cannot run with any settings, for example because a node is unreachable. */
@@ -328,7 +331,7 @@ function isReplaceable(report: HostReport): boolean {
 
 /** Whether the master runs a Pacemaker cluster that setup has created. */
 export function isManagedClusterRunning(facts: SetupFacts): boolean {
-  return isRunningMember({ report: findMasterReport(facts) });
+  return isRunningMember({ report: findMasterHostReport(facts) });
 }
 
 /**
@@ -337,7 +340,7 @@ export function isManagedClusterRunning(facts: SetupFacts): boolean {
  */
 export function mayTearDownCluster(facts: SetupFacts): boolean {
   return (
-    isOwnCluster(findMasterReport(facts)) &&
+    isOwnCluster(findMasterHostReport(facts)) &&
     facts.nodes.every(({ report }) => report === undefined || isReplaceable(report))
   );
 }
@@ -349,7 +352,7 @@ function isOwnCluster(report: HostReport | undefined): boolean {
 
 /** Lists the members in a corosync.conf that setup wrote. For other clusters, use `HostReport.members`. */
 function readMemberNames(text: string): readonly string[] {
-  return readManagedMembers(text).map(({ name }) => name);
+  return readMembersIfWrittenBySetup(text).map(({ name }) => name);
 }
 
 const COROSYNC_KEY_FILE = '/etc/corosync/authkey';
@@ -373,7 +376,7 @@ interface MembersPlan {
 
 /** Plans the steps that make all full members run with the new corosync.conf. */
 function planMembers(facts: SetupFacts, online: readonly SetupNode[], conf: string): MembersPlan {
-  const masterReport = isOwnCluster(findMasterReport(facts)) ? findMasterReport(facts) : undefined;
+  const masterReport = isOwnCluster(findMasterHostReport(facts)) ? findMasterHostReport(facts) : undefined;
   const mode = masterReport?.maintenanceMode ?? 'off';
   const isRunning = masterReport?.isRunning ?? false;
   const { removed, isChanged } = compareMembers(masterReport, conf);
@@ -470,7 +473,9 @@ function planResume(
 ): readonly SetupStep[] {
   const joining = online.map(({ name, report }) => report?.hostname ?? name);
   const end =
-    mode === 'foreign' ? [] : [planCibDeletion('end maintenance mode', 'nvpair', SETUP_MAINTENANCE_MODE_ID)];
+    mode === 'foreign'
+      ? []
+      : [planCibElementDeletion('end maintenance mode', 'nvpair', SETUP_MAINTENANCE_MODE_ID)];
   return [{ text: 'wait until all nodes are back', until: 'joined', names: joining }, ...forget, ...end];
 }
 

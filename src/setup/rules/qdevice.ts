@@ -1,8 +1,8 @@
 // Plans the steps that give each member the TLS key for the quorum device, and start corosync-qdevice.
 
 import { listSectionsNamed, parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
-import type { ServicePlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { findMasterReport, planCommandOnNodes, planCopyToNodes } from './remote.ts';
+import type { DaemonReconfigurationPlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
+import { findMasterHostReport, planCommandOnNodes, planCopyToNodes } from './remote.ts';
 import { hasQuorumDevice } from './watchdog.ts';
 
 /** The default TCP port of corosync-qnetd(8). */
@@ -47,9 +47,13 @@ function describeDevice(conf: string): string | undefined {
 /**
  * Plans the steps that create and distribute the key for the quorum device in `conf`, or disable the client.
  */
-export function planQdevice(facts: SetupFacts, members: readonly SetupNode[], conf: string): ServicePlan {
+export function planQdevice(
+  facts: SetupFacts,
+  members: readonly SetupNode[],
+  conf: string,
+): DaemonReconfigurationPlan {
   const { qdevice, self, hasSystemd } = facts;
-  const master = findMasterReport(facts)?.qdevice;
+  const master = findMasterHostReport(facts)?.qdevice;
   const wanted = describeDevice(conf);
   const changed = members.filter(({ report }) => describeDevice(report?.corosyncConf ?? '') !== wanted);
 

@@ -1,9 +1,9 @@
 // Plans which notification receivers setup writes, copies and removes. An administrator's own are left alone.
 
 import { formatCount } from '../../env/format.ts';
-import { NOTIFY_DIR } from '../../env/paths.ts';
-import type { OutlinedSteps, SetupFacts, SetupStep } from './facts.ts';
-import { findMasterReport, planCommandOnNodes, planCopyToNodes } from './remote.ts';
+import { NOTIFICATION_SCRIPTS_DIR } from '../../env/paths.ts';
+import type { SetupFacts, SetupStep, SetupStepsWithSummary } from './facts.ts';
+import { findMasterHostReport, planCommandOnNodes, planCopyToNodes } from './remote.ts';
 
 const SHIPPED_DIR = '/usr/share/ganeti-ha/notify';
 
@@ -51,11 +51,11 @@ function toReceiver({ target, hash }: ReceiverTarget): ReceiverScript {
  * @param targets The targets that replace those of earlier runs, or undefined to distribute the master's
  *   receivers.
  */
-export function planReceivers(
+export function planNotificationReceivers(
   facts: SetupFacts,
   targets: readonly ReceiverTarget[] | undefined,
-): OutlinedSteps {
-  const present = findMasterReport(facts)?.receivers ?? [];
+): SetupStepsWithSummary {
+  const present = findMasterHostReport(facts)?.receivers ?? [];
   const given = new Map(targets?.map(toReceiver).map((receiver) => [receiver.name, receiver]));
   const wanted = targets === undefined ? present : [...given.keys()];
   const steps: SetupStep[] = [];
@@ -63,14 +63,14 @@ export function planReceivers(
   for (const { name, label, content } of given.values()) {
     if (present.includes(name)) continue;
 
-    const file = `${NOTIFY_DIR}/${name}`;
+    const file = `${NOTIFICATION_SCRIPTS_DIR}/${name}`;
     steps.push({ text: `write the receiver for ${label}`, file, content, isSecret: true, isProgram: true });
   }
 
   const others = facts.nodes.filter(({ name }) => name !== facts.self);
   for (const name of wanted) {
     const lacking = others.filter(({ report }) => report?.receivers.includes(name) === false);
-    steps.push(...planCopyToNodes(lacking, `${NOTIFY_DIR}/${name}`));
+    steps.push(...planCopyToNodes(lacking, `${NOTIFICATION_SCRIPTS_DIR}/${name}`));
   }
 
   if (targets === undefined) {
@@ -82,7 +82,7 @@ export function planReceivers(
   const nodesWithOld = facts.nodes.filter(({ report }) =>
     report?.receivers.some((name) => old.includes(name)),
   );
-  const oldPaths = old.map((name) => `${NOTIFY_DIR}/${name}`).join(' ');
+  const oldPaths = old.map((name) => `${NOTIFICATION_SCRIPTS_DIR}/${name}`).join(' ');
   steps.push(
     ...planCommandOnNodes('remove old receivers of notifications', nodesWithOld, `rm -f ${oldPaths}`),
   );

@@ -24,7 +24,7 @@ export function isNameOfNode(name: string, { name: ganetiName, report }: SetupNo
   return isSameNode(name, report?.hostname ?? '') || resolveName(name, [ganetiName]) !== undefined;
 }
 
-export function findMasterReport({ nodes, self }: SetupFacts): SetupNode['report'] {
+export function findMasterHostReport({ nodes, self }: SetupFacts): SetupNode['report'] {
   return nodes.find(({ name }) => name === self)?.report;
 }
 
@@ -34,7 +34,7 @@ export function listOnlineNodes({ nodes, offline }: SetupFacts): readonly SetupN
 
 /** Whether Pacemaker has this node as a remote node already. */
 export function isConfiguredAsRemote(facts: SetupFacts, node: SetupNode): boolean {
-  return findMasterReport(facts)?.connections.some(({ name }) => isNameOfNode(name, node)) === true;
+  return findMasterHostReport(facts)?.connections.some(({ name }) => isNameOfNode(name, node)) === true;
 }
 
 /**
@@ -65,7 +65,7 @@ function rankAsMember({ isCandidate, isMasterCapable, report }: SetupNode): numb
  * Returns why the nodes cannot become members and remote nodes as planned, and what to do.
  * Debian's packages pacemaker and pacemaker-remote conflict, so each node needs the right one.
  */
-export function findRemoteObstacle(
+export function findRemoteNodeSetupObstacle(
   members: readonly SetupNode[],
   remote: readonly SetupNode[],
 ): string | undefined {
@@ -95,7 +95,7 @@ export function findRemoteObstacle(
  * Returns a message if a member is offline while the first remote nodes are added, and so would not get the
  * Pacemaker Remote key. That member would later fail to connect to a healthy remote node, and get it fenced.
  */
-export function findMemberWithoutKey(
+export function explainMemberMissingRemoteKey(
   facts: SetupFacts,
   memberNames: readonly string[],
   remote: readonly SetupNode[],
@@ -135,7 +135,7 @@ export function planCopyToNodes(nodes: readonly SetupNode[], path: string): read
 export function planRemoteNodes(facts: SetupFacts, remote: readonly SetupNode[]): readonly SetupStep[] {
   if (remote.length === 0) return [];
 
-  const key = findMasterReport(facts)?.remoteKeyHash;
+  const key = findMasterHostReport(facts)?.remoteKeyHash;
   const keyless = facts.nodes.filter(
     ({ report }) => report !== undefined && (key === '' || report.remoteKeyHash !== key),
   );
@@ -208,8 +208,8 @@ function disconnect(names: readonly string[]): readonly SetupStep[] {
 }
 
 /** Plans the removal of the remote nodes that setup has added and that have left Ganeti. */
-export function planRemoteRemovals(facts: SetupFacts): readonly SetupStep[] {
-  const removed = (findMasterReport(facts)?.connections ?? []).filter(
+export function planRemoteNodeRemovals(facts: SetupFacts): readonly SetupStep[] {
+  const removed = (findMasterHostReport(facts)?.connections ?? []).filter(
     ({ name, isOwn }) => isOwn && !facts.nodes.some((node) => isNameOfNode(name, node)),
   );
 
@@ -240,7 +240,7 @@ export function planPacemakerNodeRemoval(name: string): SetupStep {
  * Plans the steps that disconnect and stop the remote nodes, and make them master capable again. Offline
  * nodes are skipped, because Ganeti might then promote them to candidates, which clears their offline flag.
  */
-export function planRemoteUndo(facts: SetupFacts): readonly SetupStep[] {
+export function planRemoteNodeTeardown(facts: SetupFacts): readonly SetupStep[] {
   const online = listOnlineNodes(facts);
   const remote = online.filter((node) => isConfiguredAsRemote(facts, node));
   const stop = facts.hasSystemd
@@ -253,7 +253,7 @@ export function planRemoteUndo(facts: SetupFacts): readonly SetupStep[] {
     { text: `remove the tag of ${name}`, program, args: ['remove-tags', name, WAS_MASTER_CAPABLE_TAG] },
   ];
 
-  const masterReport = findMasterReport(facts);
+  const masterReport = findMasterHostReport(facts);
   const connections = masterReport?.isRunning === true ? masterReport.connections : [];
   return [
     ...disconnect(connections.map(({ name }) => name)),

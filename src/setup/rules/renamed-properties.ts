@@ -2,7 +2,7 @@
 // its old and its new name, because the new name takes precedence but an older Pacemaker reads only the old
 // one. All other code uses the old names.
 
-import { NEW_PROPERTY_NAMES } from '../../pacemaker/cluster-properties.ts';
+import { RENAMED_STONITH_PROPERTIES } from '../../pacemaker/cluster-properties.ts';
 import { childOf, childrenOf, type XmlElement } from '../../pacemaker/xml.ts';
 import type { SetupFacts, SetupStep } from './facts.ts';
 
@@ -25,9 +25,9 @@ export function addNewPropertyNamesToSteps(
 
   return steps.flatMap((step) => {
     if (!('program' in step) || step.program !== 'crm_attribute') return [step];
-    if (!step.args.some((word) => NEW_PROPERTY_NAMES.has(word))) return [step];
+    if (!step.args.some((word) => RENAMED_STONITH_PROPERTIES.has(word))) return [step];
 
-    return [step, { ...step, args: step.args.map((word) => NEW_PROPERTY_NAMES.get(word) ?? word) }];
+    return [step, { ...step, args: step.args.map((word) => RENAMED_STONITH_PROPERTIES.get(word) ?? word) }];
   });
 }
 
@@ -48,7 +48,7 @@ export function addNewPropertyNamesToXml(
   const property = /^( *)<nvpair id="cib-bootstrap-options-[^"]*" name="([^"]*)"(.*\n)/gm;
 
   return xml.replace(property, (line: string, indent: string, oldName: string, rest: string) => {
-    const name = NEW_PROPERTY_NAMES.get(oldName);
+    const name = RENAMED_STONITH_PROPERTIES.get(oldName);
     if (name === undefined) return line;
 
     const existing = pairs.find(({ attributes }) => attributes.name === name);

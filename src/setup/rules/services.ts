@@ -44,12 +44,12 @@ export function planPacemakerStop(
 export const SETUP_MAINTENANCE_MODE_ID = 'gnt-ha-setup-maintenance-mode';
 
 /** Returns a step that runs `crm_attribute` on the cluster property `name`. */
-export function planPropertyChange(text: string, name: string, ...args: readonly string[]): SetupStep {
+export function planClusterPropertyChange(text: string, name: string, ...args: readonly string[]): SetupStep {
   return { text, program: 'crm_attribute', args: ['--name', name, ...args] };
 }
 
 /** Returns a step that deletes the CIB element with the tag `name` and this id. */
-export function planCibDeletion(text: string, name: string, id: string): SetupStep {
+export function planCibElementDeletion(text: string, name: string, id: string): SetupStep {
   return { text, program: 'cibadmin', args: ['--delete', '--xml-text', `<${name} id="${id}"/>`] };
 }
 
@@ -66,8 +66,8 @@ export function planClusterStop(
 ): readonly SetupStep[] {
   const text = 'keep the master role where it is';
   const begin = [
-    planPropertyChange(text, 'maintenance-mode', '--delete'),
-    planPropertyChange(
+    planClusterPropertyChange(text, 'maintenance-mode', '--delete'),
+    planClusterPropertyChange(
       'begin maintenance mode',
       'maintenance-mode',
       '--update',

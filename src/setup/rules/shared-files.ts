@@ -3,10 +3,15 @@
 
 import { failure, type Result } from '../../env/attempt.ts';
 import { formatTruncatedList } from '../../env/format.ts';
-import { BMC_PASSWORD_FILE, SETUP_FILE, SETUP_RECORD_FILE, WEBHOOK_FILE_PREFIX } from '../../env/paths.ts';
+import {
+  BMC_PASSWORD_FILE,
+  LAST_APPLIED_SETUP_FILE,
+  SETUP_FILE,
+  WEBHOOK_FILE_PREFIX,
+} from '../../env/paths.ts';
 import { isSetupFileEdited, type SetupRecord } from '../../state/setup-record.ts';
-import type { OutlinedSteps, SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { findMasterReport, isConfiguredAsRemote, planCommandOnNodes, planCopyToNodes } from './remote.ts';
+import type { SetupFacts, SetupNode, SetupStep, SetupStepsWithSummary } from './facts.ts';
+import { findMasterHostReport, isConfiguredAsRemote, planCommandOnNodes, planCopyToNodes } from './remote.ts';
 
 /** The desired content of a file that setup keeps identical on all nodes. */
 export interface SharedFile {
@@ -36,7 +41,7 @@ export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> 
   const rank = ({ name, report }: SetupNode): number =>
     (report?.copies[SETUP_FILE] === undefined ? 0 : 2) + Number(name === facts.self);
 
-  const master = findMasterReport(facts);
+  const master = findMasterHostReport(facts);
   const cluster = master?.record?.cluster ?? facts.clusterName;
   const [node] = facts.nodes
     .filter(({ name, isCandidate }) => isCandidate || name === facts.self)
@@ -60,7 +65,7 @@ export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> 
  * Returns the record of what this setup run applies: file hashes, fence option names, cluster tags and a
  * timestamp. The result equals `before` if nothing changes.
  */
-export function planSetupRecord(
+export function buildSetupRunRecord(
   before: SetupRecord | undefined,
   copies: Iterable<readonly [path: string, copy: Omit<SharedFile, 'content'>]>,
   { optionNames, tags }: Pick<SetupRecord, 'optionNames' | 'tags'>,
@@ -92,7 +97,7 @@ export function planFileDistribution(
   { copies, record }: { readonly copies: SharedFiles; readonly record: SetupRecord | undefined },
   hasDevices: boolean,
   remote: readonly SetupNode[],
-): OutlinedSteps {
+): SetupStepsWithSummary {
   // Remote nodes never fence, so they keep no secret of a fence device.
   const isWithheld = (node: SetupNode, path: string): boolean =>
     (remote.includes(node) || isConfiguredAsRemote(facts, node)) &&
@@ -117,7 +122,7 @@ export function planFileDistribution(
   if (record !== undefined) {
     const recordText = JSON.stringify(record);
     const isBehind = ({ report }: SetupNode): boolean => JSON.stringify(report?.record) !== recordText;
-    steps.push(...shareFile(facts, SETUP_RECORD_FILE, recordText, isBehind));
+    steps.push(...shareFile(facts, LAST_APPLIED_SETUP_FILE, recordText, isBehind));
   }
 
   return { steps, outline: steps.length === 0 ? [] : outlineCopies(facts, copies) };

@@ -7,7 +7,7 @@ import {
   SETTING_KEYS,
 } from '../../cluster/rules/setting-tags.ts';
 import { SETTINGS, type Setting, type SettingKey } from '../../cluster/rules/settings.ts';
-import type { ConfigEdits, ConfigEntries } from './entries.ts';
+import type { ConfigFileEdits, ConfigFileValues } from './config-values.ts';
 import type { SetupStep } from './facts.ts';
 
 /**
@@ -21,7 +21,7 @@ const WITHOUT_MODE = SETTING_KEYS.filter((key) => key !== 'mode');
  *
  * @param present The current cluster tags. Their mode is kept if the file sets none.
  */
-export function listWantedTags(entries: ConfigEntries, present: readonly string[]): readonly string[] {
+export function listWantedTags(entries: ConfigFileValues, present: readonly string[]): readonly string[] {
   const values = { mode: readSetting(present, 'mode'), ...entries };
   const nonDefaultKeys = SETTING_KEYS.filter((key) => {
     const rule: Setting = SETTINGS[key];
@@ -35,8 +35,11 @@ export function listWantedTags(entries: ConfigEntries, present: readonly string[
  * Returns the edits that add to the configuration file the settings that so far exist only as cluster tags.
  * Only the first run of setup applies these edits.
  */
-export function planImportFromTags(entries: ConfigEntries, present: readonly string[]): ConfigEdits {
-  const edits: Record<string, ConfigEdits[string]> = {};
+export function planSettingsImportFromTags(
+  entries: ConfigFileValues,
+  present: readonly string[],
+): ConfigFileEdits {
+  const edits: Record<string, ConfigFileEdits[string]> = {};
 
   for (const key of SETTING_KEYS) {
     const value = readSetting(present, key);
@@ -68,7 +71,10 @@ const DANGERS: Readonly<Record<string, string>> = {
 };
 
 /** Plans the steps that change the tags of all settings, except the mode, from `present` to `wanted`. */
-export function planTags(wanted: readonly string[], present: readonly string[]): readonly SetupStep[] {
+export function planClusterTagChanges(
+  wanted: readonly string[],
+  present: readonly string[],
+): readonly SetupStep[] {
   const steps: SetupStep[] = [];
 
   for (const key of WITHOUT_MODE) {

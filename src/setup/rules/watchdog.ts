@@ -5,10 +5,10 @@ import { isSoftdog, SBD_SETTINGS_FILE } from '../../fencing/watchdog.ts';
 import { isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
 import { parseConf, readConfValue } from '../../pacemaker/corosync-syntax.ts';
 import { DEFAULT_TOKEN_MS } from '../../pacemaker/failure-detection.ts';
-import { readManagedMembers } from './corosync.ts';
-import type { ServicePlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
-import { findMasterReport, planCommandOnNodes } from './remote.ts';
-import { planPropertyChange } from './services.ts';
+import { readMembersIfWrittenBySetup } from './corosync.ts';
+import type { DaemonReconfigurationPlan, SetupFacts, SetupNode, SetupStep } from './facts.ts';
+import { findMasterHostReport, planCommandOnNodes } from './remote.ts';
+import { planClusterPropertyChange } from './services.ts';
 
 /** The cluster property that says how long Pacemaker waits for a lost node to reset itself. */
 export const WATCHDOG_TIMEOUT_PROPERTY = 'stonith-watchdog-timeout';
@@ -19,7 +19,7 @@ export const WATCHDOG_TIMEOUT_PROPERTY = 'stonith-watchdog-timeout';
  * manage it.
  */
 export function wantsWatchdog(facts: SetupFacts): boolean {
-  const report = findMasterReport(facts);
+  const report = findMasterHostReport(facts);
   return facts.watchdog ?? (report?.watchdogSeconds !== undefined && !report.sbd.hasDisk);
 }
 
@@ -56,7 +56,7 @@ function computeMembershipSeconds(conf: string): number {
   const read = (name: string, otherwise: number): number =>
     Number(readConfValue(items, `totem.${name}`) ?? otherwise);
 
-  const extraMembers = Math.max(0, readManagedMembers(conf).length - 2);
+  const extraMembers = Math.max(0, readMembersIfWrittenBySetup(conf).length - 2);
   const tokenMs =
     read('token', DEFAULT_TOKEN_MS) + extraMembers * read('token_coefficient', DEFAULT_COEFFICIENT_MS);
   return Math.ceil((tokenMs + read('consensus', 1.2 * tokenMs)) / 1_000);
@@ -75,7 +75,7 @@ export function hasQuorumDevice(conf: string): boolean {
 export function computeWatchdogWaitSeconds(facts: SetupFacts, conf: string): number {
   const timeouts = facts.nodes.map(({ report }) => report?.sbd.timeoutSeconds ?? 0);
   const timeout = Math.max(computeMinTimeoutSeconds(conf), ...timeouts);
-  const present = findMasterReport(facts)?.watchdogSeconds ?? 0;
+  const present = findMasterHostReport(facts)?.watchdogSeconds ?? 0;
   return Math.max(present, 2 * timeout, computeMembershipSeconds(conf) + timeout + MARGIN_SECONDS);
 }
 
@@ -89,11 +89,11 @@ export function findWatchdogObstacle(
   conf: string,
 ): string | undefined {
   if (!wantsWatchdog(facts)) return undefined;
-  if (readManagedMembers(conf).length < 3 && !hasQuorumDevice(conf)) {
+  if (readMembersIfWrittenBySetup(conf).length < 3 && !hasQuorumDevice(conf)) {
     return `${TWO_NODES}. Add: --set corosync.qdevice=HOST`;
   }
 
-  const { watchdogSeconds, isRunning } = findMasterReport(facts) ?? {};
+  const { watchdogSeconds, isRunning } = findMasterHostReport(facts) ?? {};
   // Pacemaker does not start if `stonith-watchdog-timeout` is shorter than sbd's timeout, and setup can raise
   // that property only while Pacemaker runs.
   if (watchdogSeconds && !isRunning && watchdogSeconds < computeWatchdogWaitSeconds(facts, conf)) {
@@ -111,8 +111,9 @@ function findNodeObstacle({ hasSystemd }: SetupFacts, { name, report }: SetupNod
     return `${name} has no watchdog device ${path}. Load its driver, such as iTCO_wdt or ipmi_watchdog, also in /etc/modules`;
   }
   if (!isInstalled) return `The package sbd is missing on ${name}. Run there: apt-get install sbd`;
-  if (hasDisk)
+  if (hasDisk) {
     return `sbd on ${name} is set up for a shared disk. Remove SBD_DEVICE from ${SBD_SETTINGS_FILE}`;
+  }
   if (needsSystemd && !hasSystemd) return `Without systemd, sbd does not start on ${name}`;
 
   return device.isActive && isRunning !== true
@@ -120,14 +121,14 @@ function findNodeObstacle({ hasSystemd }: SetupFacts, { name, report }: SetupNod
     : undefined;
 }
 
-function planSbdOff(facts: SetupFacts, members: readonly SetupNode[]): ServicePlan {
-  const masterReport = findMasterReport(facts);
+function planSbdOff(facts: SetupFacts, members: readonly SetupNode[]): DaemonReconfigurationPlan {
+  const masterReport = findMasterHostReport(facts);
   const running = members.filter(({ report }) => report?.sbd.isRunning === true);
   const installed = members.filter(({ report }) => report?.sbd.isInstalled);
   const hasProperty = masterReport?.watchdogSeconds !== undefined;
   const mayBeEnabled = hasProperty || running.length > 0 || !masterReport?.isRunning;
 
-  const deleteProperty = planPropertyChange(
+  const deleteProperty = planClusterPropertyChange(
     'stop using the watchdog for fencing',
     WATCHDOG_TIMEOUT_PROPERTY,
     '--delete',
@@ -144,20 +145,24 @@ function planSbdOff(facts: SetupFacts, members: readonly SetupNode[]): ServicePl
  * Plans the steps that enable, adjust or disable sbd. Any such change needs a restart of the cluster, because
  * sbd starts only together with Corosync.
  */
-export function planSbd(facts: SetupFacts, members: readonly SetupNode[], conf: string): ServicePlan {
+export function planSbd(
+  facts: SetupFacts,
+  members: readonly SetupNode[],
+  conf: string,
+): DaemonReconfigurationPlan {
   if (facts.watchdog === false) return planSbdOff(facts, members);
   if (!wantsWatchdog(facts)) return { changed: [], before: [], stopped: [] };
 
   const { hasSystemd } = facts;
   const idle = members.filter(({ report }) => report?.sbd.isRunning !== true);
-  const presentSeconds = findMasterReport(facts)?.watchdogSeconds;
+  const presentSeconds = findMasterHostReport(facts)?.watchdogSeconds;
   const timeout = computeMinTimeoutSeconds(conf);
   const wait = computeWatchdogWaitSeconds(facts, conf);
   const short = members.filter(({ report }) => (report?.sbd.timeoutSeconds ?? 0) < timeout);
 
   const line = 'SBD_WATCHDOG_TIMEOUT=';
   const write = `sed -i "/^\\s*${line}/d" ${SBD_SETTINGS_FILE} && echo ${line}${timeout} >>${SBD_SETTINGS_FILE}`;
-  const raise: SetupStep = planPropertyChange(
+  const raise: SetupStep = planClusterPropertyChange(
     'raise the watchdog timeout in Pacemaker',
     WATCHDOG_TIMEOUT_PROPERTY,
     '--update',
@@ -198,7 +203,7 @@ export function planDisableUnusedSbd(facts: SetupFacts, started: readonly SetupN
 }
 
 /** Returns the warning that an administrator reads before confirming watchdog fencing. */
-export function describeWatchdog({ nodes }: SetupFacts): string {
+export function formatWatchdogWarning({ nodes }: SetupFacts): string {
   const devices: string[] = [];
   for (const { name, report } of nodes) {
     if (report?.sbd.device === undefined) continue;

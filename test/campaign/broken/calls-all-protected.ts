@@ -3,7 +3,7 @@
 import type * as real from '../../../src/health/rules/instances.ts';
 import type { Broken } from './replace.ts';
 
-export const addProtections: Broken<typeof real.addProtections> =
+export const addFailoverProtectionStatus: Broken<typeof real.addFailoverProtectionStatus> =
   () =>
   ({ instances }) =>
     instances.map((line) => ({ ...line, protection: line.state === 'running' ? 'protected' : 'not-needed' }));

@@ -3,10 +3,10 @@
 import type * as real from '../../../src/cluster/observe.ts';
 import type { Broken } from './replace.ts';
 
-export const observeForAgent: Broken<typeof real.observeForAgent> =
-  (observeForAgent) =>
+export const observeClusterForAgent: Broken<typeof real.observeClusterForAgent> =
+  (observeClusterForAgent) =>
   async (context, ssconf, notified = []) => {
-    const view = await observeForAgent(context, ssconf, notified);
+    const view = await observeClusterForAgent(context, ssconf, notified);
     const states = view.states.filter(
       ({ node, state }) => state !== 'fenced' || notified.some((name) => node.startsWith(`${name}.`)),
     );

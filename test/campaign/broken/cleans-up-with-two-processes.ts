@@ -10,4 +10,4 @@ export const killLeftoverProcesses: Broken<typeof real.killLeftoverProcesses> = 
 });
 
 /** The gate would prevent the fault, too. */
-export const findDanger: Broken<typeof gate.findDanger> = () => () => undefined;
+export const findGuestOperationRisk: Broken<typeof gate.findGuestOperationRisk> = () => () => undefined;

@@ -3,4 +3,4 @@
 import type * as real from '../../../src/instances/rules/gate.ts';
 import type { Broken } from './replace.ts';
 
-export const findDanger: Broken<typeof real.findDanger> = () => () => undefined;
+export const findGuestOperationRisk: Broken<typeof real.findGuestOperationRisk> = () => () => undefined;

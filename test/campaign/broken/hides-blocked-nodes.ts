@@ -3,7 +3,7 @@
 import type * as real from '../../../src/nodes/report.ts';
 import type { Broken } from './replace.ts';
 
-export const reportBlockedNodes: Broken<typeof real.reportBlockedNodes> =
-  (reportBlockedNodes) =>
+export const reportNodesNotMarkedOffline: Broken<typeof real.reportNodesNotMarkedOffline> =
+  (reportNodesNotMarkedOffline) =>
   (decisions, view, eventLog, ...rest) =>
-    reportBlockedNodes(decisions, view, { ...eventLog, report: () => {} }, ...rest);
+    reportNodesNotMarkedOffline(decisions, view, { ...eventLog, report: () => {} }, ...rest);

@@ -6,10 +6,10 @@ import type * as real from '../../../src/instances/rules/mirror.ts';
 import type { Broken } from './replace.ts';
 
 /** The planner asks this, and so does the last check before a job is submitted. */
-export const findBadCopy: Broken<typeof real.findBadCopy> = () => () => undefined;
+export const findUnusableDrbdCopy: Broken<typeof real.findUnusableDrbdCopy> = () => () => undefined;
 
 /** The gate would prevent the fault, too. */
-export const findDanger: Broken<typeof gate.findDanger> = () => () => undefined;
+export const findGuestOperationRisk: Broken<typeof gate.findGuestOperationRisk> = () => () => undefined;
 
 /** So would DRBD's handler. */
 export const decideFencePeerVerdict: Broken<typeof node.decideFencePeerVerdict> = () => () => ({

@@ -1,11 +1,11 @@
 // A deliberate mistake: nodes are marked offline during a pause.
 
-import type * as realSituation from '../../../src/permissions/rules/situation.ts';
+import type * as realSituation from '../../../src/permissions/rules/context.ts';
 import type { Broken } from './replace.ts';
 
-export const assessSituation: Broken<typeof realSituation.assessSituation> =
-  (assessSituation) =>
+export const buildPermissionContext: Broken<typeof realSituation.buildPermissionContext> =
+  (buildPermissionContext) =>
   (...args) => {
-    const situation = assessSituation(...args);
+    const situation = buildPermissionContext(...args);
     return { ...situation, conditions: situation.conditions.filter(({ kind }) => kind !== 'pause') };
   };

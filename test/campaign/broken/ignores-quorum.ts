@@ -1,7 +1,7 @@
 // A deliberate mistake: a partition without quorum marks the other nodes offline.
 
 import type * as real from '../../../src/nodes/rules/offline.ts';
-import type * as realSituation from '../../../src/permissions/rules/situation.ts';
+import type * as realSituation from '../../../src/permissions/rules/context.ts';
 import type { Broken } from './replace.ts';
 
 export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) => (input) =>
@@ -14,9 +14,9 @@ export const decideOffline: Broken<typeof real.decideOffline> = (decideOffline) 
     ),
   });
 
-export const assessSituation: Broken<typeof realSituation.assessSituation> =
-  (assessSituation) =>
+export const buildPermissionContext: Broken<typeof realSituation.buildPermissionContext> =
+  (buildPermissionContext) =>
   (...args) => {
-    const situation = assessSituation(...args);
+    const situation = buildPermissionContext(...args);
     return { ...situation, conditions: situation.conditions.filter(({ kind }) => kind !== 'no-quorum') };
   };

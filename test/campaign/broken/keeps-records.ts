@@ -3,4 +3,4 @@
 import type * as real from '../../../src/drbd/rules/node.ts';
 import type { Broken } from './replace.ts';
 
-export const listObsoleteRecords: Broken<typeof real.listObsoleteRecords> = () => () => [];
+export const listObsoleteAheadRecords: Broken<typeof real.listObsoleteAheadRecords> = () => () => [];

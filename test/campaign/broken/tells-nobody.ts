@@ -3,7 +3,7 @@
 import type * as real from '../../../src/notify/rules.ts';
 import type { Broken } from './replace.ts';
 
-export const decideMessages: Broken<typeof real.decideMessages> = () => (logbook, times) => ({
+export const decideDueNotifications: Broken<typeof real.decideDueNotifications> = () => (logbook, times) => ({
   logbook,
   times,
 });

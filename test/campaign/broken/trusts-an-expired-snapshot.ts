@@ -8,10 +8,10 @@ import type { Broken } from './replace.ts';
 let old: ClusterSnapshot | undefined;
 
 /** Repairs go on with the first snapshot in which a node was fenced. */
-export const observeForCommand: Broken<typeof real.observeForCommand> =
-  (observeForCommand) =>
+export const observeClusterForCli: Broken<typeof real.observeClusterForCli> =
+  (observeClusterForCli) =>
   async (...request) => {
-    const now = await observeForCommand(...request);
+    const now = await observeClusterForCli(...request);
     if (now.states.some(({ state }) => state === 'fenced')) old ??= now;
     return old ?? now;
   };

@@ -19,7 +19,7 @@ export interface Variant {
 }
 
 const DECIDE = 'src/nodes/rules/offline.ts';
-const SITUATION = 'src/permissions/rules/situation.ts';
+const SITUATION = 'src/permissions/rules/context.ts';
 
 const GATE = 'src/instances/rules/gate.ts';
 
@@ -234,7 +234,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'treats-drained-as-failed',
-    replaces: ['src/repair/rules/table.ts'],
+    replaces: ['src/repair/rules/decision-table.ts'],
     invariant: 8,
     message: 'gets empty disks while',
     sentence: 'instances on a drained node are repaired as if the node had failed',
@@ -242,7 +242,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'treats-offline-as-failed',
-    replaces: ['src/repair/rules/node-state.ts', 'src/repair/rules/observed.ts', GATE],
+    replaces: ['src/repair/rules/node-state.ts', 'src/repair/rules/guest-diagnosis.ts', GATE],
     invariant: 9,
     message: 'two guests have written',
     sentence: 'a node that is marked offline counts as failed although it still runs',
@@ -266,7 +266,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'fences-at-once',
-    replaces: ['src/cluster/hold-fencing.ts'],
+    replaces: ['src/cluster/delay-fencing.ts'],
     invariant: 16,
     message: 'loses its power',
     sentence: 'a node that is late after ordinary work is fenced',
@@ -282,7 +282,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'treats-drained-as-failed',
-    replaces: ['src/repair/rules/table.ts'],
+    replaces: ['src/repair/rules/decision-table.ts'],
     invariant: 16,
     message: 'is stopped, and nobody asked',
     sentence: 'a drain stops guests that could migrate',
@@ -325,7 +325,7 @@ export const VARIANTS: readonly Variant[] = [
   {
     name: 'retries-migrations-blindly',
     replaces: [
-      'src/repair/rules/observed.ts',
+      'src/repair/rules/guest-diagnosis.ts',
       'src/instances/reconcile.ts',
       GATE,
       'src/repair/rules/plan.ts',
@@ -416,7 +416,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'hears-no-monitor',
-    replaces: ['src/health/rules/published.ts'],
+    replaces: ['src/health/rules/published-problems.ts'],
     invariant: 10,
     message: 'the health does not have it',
     sentence: 'a lasting problem of a monitor does not reach the health',

@@ -3,7 +3,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { buildRuleset } from '../../../src/nodes/firewall.ts';
+import { buildFencedNodesRuleset } from '../../../src/nodes/firewall.ts';
 
 /** The result of a connection attempt, and the addresses that are still blocked after it. */
 export interface Observation {
@@ -25,7 +25,7 @@ function block(): void {
   run(
     'nft',
     ['-f', '-'],
-    buildRuleset([{ addresses: [NODE, '2001:db8::2'], sshPort: 22, masterIp: MASTER_IP }]),
+    buildFencedNodesRuleset([{ addresses: [NODE, '2001:db8::2'], sshPort: 22, masterIp: MASTER_IP }]),
   );
 }
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { observeStatus } from '../../../src/health/observe.ts';
-import type { MonitoringView } from '../../../src/monitoring/metric.ts';
+import type { ClusterStatusWithFailures } from '../../../src/monitoring/metric.ts';
 import { readLogbook } from '../../../src/report/logbook.ts';
 import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';
@@ -12,9 +12,9 @@ const WEB = { name: 'web', template: 'sharedfile', primary: 'h2' };
 const DB = { name: 'db', template: 'sharedfile', primary: 'h3' };
 
 /** Returns what h1 sees six minutes after the last of these commands. A paused guest can go unnoticed for five. */
-async function simulate(changes: object, ...commands: readonly string[]): Promise<MonitoringView> {
+async function simulate(changes: object, ...commands: readonly string[]): Promise<ClusterStatusWithFailures> {
   const cluster = { hosts: 3, tags: [POLICY], instances: [WEB, DB], ...changes };
-  let shown: MonitoringView | undefined;
+  let shown: ClusterStatusWithFailures | undefined;
   await runScenario({
     cluster: parseCluster(JSON.stringify(cluster), 'cluster'),
     commands: parseCommands([...commands, '+6m gnt-ha h1 status', '+30s end'].join('\n'), 'commands'),

@@ -3,4 +3,4 @@
 import type * as real from '../../../src/master/rules/follow.ts';
 import type { Broken } from '../../campaign/broken/replace.ts';
 
-export const mustFollowRoleHolder: Broken<typeof real.mustFollowRoleHolder> = () => () => false;
+export const mustFollowPacemakersMaster: Broken<typeof real.mustFollowPacemakersMaster> = () => () => false;

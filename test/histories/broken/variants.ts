@@ -15,7 +15,7 @@ export const VARIANTS: readonly Variant[] = [
   {
     name: 'trusts-a-returning-master',
     replaces: [
-      'cluster/rules/forks.ts',
+      'cluster/rules/config-forks.ts',
       'master/rules/follow.ts',
       'master/rules/status.ts',
       'master/rules/no-voting.ts',
@@ -54,7 +54,7 @@ export const VARIANTS: readonly Variant[] = [
   },
   {
     name: 'reports-no-fork',
-    replaces: ['cluster/rules/forks.ts'],
+    replaces: ['cluster/rules/config-forks.ts'],
     cluster: '2-armed',
     scope: 'power',
     finds: /^advice: /m,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { DRBD_CALLS_DIR, DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
+import { DRBD_FENCE_PEER_CALLS_DIR, DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
 import { configureBySetup, runSetup } from '../configure.ts';
 import { addGuests, assertNothingLost, type GuestClient, listenToGuests } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
@@ -68,7 +68,7 @@ async function suspend(): Promise<void> {
   await Promise.all([waitForGuards(lab), waitForAheadRecords(lab, [])]);
   await run(
     'h3',
-    `mkdir -p ${DRBD_CALLS_DIR}; systemd-run --unit=hold flock ${DRBD_CALLS_DIR}/lock sleep 400`,
+    `mkdir -p ${DRBD_FENCE_PEER_CALLS_DIR}; systemd-run --unit=hold flock ${DRBD_FENCE_PEER_CALLS_DIR}/lock sleep 400`,
   );
   await cutMirrors(lab, 'h3');
   await run('h2', 'until drbdsetup primary 0; do sleep 0.2; done; drbdsetup secondary 0');

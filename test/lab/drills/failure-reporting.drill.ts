@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, before } from 'node:test';
 import type { Browser, Page } from 'playwright-core';
 import * as v from 'valibot';
-import { NOTIFY_DIR } from '../../../src/env/paths.ts';
+import { NOTIFICATION_SCRIPTS_DIR } from '../../../src/env/paths.ts';
 import { renderStatusPage } from '../../../src/monitoring/page.ts';
 import { REPORT_SHAPE } from '../../src/cli/json-shapes.ts';
 import { largeView } from '../../src/monitoring/views.ts';
@@ -152,7 +152,7 @@ async function assertAllSayTheSame(page: Page, mail: ReceivedNotification, kille
 step(
   'after a power cut of the master all say the same, although a script hangs and the webhook is down',
   async (t) => {
-    const hangs = `printf '#!/bin/sh\\nsleep 999\\n' >${NOTIFY_DIR}/hangs; chmod 755 ${NOTIFY_DIR}/hangs`;
+    const hangs = `printf '#!/bin/sh\\nsleep 999\\n' >${NOTIFICATION_SCRIPTS_DIR}/hangs; chmod 755 ${NOTIFICATION_SCRIPTS_DIR}/hangs`;
     for (const host of lab.hosts) await lab.exec(host, hangs);
     await withGuests(lab, t, { shop: 'master', mail: 'master', wiki: 'second' }, async ({ client }) => {
       await waitForStatus(lab, /^instances +3 running; 3 protected$/m);
@@ -198,7 +198,7 @@ step(
 );
 
 step('the return of the node makes the third and last message', async () => {
-  for (const host of ['h2', 'h3']) await lab.exec(host, ['rm', `${NOTIFY_DIR}/hangs`]);
+  for (const host of ['h2', 'h3']) await lab.exec(host, ['rm', `${NOTIFICATION_SCRIPTS_DIR}/hangs`]);
   await bootAndReadmit(lab, 'h1');
   assert.match((await waitForMessages(4)).subject, new RegExp(`^\\[OK\\] ${clusterName}: resolved: \\w`));
 });

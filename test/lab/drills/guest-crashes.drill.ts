@@ -1,7 +1,7 @@
 // Real guests that stop on a node that runs. What has crashed is started again, and what a person has stopped is not.
 
 import assert from 'node:assert/strict';
-import { NOTIFY_DIR } from '../../../src/env/paths.ts';
+import { NOTIFICATION_SCRIPTS_DIR } from '../../../src/env/paths.ts';
 import { qemuStates, shutDownFromInside } from '../guests/guests.ts';
 import { listInstances, masterOf } from '../instances.ts';
 import type { Lab } from '../lab.ts';
@@ -11,7 +11,7 @@ import { bootAndWait } from './drill-lab.ts';
 import { guestDrillsOn, killQemu, runWatcher, waitForStatus } from './guest-drills.ts';
 import { holdJobs, releaseWithoutDaemon, withoutDaemon } from './held-jobs.ts';
 
-const RECEIVER = `${NOTIFY_DIR}/drill`;
+const RECEIVER = `${NOTIFICATION_SCRIPTS_DIR}/drill`;
 
 const MESSAGES = '/run/messages';
 
@@ -24,7 +24,7 @@ drill(
   { shop: 'third' },
   async ({ lab, client, master, third }) => {
     const receiver = `#!/bin/sh\necho "$GANETI_HA_EVENT $GANETI_HA_SUBJECT" >>${MESSAGES}\n`;
-    await lab.exec(master, `mkdir -p ${NOTIFY_DIR}; cat >${RECEIVER}; chmod 755 ${RECEIVER}`, {
+    await lab.exec(master, `mkdir -p ${NOTIFICATION_SCRIPTS_DIR}; cat >${RECEIVER}; chmod 755 ${RECEIVER}`, {
       input: receiver,
     });
     await waitForStatus(lab, /1 protected/);

@@ -2,7 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
-import { failOverIfUnmoved, failOverInSteps } from '../../../src/ganeti/conditions.ts';
+import {
+  failOverByChangingPrimary,
+  failOverIfPrimaryUnchanged,
+} from '../../../src/ganeti/job-preconditions.ts';
 import { addInstances, listInstances } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
 import { fullName } from '../network.ts';
@@ -91,10 +94,10 @@ test('a condition refuses an outdated job of ganeti-ha, and no job of a person',
     const words = ['python3', '-c', RUN_OPCODE, JSON.stringify(op)];
     return (await lab.exec('h1', words, { check: false, timeoutMs: 60_000 })).stderr;
   };
-  const [moved] = failOverIfUnmoved(web, fullName('h3'), { kind: 'secondary' }, why);
+  const [moved] = failOverIfPrimaryUnchanged(web, fullName('h3'), { kind: 'secondary' }, why);
   assert.match(await submit(moved), /somebody has moved it to h2\.lab\.test meanwhile/);
   await run('gnt-instance shutdown --timeout=0 web');
-  const [setPrimary, start] = failOverInSteps(web, fullName('h1'), why);
+  const [setPrimary, start] = failOverByChangingPrimary(web, fullName('h1'), why);
   assert.match(await submit(setPrimary), /is not offline, so it stays there/);
   assert.match(await submit(start), /somebody has stopped it meanwhile/);
   await run('gnt-instance startup --reason=only-if:instance-up web');

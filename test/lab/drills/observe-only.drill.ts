@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, type TestContext } from 'node:test';
-import { NOTIFY_DIR } from '../../../src/env/paths.ts';
+import { NOTIFICATION_SCRIPTS_DIR } from '../../../src/env/paths.ts';
 import { removePacemakerCluster, setupCommand } from '../configure.ts';
 import { assertNothingLost, formatVerdict, type GuestClient, listenToGuests } from '../guests/guests.ts';
 import { listInstances, masterOf } from '../instances.ts';
@@ -29,7 +29,7 @@ before(async () => {
   // Without the watcher each job is one of the drill, or of ganeti-ha.
   lab = await openOwnLab(3, { realGuests: true, blockStorage: true, watcher: false });
   await removePacemakerCluster(lab);
-  const install = `touch ${MESSAGES}; mkdir -p ${NOTIFY_DIR}; cd ${NOTIFY_DIR}; cat >file && chmod 755 file`;
+  const install = `touch ${MESSAGES}; mkdir -p ${NOTIFICATION_SCRIPTS_DIR}; cd ${NOTIFICATION_SCRIPTS_DIR}; cat >file && chmod 755 file`;
   for (const host of lab.hosts) await lab.exec(host, install, { input: RECEIVER });
 });
 

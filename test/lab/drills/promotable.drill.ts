@@ -1,7 +1,7 @@
 // The promotable form of the master role: switchovers while a job runs, a master that dies, and one that reports a fault.
 
 import assert from 'node:assert/strict';
-import { MAINTD_JOB_MARK } from '../../../src/ganeti/conditions.ts';
+import { MAINTD_REASON_TRAIL_TEXT } from '../../../src/ganeti/job-preconditions.ts';
 import { listNodesRunning } from '../configure.ts';
 import { addInstances, listInstances, masterOf } from '../instances.ts';
 import { type Lab, NotYet } from '../lab.ts';
@@ -143,13 +143,14 @@ drillWithoutScenario(
       ['web1', 'web2', 'web3'].map((name) => ({ name, template: 'sharedfile', host: master })),
     );
     // The daemon balances only after ten minutes, so this gives hbal the same reason by hand.
-    const hbal = `timeout -s KILL 8 hbal -L -X -l 1 --reason ${MAINTD_JOB_MARK}`;
+    const hbal = `timeout -s KILL 8 hbal -L -X -l 1 --reason ${MAINTD_REASON_TRAIL_TEXT}`;
     await assertFilterHolds(lab, master, () => lab.exec(master, hbal, { check: false }));
 
     const next = await waitForNextMaster(lab, master);
     await waitForTag(lab, next, master, 'maintd:repairready:');
-    for (const { name, host } of (await listInstances(lab, next)).values())
+    for (const { name, host } of (await listInstances(lab, next)).values()) {
       assert.notEqual(host, master, name);
+    }
     assert.equal(await readCibConfiguration(lab, next), configuration);
     const score = ['crm_attribute', '--promotion=ganeti-master', `--node=${next}`, '--query', '--quiet'];
     assert.equal((await lab.exec(next, score)).stdout.trim(), '1000');

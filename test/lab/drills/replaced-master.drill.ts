@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
-import { NODE_STARTED_FILE } from '../../../src/env/paths.ts';
+import { NODE_RESOURCE_STARTED_FILE } from '../../../src/env/paths.ts';
 import { configureBySetup } from '../configure.ts';
 import { addGuests, assertNothingLost, type GuestClient, listenToGuests } from '../guests/guests.ts';
 import type { Lab } from '../lab.ts';
@@ -62,7 +62,7 @@ step('the returning nodes vote for the new master, so its watcher starts the gue
 step('a replaced master starts no guest although it has the higher serial', async () => {
   // In standby no agent runs on h1, so it keeps the files that it had before it joined.
   await runStep(lab, 'h3', 'crm_standby --node h1 --update on');
-  await waitUntilSucceeds(lab, 'h1', `! test -e ${NODE_STARTED_FILE}`);
+  await waitUntilSucceeds(lab, 'h1', `! test -e ${NODE_RESOURCE_STARTED_FILE}`);
   await runStep(lab, 'h1', `hostname --fqdn >${MASTER_FILE}`);
   const config = { ...(await readConfig('h1')), serial_no: (await readConfig('h3')).serial_no + 10 };
   await lab.exec('h1', `cat >${CONFIG}`, { input: JSON.stringify(config) });

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
-import { ACCEPT_TAG_PREFIX, type CheckStatus } from '../../../src/check/rules/finding.ts';
-import { SETUP_RECORD_FILE } from '../../../src/env/paths.ts';
+import { ACCEPTED_WARNING_TAG_PREFIX, type CheckStatus } from '../../../src/check/rules/finding.ts';
+import { LAST_APPLIED_SETUP_FILE } from '../../../src/env/paths.ts';
 import { HEALTH_STATES } from '../../../src/health/rules/health.ts';
 import { CHECK_SHAPE, STATUS_SHAPE } from '../../src/cli/json-shapes.ts';
 import { listInstances, masterOf } from '../instances.ts';
@@ -34,7 +34,7 @@ export async function runHaCheck(
  */
 const WEAKNESSES = ['single-link', 'bmc-only', 'no-notifications', 'no-fencing-wait'];
 
-const ACCEPTED = WEAKNESSES.map((weakness) => ACCEPT_TAG_PREFIX + weakness);
+const ACCEPTED = WEAKNESSES.map((weakness) => ACCEPTED_WARNING_TAG_PREFIX + weakness);
 
 /**
  * Makes `gnt-ha check` accept the lab's weaknesses. The first call may run setup, so it must come before any
@@ -46,7 +46,7 @@ export async function acceptWeaknesses(lab: Lab): Promise<void> {
     // After a setup, a tag that is added by hand would be drift. Setup's own check may come too early to
     // pass.
     const bySetup = `gnt-ha setup --yes --set accept+=${WEAKNESSES.join()} | grep ^Done`;
-    const script = `if [ -e ${SETUP_RECORD_FILE} ]; then ${bySetup}; else gnt-cluster add-tags ${ACCEPTED.join(' ')}; fi`;
+    const script = `if [ -e ${LAST_APPLIED_SETUP_FILE} ]; then ${bySetup}; else gnt-cluster add-tags ${ACCEPTED.join(' ')}; fi`;
     await lab.exec(await masterOf(lab), script, { timeoutMs: 240_000 });
   }
 }

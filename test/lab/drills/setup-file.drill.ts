@@ -1,7 +1,7 @@
 // The examples about the configuration file, as the pages have them: the firewall, Ansible, passwords and Redfish.
 
 import assert from 'node:assert/strict';
-import { SETUP_FILE, SETUP_RECORD_FILE } from '../../../src/env/paths.ts';
+import { LAST_APPLIED_SETUP_FILE, SETUP_FILE } from '../../../src/env/paths.ts';
 import { readText } from '../../docs/project.ts';
 import { filesOf } from '../../runner/files.ts';
 import { listNodesRunning, removePacemakerCluster } from '../configure.ts';
@@ -91,8 +91,9 @@ async function changePassword(lab: Lab): Promise<void> {
   await run(lab, `${setRole} Stopped; crm_resource --wait; ${setRole} Started; crm_resource --wait`);
   assert.deepEqual(listNodesRunning(await lab.crmMon(), 'fence-h2'), [], 'Pacemaker has given the device up');
   await run(lab, `${example('new-password')} --yes`);
-  for (const host of lab.hosts)
+  for (const host of lab.hosts) {
     assert.equal(listNodesRunning(await lab.crmMon(), `fence-${host}`).length, 1, host);
+  }
   await run(lab, `${CONFIGURATION} | cat - ${SETUP_FILE} | grep new-secret`, 1);
 }
 
@@ -114,7 +115,7 @@ async function addAndEnd(lab: Lab): Promise<void> {
 
 async function loseFile(lab: Lab): Promise<void> {
   const before = await run(lab, CONFIGURATION);
-  const file = await run(lab, `cat ${SETUP_FILE}; rm ${SETUP_FILE} ${SETUP_RECORD_FILE}`);
+  const file = await run(lab, `cat ${SETUP_FILE}; rm ${SETUP_FILE} ${LAST_APPLIED_SETUP_FILE}`);
   assert.match(await run(lab, 'gnt-ha setup --yes'), /take the settings of h2/);
   assert.equal(await run(lab, CONFIGURATION), before);
   assert.equal(await run(lab, `cat ${SETUP_FILE}`), file);

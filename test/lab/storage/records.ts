@@ -1,19 +1,19 @@
 // What the cluster has recorded about DRBD, as a drill sees it in Pacemaker's CIB.
 
-import { type DrbdRecords, parseRecords } from '../../../src/drbd/rules/records.ts';
+import { type DrbdCibState, parseDrbdCibState } from '../../../src/drbd/rules/ahead-records.ts';
 import type { Lab } from '../cluster.ts';
 import { shortName } from '../network.ts';
 import { NotYet } from '../wait.ts';
 
 /** Reads the DRBD records from a host's CIB, by default from the first host that is on and connected. */
-export async function readRecords(lab: Lab, host?: string): Promise<DrbdRecords> {
+export async function readRecords(lab: Lab, host?: string): Promise<DrbdCibState> {
   const query = ['cibadmin', '--query', '--scope', 'crm_config'];
   const { stdout } = await lab.exec(host ?? (await lab.reachableHost()), query);
 
   const pairs = [...stdout.matchAll(/<nvpair [^>]*>/g)].map(([tag]) =>
     [/ name="(.*?)"/, / value="(.*?)"/].map((pattern) => pattern.exec(tag)?.[1] ?? ''),
   );
-  return parseRecords(Object.fromEntries(pairs));
+  return parseDrbdCibState(Object.fromEntries(pairs));
 }
 
 /** Waits until exactly these hosts are recorded as having writes that their peers lack. */

@@ -19,6 +19,12 @@ const POLL_MS = 3_000;
 /** The time after which the job gives up on a node that does not answer. */
 const SILENCE_LIMIT_MS = 60_000;
 
+/** Whether the node on which the job runs cannot reach this node. */
+function isSilent({ ganeti, task }: Operation, node: string): boolean {
+  const to = ganeti.findHost(node);
+  return to === undefined || !ganeti.world.connected(task.ganetiHost.host, to.host);
+}
+
 /** Executes OP_BACKUP_EXPORT. The opcode's `comment` holds the duration of the transfer in milliseconds. */
 export async function exportInstance(operation: Operation): Promise<null> {
   const { op, ganeti, task } = operation;
@@ -53,13 +59,9 @@ export async function exportInstance(operation: Operation): Promise<null> {
     to.backups.add(name),
   );
 
-  const isSilent = (node: string): boolean => {
-    const to = ganeti.findHost(node);
-    return to === undefined || !ganeti.world.connected(task.ganetiHost.host, to.host);
-  };
   for (let leftMs = Number(op.comment), silentMs = 0; leftMs > 0 && (backups.has(name) || silentMs > 0); ) {
     await task.sleep(POLL_MS);
-    silentMs = [source, target].some(isSilent) ? silentMs + POLL_MS : 0;
+    silentMs = [source, target].some((node) => isSilent(operation, node)) ? silentMs + POLL_MS : 0;
     if (silentMs === 0) leftMs -= POLL_MS;
     if (silentMs < SILENCE_LIMIT_MS) continue;
     backups.delete(name);

@@ -2,8 +2,8 @@
 
 import { DAEMON_UTIL_HOOK_PATH, NO_VOTING_FILE } from '../../../src/env/paths.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
-import { assessSituationFromTags } from '../../../src/permissions/guard.ts';
-import { endOwnJobs } from '../../../src/permissions/master-daemons.ts';
+import { readPermissionContextFromTags } from '../../../src/permissions/guard.ts';
+import { killJobsOfStoppedMaster } from '../../../src/permissions/master-daemons.ts';
 import {
   bringUpMasterIp,
   callNode,
@@ -303,7 +303,7 @@ export async function stopMaster(ganeti: Ganeti, task: Task): Promise<ProgramRes
     ganeti.world.start(host, {
       vars: {},
       timeoutMs: HOOK_TIMEOUT_MS,
-      run: (env) => endOwnJobs(env, assessSituationFromTags(env)),
+      run: (env) => killJobsOfStoppedMaster(env, readPermissionContextFromTags(env)),
     });
   }
   return OK;

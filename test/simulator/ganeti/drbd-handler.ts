@@ -1,8 +1,8 @@
 // What agents/drbd/drbd-handler does when DRBD calls it. The program that answers is the real one.
 
-import { ANSWER_RETRY_MS, runDrbdTask } from '../../../src/drbd/program.ts';
+import { FENCE_PEER_RETRY_MS, runDrbdTask } from '../../../src/drbd/program.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { DRBD_CALLS_DIR, DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
+import { DRBD_FENCE_PEER_CALLS_DIR, DRBD_HELPER_PATH } from '../../../src/env/paths.ts';
 import type { Ganeti, GanetiHost } from './state.ts';
 
 /** A time limit that simulated time never reaches, because the kernel sets none for the handler. */
@@ -15,7 +15,7 @@ const START_MS = 100;
 const POLL_MS = 200;
 
 /** The lock that lets only one handler script run the program at a time. */
-const LOCK_FILE = `${DRBD_CALLS_DIR}/lock`;
+const LOCK_FILE = `${DRBD_FENCE_PEER_CALLS_DIR}/lock`;
 
 function hasHandler({ drbdHelper, host }: GanetiHost): boolean {
   return drbdHelper === DRBD_HELPER_PATH && host.disk.stat(DRBD_HELPER_PATH).kind === 'file';
@@ -46,7 +46,7 @@ export function callFencePeer(
 
   const { disk } = on.host;
   const run = async (env: Env): Promise<void> => {
-    const call = `${DRBD_CALLS_DIR}/${drbd.minors.get(name)}.${env.host.pid}`;
+    const call = `${DRBD_FENCE_PEER_CALLS_DIR}/${drbd.minors.get(name)}.${env.host.pid}`;
     const hasFile = (ending: string): boolean => disk.stat(`${call}.${ending}`).kind === 'file';
 
     disk.put(`${call}.call`, '');
@@ -64,7 +64,7 @@ export function callFencePeer(
     done(isAllowed);
   };
 
-  world.start(on.host, { vars: {}, timeoutMs: FOREVER_MS, pollsMs: [ANSWER_RETRY_MS, POLL_MS], run });
+  world.start(on.host, { vars: {}, timeoutMs: FOREVER_MS, pollsMs: [FENCE_PEER_RETRY_MS, POLL_MS], run });
 }
 
 /** Calls the handler on the source of a resync that has ended, so that the DRBD record is removed. */

@@ -1,6 +1,6 @@
 // Bridges, files and storage that a node can lack: how it reports them, and how opcodes fail without them.
 
-import type { RequirementsReport } from '../../../src/ganeti/requirements.ts';
+import type { UnmetRequirementsReport } from '../../../src/ganeti/node-requirements.ts';
 import type { InstanceEntry } from './config.ts';
 import { BRIDGE, EXT_STORAGE_PROVIDER, ISO_FILE, SHARED_DIR, VOLUME_GROUP } from './config-file.ts';
 import { type Ganeti, type GanetiHost, type NodePart, OpcodeError } from './state.ts';
@@ -14,7 +14,7 @@ export function answerEquipment(
   ganeti: Ganeti,
   { host }: GanetiHost,
   paths: readonly string[],
-): RequirementsReport {
+): UnmetRequirementsReport {
   const prefixes = [
     ['bridge', `/sys/class/net/${BRIDGE}/`],
     ['iso', ISO_FILE],

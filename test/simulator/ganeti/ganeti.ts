@@ -2,7 +2,7 @@
 
 import { POLL_MS, runMaintenanceDaemon } from '../../../src/daemon/daemon.ts';
 import type { CommandOutcome, Env } from '../../../src/env/env.ts';
-import { GATE_HOOKS } from '../../../src/ganeti/conditions.ts';
+import { INSTANCE_START_GATE_HOOKS } from '../../../src/ganeti/job-preconditions.ts';
 import type { SimHost, World } from '../world/world.ts';
 import { createGanetiAdministrator, type SimGaneti } from './administrator.ts';
 import type { Configuration } from './config.ts';
@@ -192,7 +192,9 @@ function installFiles(ganeti: Ganeti, ganetiHost: GanetiHost, config: Configurat
   for (const program of ['gnt-cluster', 'ganeti-noded', 'ganeti-mond']) {
     disk.put(`/usr/sbin/${program}`, '', { mode: 0o755 });
   }
-  for (const hook of GATE_HOOKS) disk.put(`/etc/ganeti/hooks/${hook}.d/ganeti-ha`, '', { mode: 0o755 });
+  for (const hook of INSTANCE_START_GATE_HOOKS) {
+    disk.put(`/etc/ganeti/hooks/${hook}.d/ganeti-ha`, '', { mode: 0o755 });
+  }
 
   disk.put(`${DATA_DIR}/hmac.key`, HMAC_KEY, { base64: true, mode: 0o440 });
   disk.put(`${DATA_DIR}/server.pem`, 'server certificate\n', { mode: 0o440 });

@@ -1,9 +1,12 @@
 // Runs the real instance hook and the real gate before an opcode that may start a guest.
 
-import { MIGRATIONS_DIR } from '../../../src/env/paths.ts';
-import { type GateAnswer, runGate } from '../../../src/instances/gate.ts';
+import { LAST_MIGRATION_TIMES_DIR } from '../../../src/env/paths.ts';
+import { type OpcodeGateVerdict, runOpcodeSafetyGate } from '../../../src/instances/gate.ts';
 import { readInstanceHookFacts } from '../../../src/instances/instance-hook.ts';
-import { decideHook, type InstanceHookFacts } from '../../../src/instances/rules/instance-hook.ts';
+import {
+  decideIfOpcodeNeedsCheck,
+  type InstanceHookFacts,
+} from '../../../src/instances/rules/instance-hook.ts';
 import type { SimHost } from '../world/world.ts';
 import type { InstanceEntry } from './config.ts';
 import { buildHookVariables, type HookCall } from './hook-variables.ts';
@@ -33,21 +36,21 @@ export async function passGate(operation: Operation, entry: InstanceEntry, targe
   // On a real node, the hook's script records the migration.
   if (op.OP_ID === 'OP_INSTANCE_MIGRATE') {
     const { masterRole, uptimeSeconds } = readFacts(master, call);
-    if (masterRole === 'held') master.disk.write(`${MIGRATIONS_DIR}/${name}`, `${uptimeSeconds}`);
+    if (masterRole === 'held') master.disk.write(`${LAST_MIGRATION_TIMES_DIR}/${name}`, `${uptimeSeconds}`);
   }
 }
 
 /** Runs the hook on one host. Only the gate takes simulated time. */
 async function runHook({ ganeti, task }: Operation, host: SimHost, call: HookCall): Promise<void> {
-  const decision = decideHook(readFacts(host, call));
+  const decision = decideIfOpcodeNeedsCheck(readFacts(host, call));
   if (decision === 'pass') return;
 
-  let answer: GateAnswer | undefined;
+  let answer: OpcodeGateVerdict | undefined;
   ganeti.world.start(host, {
     vars: buildHookVariables(call),
     timeoutMs: TIMEOUT_MS,
     run: async (env) => {
-      answer = await runGate(env, call.name, decision === 'ask-in-doubt');
+      answer = await runOpcodeSafetyGate(env, call.name, decision === 'ask-in-doubt');
     },
   });
 

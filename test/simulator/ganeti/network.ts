@@ -67,8 +67,9 @@ export async function callNode<T>(
   const from = task.ganetiHost;
   if (to === undefined) return await waitForConnectTimeout(task, CONNECT_TIMEOUT_MS);
   if (to !== from && isBlocked(ganeti, from, to)) return connectionRefused(to);
-  if (!ganeti.world.connected(from.host, to.host))
+  if (!ganeti.world.connected(from.host, to.host)) {
     return await waitForConnectTimeout(task, CONNECT_TIMEOUT_MS);
+  }
   const noded = to.daemons.get('ganeti-noded');
   if (noded === undefined) return connectionRefused(to);
 

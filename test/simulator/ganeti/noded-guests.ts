@@ -2,7 +2,11 @@
 
 import type { NetResult, SocketStream } from '../../../src/env/env.ts';
 import { DRBD_CONNECTION_HISTORY_FILE, DRBD_STATE_FILE } from '../../../src/env/paths.ts';
-import type { GuestsAnswer, GuestsRequest, HookScriptRequest } from '../../../src/ganeti/guests-hook.ts';
+import type {
+  GuestsHookAnswer,
+  GuestsHookRequest,
+  ShellAnsweredHookRequest,
+} from '../../../src/ganeti/guests-hook.ts';
 import { instanceOfDisk, MIGRATION_PORT, toVolumeName, VOLUME_GROUP } from './config-file.ts';
 import { wipeDrbdDevice } from './drbd-devices.ts';
 import { formatDevices } from './drbd-tools.ts';
@@ -87,7 +91,7 @@ export function powerCycleHost({ world, rebootMs }: Ganeti, { host }: GanetiHost
 export function answerGuestsHook(
   ganeti: Ganeti,
   ganetiHost: GanetiHost,
-  request: GuestsRequest | HookScriptRequest,
+  request: GuestsHookRequest | ShellAnsweredHookRequest,
 ): string | undefined {
   switch (request.kind) {
     case 'take-fingerprint':
@@ -122,7 +126,7 @@ export function answerGuestsHook(
   }
 }
 
-function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsAnswer<'report-guests'> {
+function reportGuests(ganeti: Ganeti, ganetiHost: GanetiHost): GuestsHookAnswer<'report-guests'> {
   return {
     guests: [...ganetiHost.guests].map(([name, qemu]) => ({
       name,

@@ -5,13 +5,13 @@ import { NODE_REPAIRS_DIR } from '../../../src/env/paths.ts';
 import { readUptimeMs } from '../../../src/env/process.ts';
 import { CONFD_PORT, CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
 import type { Daemon } from '../../../src/ganeti/daemons.ts';
-import { GUESTS_HOOK } from '../../../src/ganeti/guests-hook.ts';
-import { CHECK_HOOK } from '../../../src/ganeti/requirements.ts';
-import { PROBLEMS_HOOK } from '../../../src/health/ask-nodes.ts';
-import { answerWithReports, REPORTS_HOOK } from '../../../src/incidents/report-store.ts';
+import { GUESTS_HOOK_NAME } from '../../../src/ganeti/guests-hook.ts';
+import { NODE_CHECK_HOOK_NAME } from '../../../src/ganeti/node-requirements.ts';
+import { NODE_PROBLEMS_HOOK_NAME } from '../../../src/health/ask-nodes.ts';
+import { answerFaultReportExchange, FAULT_REPORTS_HOOK_NAME } from '../../../src/incidents/report-store.ts';
 import { answerGuestsRequest } from '../../../src/instances/node-hook.ts';
 import { FENCING_REASON_HOOK } from '../../../src/report/fencing-reason.ts';
-import { answerLogbookExchange, LOGBOOK_HOOK } from '../../../src/report/logbook.ts';
+import { handleLogbookSyncRequest, LOGBOOK_SYNC_HOOK } from '../../../src/report/logbook.ts';
 import { readPublishedProblems } from '../../../src/state/problems.ts';
 import { FENCING_REASONS_DIR } from '../world/disk.ts';
 import { SCENARIO_START_MS, simulatedHmac } from '../world/process.ts';
@@ -106,11 +106,11 @@ function answerNoded(
 
   const [hook, , vars] = path === '/hooks_runner' ? args : [];
   const toHookAnswer = (output: unknown): HttpAnswer => toAnswer(toHookResults(String(hook), output));
-  if (hook === CHECK_HOOK) return runCheckHook(ganeti, to, vars).then(toHookAnswer);
-  if (hook === GUESTS_HOOK) {
+  if (hook === NODE_CHECK_HOOK_NAME) return runCheckHook(ganeti, to, vars).then(toHookAnswer);
+  if (hook === GUESTS_HOOK_NAME) {
     const text = answerGuestsHook(ganeti, to, JSON.parse(Object(vars).GANETI_MAINTD_REQUEST));
     if (text === undefined) return runRealGuestsHook(ganeti, to, vars).then(toHookAnswer);
-    return toAnswer([[`${GUESTS_HOOK}-post.d/ganeti-ha`, 2, text]]);
+    return toAnswer([[`${GUESTS_HOOK_NAME}-post.d/ganeti-ha`, 2, text]]);
   }
 
   return toAnswer(executeNodedCall(ganeti, path, to, args));
@@ -212,12 +212,12 @@ const REPAIR_COMMAND_MS = 30_000;
 function runHook({ world }: Ganeti, { host }: GanetiHost, name: string, vars: unknown): unknown {
   const { disk } = host;
   if (name === 'maintd-diagnose') return runDiagnoseHook(host);
-  if (name === LOGBOOK_HOOK) return answerLogbookExchange({ files: disk, vars: Object(vars) });
-  if (name === PROBLEMS_HOOK) {
+  if (name === LOGBOOK_SYNC_HOOK) return handleLogbookSyncRequest({ files: disk, vars: Object(vars) });
+  if (name === NODE_PROBLEMS_HOOK_NAME) {
     const own = readPublishedProblems({ files: disk }).filter(({ source }) => source.startsWith('own-'));
     return [(readUptimeMs({ files: disk }) ?? 0) / 1_000, ...own];
   }
-  if (name === REPORTS_HOOK) return answerWithReports({ files: disk, vars: Object(vars) });
+  if (name === FAULT_REPORTS_HOOK_NAME) return answerFaultReportExchange({ files: disk, vars: Object(vars) });
   return runRepairHook(world, host, vars);
 }
 

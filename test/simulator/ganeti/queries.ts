@@ -73,8 +73,9 @@ export function getLiveQueryDelayMs(
   );
   const waits = asked.map(({ name }) => {
     const ganetiHost = ganeti.findHost(name);
-    if (ganetiHost === undefined || !ganeti.world.connected(from.host, ganetiHost.host))
+    if (ganetiHost === undefined || !ganeti.world.connected(from.host, ganetiHost.host)) {
       return CONNECT_TIMEOUT_MS;
+    }
 
     const isNodedHung = ganetiHost.daemons.has('ganeti-noded') && !isWorking(ganetiHost, 'ganeti-noded');
     return isNodedHung ? NODED_TIMEOUT_MS : 0;

@@ -74,7 +74,7 @@ export interface DiskCopy {
 
 /** The process of an instance on one host. */
 export interface Qemu {
-  /** QEMU's `RunState`. `inmigrate`: the target of a transfer. `postmigrate`: the source after the transfer. */
+  /** QEMU's `MasterRoleRunState`. `inmigrate`: the target of a transfer. `postmigrate`: the source after the transfer. */
   status: 'running' | 'inmigrate' | 'postmigrate' | 'paused' | 'prelaunch' | 'io-error';
   /** Whether QEMU's command line has `-S`, which the target of a migration inherits. */
   startsPaused?: boolean;

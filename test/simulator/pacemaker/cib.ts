@@ -1,7 +1,7 @@
 // Pacemaker's configuration, as its file and cibadmin show it.
 
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
-import { MAX_ATTEMPTS_SETTING } from '../../../src/pacemaker/holds.ts';
+import { STONITH_MAX_ATTEMPTS_SETTING } from '../../../src/pacemaker/fencing-delays.ts';
 import type { Cluster, Configuration, Member } from './model.ts';
 
 /** Writes the configuration to a member's disk, as Pacemaker does after each change. */
@@ -104,7 +104,7 @@ export function formatCrmConfig(configuration: Configuration, { properties }: Me
     'no-quorum-policy': 'stop',
     'maintenance-mode': String(configuration.maintenanceMode),
     ...(configuration.fencingWaits && {
-      [MAX_ATTEMPTS_SETTING.property]: String(MAX_ATTEMPTS_SETTING.value),
+      [STONITH_MAX_ATTEMPTS_SETTING.property]: String(STONITH_MAX_ATTEMPTS_SETTING.value),
     }),
     ...(configuration.watchdogMs && { 'stonith-watchdog-timeout': `${configuration.watchdogMs / 1_000}s` }),
   };

@@ -1,6 +1,6 @@
 // The controller on the DC, which decides when a new transition begins.
 
-import { MAX_ATTEMPTS_SETTING } from '../../../src/pacemaker/holds.ts';
+import { STONITH_MAX_ATTEMPTS_SETTING } from '../../../src/pacemaker/fencing-delays.ts';
 import { update } from '../world/world.ts';
 import { updateMonitors } from './executor.ts';
 import {
@@ -91,7 +91,7 @@ export class Controller {
     const failed = [...partition.attempts].filter(([name, count]) => count > (attempts.get(name) ?? 0));
     if (failed.length === 0) return SCHEDULE_MS;
     const maxAttempts = this.#cluster.configuration.fencingWaits
-      ? MAX_ATTEMPTS_SETTING.value
+      ? STONITH_MAX_ATTEMPTS_SETTING.value
       : MAX_FENCING_ATTEMPTS;
     const givenUp = failed.filter(([, count]) => count >= maxAttempts);
     for (const [name, count] of givenUp) {

@@ -1,6 +1,6 @@
 // Pacemaker's fencer: it switches the power, and keeps the fencing history.
 
-import { holdFencing } from '../../../src/cluster/hold-fencing.ts';
+import { delayFencingAttempt } from '../../../src/cluster/delay-fencing.ts';
 import { isSameNode } from '../../../src/ganeti/names.ts';
 import { SCENARIO_START_MS } from '../world/process.ts';
 import { update } from '../world/world.ts';
@@ -129,7 +129,7 @@ async function askWaitDevice({ world }: Cluster, { host }: Member, target: Membe
     vars: {},
     timeoutMs: WAIT_DEVICE_MS,
     run: async (env) => {
-      isRefused = (await holdFencing(env, target.name)) === 'refuse';
+      isRefused = (await delayFencingAttempt(env, target.name)) === 'refuse';
     },
   });
 

@@ -1,8 +1,8 @@
 // Runs a scenario, and formats its log.
 
 import { runCommandLine } from '../../../src/cli/main.ts';
-import { NO_OP_HELPER_PATH } from '../../../src/drbd/helper.ts';
-import { HANDLER_PROPERTY } from '../../../src/drbd/rules/records.ts';
+import { FENCE_PEER_HANDLER_PROPERTY } from '../../../src/drbd/rules/ahead-records.ts';
+import { NO_OP_HELPER_PATH } from '../../../src/drbd/usermode-helper.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { EVENT_LOG_FILE } from '../../../src/env/paths.ts';
 import { observeStatus } from '../../../src/health/observe.ts';
@@ -210,7 +210,7 @@ function pacemakerOptions(cluster: ScenarioCluster): PacemakerOptions {
     fenceMs: cluster.fencing_seconds * 1_000,
     fencingWaits: cluster.fencing_waits,
     watchdogMs: cluster.watchdog_seconds * 1_000 || undefined,
-    properties: hasDrbdHandler(cluster) ? { [HANDLER_PROPERTY]: NO_OP_HELPER_PATH } : {},
+    properties: hasDrbdHandler(cluster) ? { [FENCE_PEER_HANDLER_PROPERTY]: NO_OP_HELPER_PATH } : {},
   };
 }
 

@@ -161,8 +161,9 @@ const pacemakerVerbs: Verbs = {
     usage: 'DURATION',
     description: 'for DURATION, Corosync forms a new ring with the same members every 4 s',
     act: ({ world, pacemaker }, [duration = '']) => {
-      for (let ms = 0; ms < parseDurationArgument(duration); ms += 4_000)
+      for (let ms = 0; ms < parseDurationArgument(duration); ms += 4_000) {
         world.clock.after(ms, pacemaker.formRingAgain);
+      }
     },
   },
   'start-cluster': forEachHost('HOST…', 'Pacemaker and Corosync are started', ({ pacemaker }, { name }) =>

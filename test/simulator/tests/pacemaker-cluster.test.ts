@@ -4,18 +4,18 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import {
-  deleteAttributeOf,
-  setAttributeOf,
+  deleteAttributeOnNode,
+  setAttributeOnNode,
   setNodeAttribute,
 } from '../../../src/pacemaker/changes/attributes.ts';
 import { deleteProperty, setProperty } from '../../../src/pacemaker/changes/properties.ts';
-import { findPacemakerMasters, queryPlacement, readProperties } from '../../../src/pacemaker/cib.ts';
+import { findPacemakerMasters, queryResourcePlacement, readProperties } from '../../../src/pacemaker/cib.ts';
 import { parseClusterState, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
 import { queryCorosyncMembers, queryQuorum, readCibFingerprint } from '../../../src/pacemaker/membership.ts';
 import { type ScriptedCluster, scriptedCluster } from './scripted-cluster.ts';
 
 async function masters(env: Env): Promise<readonly string[] | undefined> {
-  const placement = await queryPlacement(env, 5_000);
+  const placement = await queryResourcePlacement(env, 5_000);
   return placement && findPacemakerMasters(placement);
 }
 
@@ -74,14 +74,14 @@ describe('the simulated Pacemaker', () => {
   it('keeps transient attributes until their node fails', async () => {
     const cluster = await scriptedCluster(3);
     await cluster.on('h2', (env) => setNodeAttribute(env, 'ganeti-own', 'a<b'));
-    await cluster.on('h2', (env) => setAttributeOf(env, 'h3', 'ganeti-other', 'x'));
+    await cluster.on('h2', (env) => setAttributeOnNode(env, 'h3', 'ganeti-other', 'x'));
     const attributes = async (name: string): Promise<unknown> => {
       const parsed = await parseClusterState(cluster.pacemaker.crmMon('h1') ?? '');
       return parsed.kind === 'ok' && parsed.value.nodes.find((node) => node.name === name)?.attributes;
     };
     assert.deepEqual(await attributes('h2'), { 'ganeti-own': 'a<b' });
     assert.deepEqual(await attributes('h3'), { 'ganeti-other': 'x' });
-    await cluster.on('h1', (env) => deleteAttributeOf(env, 'h3', 'ganeti-other'));
+    await cluster.on('h1', (env) => deleteAttributeOnNode(env, 'h3', 'ganeti-other'));
     assert.deepEqual(await attributes('h3'), {});
     cluster.world.powerOff(cluster.host('h2'));
     await cluster.run(15_000);

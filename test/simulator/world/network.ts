@@ -1,6 +1,6 @@
 // The network part of a simulated `Env`.
 
-import type { Net, NetResult, SocketStream, UdpQuestion } from '../../../src/env/env.ts';
+import type { Net, NetResult, SocketStream, UdpExchange } from '../../../src/env/env.ts';
 import type { ProcessLife, SimHost, TcpAnswer, World } from './world.ts';
 
 /** A round trip in a healthy local network. */
@@ -110,7 +110,7 @@ function findTcpAnswer(world: World, to: SimHost, port: number, from: SimHost): 
   return { kind: 'refuses' };
 }
 
-function askUdp(world: World, from: SimHost, question: UdpQuestion): Promise<void> {
+function askUdp(world: World, from: SimHost, question: UdpExchange): Promise<void> {
   return new Promise((resolve) => {
     let isOver = false;
     const end = (): void => {

@@ -4,7 +4,11 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { describe, it, test } from 'node:test';
-import { type BalancingResult, balanceCluster, loadMoveEvents } from '../../../src/balancing/balance.ts';
+import {
+  type BalancingResult,
+  balanceCluster,
+  loadInstanceMoveEvents,
+} from '../../../src/balancing/balance.ts';
 import {
   type BalanceSettings,
   type BalancingFacts,
@@ -358,7 +362,7 @@ balancing('each move is told with its instance and its nodes', 'true', async ({ 
     queue.submit([{ ...migration('a.lab.test'), target_node: 'h4.lab.test' }]),
     queue.submit([{ OP_ID: 'OP_INSTANCE_REPLACE_DISKS', instance_name: 'b.lab.test' }]),
   ];
-  const events = await loadMoveEvents(env, jobs, facts);
+  const events = await loadInstanceMoveEvents(env, jobs, facts);
   assert.deepEqual(
     events.map((event) => describeLogEntry(event)),
     [

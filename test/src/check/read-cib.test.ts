@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { readPacemakerSetup } from '../../../src/check/read-cib.ts';
+import { queryMonitorOperationHistory } from '../../../src/pacemaker/cancelled-monitors.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
-import { queryMonitorHistory } from '../../../src/pacemaker/lost-monitors.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, printed } from '../pacemaker/fixtures.ts';
 
@@ -72,7 +72,7 @@ describe("Pacemaker's configuration", () => {
   const CANCELLED = capture('cib/lost-monitors.xml').replaceAll('build_active_RAs', 'do_update_resource');
 
   const lostIn = async (xml: string) =>
-    (await queryMonitorHistory({ ...env, run: async () => printed(xml) }, 1_000))?.lost;
+    (await queryMonitorOperationHistory({ ...env, run: async () => printed(xml) }, 1_000))?.lost;
 
   it('has not lost a degraded monitor whose records were written again when a node joined', async () => {
     assert.deepEqual(await lostIn(capture('cib/lost-monitors.xml')), ['ganeti-node on h3']);

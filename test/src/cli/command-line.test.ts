@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { STOPPED_DEVICE_CAUSE } from '../../../src/check/rules/fencing.ts';
+import { STOPPED_FENCE_DEVICE_CAUSE } from '../../../src/check/rules/fencing.ts';
 import { ok, warning } from '../../../src/check/rules/finding.ts';
 import { formatCheckReport } from '../../../src/cli/check.ts';
 import { runCommandLine, SUBCOMMANDS } from '../../../src/cli/main.ts';
-import { hasCheckSettled, hasPassedCheck } from '../../../src/cli/setup-run.ts';
+import { hasPostSetupCheckPassed, mayStopRetryingPostSetupCheck } from '../../../src/cli/setup-run.ts';
 import { parseDuration, parseTimestamp } from '../../../src/cli/shared.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 import { makeMachine } from '../ganeti/machine.ts';
@@ -104,8 +104,8 @@ const WARNING = { id: 'fencing-answer', ...warning('it is stopped', advise('Star
 const REPORT = { status: 'warning', results: [WARNING], onlyOnMaster: [] } as const;
 
 test('setup repeats its check while a fence device has not started, but not for other warnings', () => {
-  const results = [{ ...WARNING, cause: { key: STOPPED_DEVICE_CAUSE, subject: 'fence-h1' } }];
-  assert.deepEqual([REPORT, { ...REPORT, results }].map(hasCheckSettled), [true, false]);
+  const results = [{ ...WARNING, cause: { key: STOPPED_FENCE_DEVICE_CAUSE, subject: 'fence-h1' } }];
+  assert.deepEqual([REPORT, { ...REPORT, results }].map(mayStopRetryingPostSetupCheck), [true, false]);
 });
 
 test('check only counts what is OK, and --all lists equal answers in one line', () => {
@@ -116,9 +116,9 @@ test('check only counts what is OK, and --all lists equal answers in one line', 
 
 test('setup ends with 0 only if its check has found at most warnings', () => {
   const codes = (['ok', 'warning', 'critical', 'unknown'] as const).map((status) =>
-    hasPassedCheck({ status }),
+    hasPostSetupCheckPassed({ status }),
   );
-  assert.deepEqual([...codes, hasPassedCheck(undefined)], [true, true, false, false, false]);
+  assert.deepEqual([...codes, hasPostSetupCheckPassed(undefined)], [true, true, false, false, false]);
 });
 
 test('an option after a subcommand belongs to that subcommand', async () => {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
 import * as v from 'valibot';
 import { runCommandLine } from '../../../src/cli/main.ts';
-import type { RepairView } from '../../../src/cli/repair-view.ts';
+import type { RepairPlanView } from '../../../src/cli/repair-view.ts';
 import type { StatusView } from '../../../src/cli/status-json.ts';
 import { findScenario } from '../../scenarios/files.ts';
 import { runScenario } from '../../simulator/scenario/scenario.ts';
@@ -24,7 +24,7 @@ type DeepReadonly<T> = unknown extends T ? T : { readonly [Key in keyof T]: Deep
 function assertFits<Shape, _Printed extends DeepReadonly<Shape>>(): void {}
 
 assertFits<Omit<v.InferOutput<typeof STATUS_SHAPE>, 'repairPlan'>, StatusView>();
-assertFits<v.InferOutput<typeof INSTANCE_SHAPE>, RepairView['instances'][number]>();
+assertFits<v.InferOutput<typeof INSTANCE_SHAPE>, RepairPlanView['instances'][number]>();
 
 const SHAPES = {
   'status --all': STATUS_SHAPE,

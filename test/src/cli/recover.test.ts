@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { checkArming } from '../../../src/cli/setup.ts';
+import { findOfflineNodeBlockingFencing } from '../../../src/cli/setup.ts';
 import { USAGE_ERROR } from '../../../src/cli/shared.ts';
 import { OBSERVE_ONLY_TAG } from '../../../src/permissions/rules/observe-only.ts';
 import { parseCluster, parseHostArgument, type SimCluster } from '../../simulator/scenario/cluster.ts';
@@ -183,7 +183,7 @@ it('setup does not arm the cluster while a node answers that a person has confir
       vars: {},
       timeoutMs: 10_000,
       run: async (env) => {
-        found = await checkArming(env, nodes, ['h3.lab.test']);
+        found = await findOfflineNodeBlockingFencing(env, nodes, ['h3.lab.test']);
       },
     });
     await world.runUntil(world.clock.now() + 10_000);

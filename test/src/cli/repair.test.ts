@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import * as v from 'valibot';
 import { formatDryRun } from '../../../src/cli/repair.ts';
-import { formatRepairStatus, type RepairView, toRepairView } from '../../../src/cli/repair-view.ts';
+import { formatRepairStatus, type RepairPlanView, toRepairPlanView } from '../../../src/cli/repair-view.ts';
 import { formatRemedy } from '../../../src/problems/remedy.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
-import { listPassEvents } from '../../../src/repair/round.ts';
+import { listRepairPassEvents } from '../../../src/repair/round.ts';
 import {
   clusterOf,
   instance,
@@ -32,18 +32,18 @@ function facts(given: readonly Partial<RepairInstance>[], rest: Partial<RepairFa
 }
 
 /** Returns the view of these facts, and checks it against the documented JSON shape. */
-function view(...given: Parameters<typeof facts>): RepairView {
+function view(...given: Parameters<typeof facts>): RepairPlanView {
   const repairFacts = facts(...given);
-  const shown = toRepairView(planned(repairFacts), repairFacts);
+  const shown = toRepairPlanView(planned(repairFacts), repairFacts);
   v.parse(REPAIR_STATUS_SHAPE, JSON.parse(JSON.stringify(shown)));
   return shown;
 }
 
-function untilMsOf(listed: RepairView['instances'][number] | undefined): number | undefined {
+function untilMsOf(listed: RepairPlanView['instances'][number] | undefined): number | undefined {
   return listed?.policy.kind === 'suspended' ? listed.policy.untilMs : assert.fail('not suspended');
 }
 
-function tagStepOf(listed: RepairView['instances'][number] | undefined) {
+function tagStepOf(listed: RepairPlanView['instances'][number] | undefined) {
   return listed?.next.kind === 'tag' ? listed.next : assert.fail('its next step writes no tags');
 }
 
@@ -168,7 +168,7 @@ it('a round has one documented event for each step, failure, changed job and rec
     },
   } as const;
   assert.deepEqual(
-    listPassEvents(pass, [old]).map((event) => v.parse(REPAIR_EVENT_SHAPE, { ...event, ...AT }).text),
+    listRepairPassEvents(pass, [old]).map((event) => v.parse(REPAIR_EVENT_SHAPE, { ...event, ...AT }).text),
     [
       'web1: job 3 ended: failed (no disk)',
       'web.lab.test: submitted job 5 for a migration',

@@ -1,7 +1,7 @@
 // How setup carries out a plan.
 
 import assert from 'node:assert/strict';
-import { warnOfNewPause } from '../../../src/cli/setup.ts';
+import { warnIfWatchdogAddedDuringPause } from '../../../src/cli/setup.ts';
 import type { SetupContext } from '../../../src/cli/setup-options.ts';
 import { confirmAndRun } from '../../../src/cli/setup-run.ts';
 import { SETUP_FILE } from '../../../src/env/paths.ts';
@@ -31,7 +31,7 @@ onMachine(
         ...machine.env,
         run: async () => ({ stdout: '', stderr: '', durationMs: 1, ...outcome }),
       };
-      return warnOfNewPause({ env, io } as unknown as SetupContext);
+      return warnIfWatchdogAddedDuringPause({ env, io } as unknown as SetupContext);
     };
     await warnAfter({
       kind: 'exited',

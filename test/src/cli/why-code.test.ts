@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { runCommandLine } from '../../../src/cli/main.ts';
 import { DOCS_DIR } from '../../../src/env/paths.ts';
-import { REASONS } from '../../../src/problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../../../src/problems/reasons.ts';
 import { readText } from '../../docs/project.ts';
 import { filesOf } from '../../runner/files.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -27,7 +27,7 @@ describe('gnt-ha why', () => {
   const explain = (typed: string) => runCommandLine(env, ['why', typed]);
 
   it('prints the page of each code, and each link as a file that exists', async () => {
-    for (const code of Object.keys(REASONS)) {
+    for (const code of Object.keys(REASON_CODE_DEFINITIONS)) {
       const { stdout } = await explain(code);
       assert.ok(stdout.startsWith(`# ${code}: `), code);
       assert.doesNotMatch(stdout, /\]\((?!http)/, code);

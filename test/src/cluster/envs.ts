@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { isIP } from 'node:net';
 import type { Env } from '../../../src/env/env.ts';
 import { readSsconf, type Ssconf } from '../../../src/ganeti/ssconf.ts';
-import { readCall } from '../../../src/ocf/call.ts';
+import { readOcfCall } from '../../../src/ocf/call.ts';
 import type { ActionContext } from '../../../src/ocf/run-agent.ts';
-import { NO_SIMULATIONS } from '../../../src/ocf/simulation.ts';
+import { NO_SIMULATED_FAULTS } from '../../../src/ocf/simulation.ts';
 import { writePause } from '../../../src/permissions/stored-overrides.ts';
 
 export function ssconfOf(env: Env): Ssconf {
@@ -15,7 +15,7 @@ export function ssconfOf(env: Env): Ssconf {
 
 /** Returns the context of a start of the master role. */
 export function contextOf(env: Env): ActionContext {
-  return { env, call: readCall('ganeti-master', ['start'], {}), simulations: NO_SIMULATIONS };
+  return { env, call: readOcfCall('ganeti-master', ['start'], {}), simulations: NO_SIMULATED_FAULTS };
 }
 
 /** Returns an `Env` that appends its log messages to `lines`. */

@@ -3,19 +3,19 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import {
+  cacheIdleNodePassResult,
+  invalidateNodePassCache,
+  readCachedNodePassProblems,
   readClusterFingerprints,
-  readProblemsOfIdlePass,
-  recordIdlePass,
-  requireFullPass,
-} from '../../../src/cluster/changes.ts';
+} from '../../../src/cluster/node-pass-cache.ts';
 import { measureForwardClockStep, observeCluster } from '../../../src/cluster/observe.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/pass-settings.ts';
 import type { Env, Files } from '../../../src/env/env.ts';
 import {
   CLOCK_OFFSET_FILE,
-  LAST_IDLE_PASS_FILE,
-  OBSERVATIONS_FILE,
-  OBSERVATIONS_LOCK_FILE,
+  LAST_IDLE_NODE_PASS_FILE,
+  NODE_OBSERVATIONS_FILE,
+  NODE_OBSERVATIONS_LOCK_FILE,
 } from '../../../src/env/paths.ts';
 import { formatProcessIdentity } from '../../../src/env/process.ts';
 import type { Problem } from '../../../src/problems/problem.ts';
@@ -37,7 +37,7 @@ const REQUEST = {
  * observations, in order. `onBusy` is called each time the lock is found, and may remove it.
  */
 async function observeWhileLocked(machine: Machine, onBusy: () => void): Promise<readonly string[]> {
-  machine.put(OBSERVATIONS_LOCK_FILE, formatProcessIdentity(machine.env));
+  machine.put(NODE_OBSERVATIONS_LOCK_FILE, formatProcessIdentity(machine.env));
   const seen: string[] = [];
   const { files } = machine.env;
   const env: Env = {
@@ -47,18 +47,18 @@ async function observeWhileLocked(machine: Machine, onBusy: () => void): Promise
       ...files,
       create: (path, text) => {
         const created = files.create(path, text);
-        if (path === OBSERVATIONS_LOCK_FILE && created.kind === 'exists') {
+        if (path === NODE_OBSERVATIONS_LOCK_FILE && created.kind === 'exists') {
           seen.push('busy');
           onBusy();
         }
         return created;
       },
       read: (path) => {
-        if (path === OBSERVATIONS_FILE) seen.push('read');
+        if (path === NODE_OBSERVATIONS_FILE) seen.push('read');
         return files.read(path);
       },
       write: (path, text, mode) => {
-        if (path === OBSERVATIONS_FILE) seen.push('write');
+        if (path === NODE_OBSERVATIONS_FILE) seen.push('write');
         return files.write(path, text, mode);
       },
     },
@@ -69,9 +69,9 @@ async function observeWhileLocked(machine: Machine, onBusy: () => void): Promise
 }
 
 onMachine('the saved observations are read only after the lock is free', async (machine) => {
-  const seen = await observeWhileLocked(machine, () => machine.env.files.remove(OBSERVATIONS_LOCK_FILE));
+  const seen = await observeWhileLocked(machine, () => machine.env.files.remove(NODE_OBSERVATIONS_LOCK_FILE));
   assert.deepEqual(seen, ['busy', 'read', 'write']);
-  assert.equal(machine.read(OBSERVATIONS_LOCK_FILE), undefined);
+  assert.equal(machine.read(NODE_OBSERVATIONS_LOCK_FILE), undefined);
 });
 
 onMachine(
@@ -143,14 +143,14 @@ function afterPass(title: string, body: (machine: Machine) => void): void {
   onMachine(title, (machine) => {
     machine.put(RING, Buffer.alloc(8, 1));
     machine.put(CIB, '<cib/>');
-    recordIdlePass(machine.env, readClusterFingerprints(machine.env), PROBLEMS);
+    cacheIdleNodePassResult(machine.env, readClusterFingerprints(machine.env), PROBLEMS);
     body(machine);
   });
 }
 
 function unresolved(machine: Machine, laterMs = 0): readonly Problem[] | undefined {
   const clock = { ...machine.env.clock, now: () => Date.now() + laterMs };
-  return readProblemsOfIdlePass({ ...machine.env, clock });
+  return readCachedNodePassProblems({ ...machine.env, clock });
 }
 
 afterPass('the result of the last pass is valid for a minute if nothing changes', (machine) => {
@@ -167,7 +167,7 @@ const CHANGES: readonly [string, (machine: Machine) => unknown][] = [
   ['if the membership changes', (machine) => machine.put(RING, Buffer.alloc(8, 2))],
   ['if the configuration of Pacemaker changes', (machine) => machine.put(CIB, '<cib admin_epoch="1"/>')],
   ['if the configuration of Pacemaker cannot be read', ({ env }) => env.files.remove(CIB)],
-  ['after forgetUnchanged', ({ env }) => requireFullPass(env)],
+  ['after forgetUnchanged', ({ env }) => invalidateNodePassCache(env)],
 ];
 for (const [when, change] of CHANGES) {
   afterPass(`the result expires ${when}`, (machine) => {
@@ -185,7 +185,7 @@ for (const text of [
   '{"ring":"x"',
 ]) {
   afterPass(`a saved result of ${JSON.stringify(text)} is ignored`, (machine) => {
-    machine.put(LAST_IDLE_PASS_FILE, text);
+    machine.put(LAST_IDLE_NODE_PASS_FILE, text);
     assert.equal(unresolved(machine), undefined);
   });
 }
@@ -193,18 +193,18 @@ for (const text of [
 afterPass('the result is not used if the membership changed during the pass', (machine) => {
   const changeMarks = readClusterFingerprints(machine.env);
   machine.put(RING, Buffer.alloc(8, 3));
-  recordIdlePass(machine.env, changeMarks, []);
+  cacheIdleNodePassResult(machine.env, changeMarks, []);
   assert.equal(unresolved(machine), undefined);
 });
 
 afterPass('the result of a monitor just after a change of the membership is not reused', (machine) => {
   machine.put(RING, Buffer.alloc(8, 3));
-  recordIdlePass(machine.env, readClusterFingerprints(machine.env, 'monitor'), []);
+  cacheIdleNodePassResult(machine.env, readClusterFingerprints(machine.env, 'monitor'), []);
   assert.equal(unresolved(machine), undefined);
 });
 
 onMachine('nothing is saved without a ring id and a configuration of Pacemaker', (machine) => {
   assert.equal(readClusterFingerprints(machine.env), undefined);
-  recordIdlePass(machine.env, undefined, []);
-  assert.equal(machine.read(LAST_IDLE_PASS_FILE), undefined);
+  cacheIdleNodePassResult(machine.env, undefined, []);
+  assert.equal(machine.read(LAST_IDLE_NODE_PASS_FILE), undefined);
 });

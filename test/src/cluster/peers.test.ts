@@ -3,24 +3,28 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
+  askCandidatesWhoIsMaster,
   askIfNodesAreUp,
   askNodeWhoIsMaster,
-  askOnlineCandidates,
-  askRivalConfigurations,
   findAnsweringNodes,
   findSignOfLife,
   pollPeers,
-  readKnownOfflineSerial,
-  trackReturningCandidates,
+  queryConfigsNamingOtherMaster,
+  readSerialMarkingSelfOffline,
+  trackCandidatesYetToFollow,
 } from '../../../src/cluster/peers.ts';
 import type { PeerQuestion } from '../../../src/cluster/rules/votes.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { RETURNING_CANDIDATES_FILE } from '../../../src/env/paths.ts';
-import { readText } from '../../../src/env/process.ts';
+import { CANDIDATES_UNAWARE_OF_MASTER_FILE } from '../../../src/env/paths.ts';
+import { readFileOrEmpty } from '../../../src/env/process.ts';
 import { DEADLINE_PASSED_CODE } from '../../../src/ocf/deadline.ts';
 import { formatPowerCyclePropertyName } from '../../../src/pacemaker/power-cycles.ts';
 import { setProperty } from '../../../src/permissions/records.ts';
-import { markConfigOutdated, markMasterStarted, markSteppedDown } from '../../../src/state/run-state.ts';
+import {
+  markConfigOutdated,
+  markMasterStarted,
+  markMasterSteppedDown,
+} from '../../../src/state/run-state.ts';
 import { writeShunEntries } from '../../../src/state/shunned-nodes.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 import { ssconfOf, withNetError } from './envs.ts';
@@ -44,10 +48,10 @@ function poll(cluster: IdleCluster, ...questions: readonly PeerQuestion[]) {
 function track(cluster: IdleCluster, when: 'role-started' | 'later'): Promise<string> {
   return cluster.on('h1', async (env) => {
     markMasterStarted(env);
-    await trackReturningCandidates(env, ssconfOf(env), when);
-    return env.files.stat(RETURNING_CANDIDATES_FILE).kind === 'missing'
+    await trackCandidatesYetToFollow(env, ssconfOf(env), when);
+    return env.files.stat(CANDIDATES_UNAWARE_OF_MASTER_FILE).kind === 'missing'
       ? 'none'
-      : readText(env, RETURNING_CANDIDATES_FILE);
+      : readFileOrEmpty(env, CANDIDATES_UNAWARE_OF_MASTER_FILE);
   });
 }
 
@@ -105,7 +109,7 @@ describe('a poll', () => {
   it('of the candidates asks only members, and adds the own serial only if one names another master', async () => {
     const cluster = await idleCluster({ hosts: 4, domain: '' });
     const ask = () =>
-      cluster.on('h1', (env) => askOnlineCandidates(env, ssconfOf(env), new Set(['h1', 'h2', 'h3'])));
+      cluster.on('h1', (env) => askCandidatesWhoIsMaster(env, ssconfOf(env), new Set(['h1', 'h2', 'h3'])));
     const { peerAnswers, mySerial } = await ask();
     assert.deepEqual([peerAnswers.map(({ peer }) => peer), mySerial], [['h2', 'h3'], undefined]);
 
@@ -128,7 +132,7 @@ describe('a returning candidate', () => {
 
   it('of an earlier start is forgotten if there is no other candidate now', async () => {
     const cluster = await idleCluster({ candidates: ['h1'] });
-    cluster.host('h1').disk.put(RETURNING_CANDIDATES_FILE, 'h3.lab.test');
+    cluster.host('h1').disk.put(CANDIDATES_UNAWARE_OF_MASTER_FILE, 'h3.lab.test');
     assert.equal(await track(cluster, 'role-started'), 'none');
   });
 
@@ -140,7 +144,7 @@ describe('a returning candidate', () => {
       );
     await track(cluster, 'role-started');
     assert.deepEqual(await listMarks(), [undefined, true]);
-    await cluster.on('h1', markSteppedDown);
+    await cluster.on('h1', markMasterSteppedDown);
     assert.deepEqual(await listMarks(), [undefined, undefined]);
   });
 });
@@ -152,7 +156,7 @@ describe('a rival configuration', () => {
     members: readonly string[],
   ) {
     const rivals = await cluster.on('h1', (env) =>
-      askRivalConfigurations(env, { ...ssconfOf(env), offlineNodes }, new Set(members)),
+      queryConfigsNamingOtherMaster(env, { ...ssconfOf(env), offlineNodes }, new Set(members)),
     );
     for (const { role } of rivals) assert.match(JSON.stringify(role), /"candidate"/);
     return Object.fromEntries(rivals.map(({ node, lead }) => [node, lead]));
@@ -299,12 +303,12 @@ it('a node knows that it is offline until its configuration has reached that ser
   const cluster = await clusterAfter();
   const serial = cluster.ganeti.validConfig().serial_no;
   await cluster.on('h2', (env) => {
-    assert.equal(readKnownOfflineSerial(env), undefined);
+    assert.equal(readSerialMarkingSelfOffline(env), undefined);
     markConfigOutdated(env, serial);
-    assert.equal(readKnownOfflineSerial(env), undefined);
+    assert.equal(readSerialMarkingSelfOffline(env), undefined);
     markConfigOutdated(env, serial + 1);
-    assert.equal(readKnownOfflineSerial(env), serial + 1);
+    assert.equal(readSerialMarkingSelfOffline(env), serial + 1);
     env.files.remove(CONFIG_FILE);
-    assert.equal(readKnownOfflineSerial(env), serial + 1);
+    assert.equal(readSerialMarkingSelfOffline(env), serial + 1);
   });
 });

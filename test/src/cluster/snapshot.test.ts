@@ -5,10 +5,10 @@ import { describe, it } from 'node:test';
 import {
   isSnapshotCurrent,
   measureForwardClockStep,
-  observeForAgent,
-  observeForCommand,
-  recordAnswersAfterFencing,
+  observeClusterForAgent,
+  observeClusterForCli,
   recordHealthySince,
+  recordNodesAliveAfterFencing,
 } from '../../../src/cluster/observe.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../src/cluster/rules/pass-settings.ts';
@@ -16,25 +16,29 @@ import { findNodeState } from '../../../src/cluster/rules/snapshot.ts';
 import type { Env } from '../../../src/env/env.ts';
 import {
   CLOCK_OFFSET_FILE,
-  HEALTHY_SINCE_FILE,
-  OBSERVATIONS_FILE,
-  OBSERVATIONS_LOCK_FILE,
+  NODE_HEALTHY_SINCE_FILE,
+  NODE_OBSERVATIONS_FILE,
+  NODE_OBSERVATIONS_LOCK_FILE,
 } from '../../../src/env/paths.ts';
-import { formatProcessIdentity, readText } from '../../../src/env/process.ts';
-import { readSimulations } from '../../../src/ocf/simulation.ts';
+import { formatProcessIdentity, readFileOrEmpty } from '../../../src/env/process.ts';
+import { readSimulatedFaults } from '../../../src/ocf/simulation.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
-import { type DeviceFault, formatDistrustConstraintId } from '../../../src/pacemaker/distrust.ts';
+import { type FenceDeviceFault, formatFenceDeviceBanId } from '../../../src/pacemaker/fence-device-bans.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 import { ssconfOf, withLog, withOutput, withoutProgram } from './envs.ts';
 
 const H3 = 'h3.lab.test';
 
 function asAgent(env: Env, notified?: readonly string[]) {
-  return observeForAgent({ env, simulations: readSimulations(env, 'ganeti-node') }, ssconfOf(env), notified);
+  return observeClusterForAgent(
+    { env, simulations: readSimulatedFaults(env, 'ganeti-node') },
+    ssconfOf(env),
+    notified,
+  );
 }
 
 function asCommand(env: Env) {
-  return observeForCommand(env, ssconfOf(env).nodeList);
+  return observeClusterForCli(env, ssconfOf(env).nodeList);
 }
 
 async function isFenced(
@@ -60,14 +64,14 @@ describe('an observation', () => {
     await cluster.on('h1', asCommand);
     assert.deepEqual(cluster.effects('write'), []);
     await cluster.on('h1', asAgent);
-    assert.deepEqual(cluster.effects('write'), [CLOCK_OFFSET_FILE, OBSERVATIONS_FILE]);
+    assert.deepEqual(cluster.effects('write'), [CLOCK_OFFSET_FILE, NODE_OBSERVATIONS_FILE]);
   });
 
   it('is stored under a lock', async () => {
     const cluster = await idleCluster();
     const locks: string[] = [];
     cluster.world.onEffect = ({ host, text }) => {
-      if (text === OBSERVATIONS_FILE) locks.push(host.disk.stat(OBSERVATIONS_LOCK_FILE).kind);
+      if (text === NODE_OBSERVATIONS_FILE) locks.push(host.disk.stat(NODE_OBSERVATIONS_LOCK_FILE).kind);
     };
     await cluster.on('h1', asAgent);
     assert.deepEqual(locks, ['file']);
@@ -88,11 +92,11 @@ describe('an observation', () => {
     const cluster = await afterFencing();
     assert.ok(
       await isFenced(cluster, (env) => {
-        env.files.write(OBSERVATIONS_LOCK_FILE, formatProcessIdentity(env));
+        env.files.write(NODE_OBSERVATIONS_LOCK_FILE, formatProcessIdentity(env));
         return asAgent(env);
       }),
     );
-    assert.ok(cluster.effects('write').includes(OBSERVATIONS_FILE));
+    assert.ok(cluster.effects('write').includes(NODE_OBSERVATIONS_FILE));
   });
 
   it('asks Corosync only if a node is not fully online', async () => {
@@ -169,7 +173,7 @@ describe('a fencing', () => {
     const cluster = await afterFencing();
     const snapshot = await cluster.on('h1', asAgent);
     const remember = (env: Env) =>
-      recordAnswersAfterFencing(env, [findNode(snapshot, 'h9'), findNode(snapshot, H3)], env.clock.now());
+      recordNodesAliveAfterFencing(env, [findNode(snapshot, 'h9'), findNode(snapshot, H3)], env.clock.now());
     await cluster.on('h1', remember);
     assert.equal(await isFenced(cluster), false);
 
@@ -179,7 +183,7 @@ describe('a fencing', () => {
     }
   });
 
-  const cases: readonly [string, DeviceFault, number, boolean][] = [
+  const cases: readonly [string, FenceDeviceFault, number, boolean][] = [
     ['is proof although another device is distrusted', 'says-off', 22, true],
     ['is no proof if the watchdog would not reset the node', 'no-reset', 22, false],
     ['is no proof if the node left long before this host looked', 'says-off', 90, false],
@@ -188,8 +192,8 @@ describe('a fencing', () => {
     it(`by the watchdog ${title}`, async () => {
       const cluster = await idleCluster({ watchdog_seconds: 10 });
       const observe = (env: Env) => {
-        const entry = `<nvpair id="${formatDistrustConstraintId({ fault, node: 'h3', device: 'watchdog' })}"/>`;
-        env.files.write(CIB_FILE, readText(env, CIB_FILE).replace('</configuration>', `${entry}$&`));
+        const entry = `<nvpair id="${formatFenceDeviceBanId({ fault, node: 'h3', device: 'watchdog' })}"/>`;
+        env.files.write(CIB_FILE, readFileOrEmpty(env, CIB_FILE).replace('</configuration>', `${entry}$&`));
         return asAgent(env);
       };
       await cluster.on('h1', observe);
@@ -214,7 +218,7 @@ describe('the time since which a node is healthy', () => {
     const cluster = await idleCluster();
     const first = await cluster.on('h1', record);
     for (const damaged of [{ ...first.nodes, other: 'x' }, null]) {
-      cluster.host('h1').disk.put(HEALTHY_SINCE_FILE, JSON.stringify({ ...first, nodes: damaged }));
+      cluster.host('h1').disk.put(NODE_HEALTHY_SINCE_FILE, JSON.stringify({ ...first, nodes: damaged }));
       await cluster.pass(5);
       const { nodes, atMs } = await cluster.on('h1', record);
       assert.equal(nodes[H3], atMs);
@@ -234,7 +238,7 @@ describe('the offset of the clock from the uptime', () => {
 
       const step = measureForwardClockStep({ ...env, clock, files: { ...env.files, read } });
       step.remember();
-      return [step.ms, JSON.parse(readText(env, CLOCK_OFFSET_FILE)).offsets];
+      return [step.ms, JSON.parse(readFileOrEmpty(env, CLOCK_OFFSET_FILE)).offsets];
     });
   }
 

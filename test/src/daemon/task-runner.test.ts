@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
-import { RUN_LIMIT_MS, TaskRunner } from '../../../src/daemon/task-runner.ts';
+import { TASK_HUNG_AFTER_MS, TaskRunner } from '../../../src/daemon/task-runner.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { readPublishedProblems } from '../../../src/state/problems.ts';
-import type { Task } from '../../../src/state/task.ts';
+import type { PeriodicTask } from '../../../src/state/task.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
 /** Runs these tasks, and after them the task `good`. Each is always due and succeeds, unless it says otherwise. */
-function start(...tasks: readonly (Partial<Task> & Pick<Task, 'name'>)[]) {
+function start(...tasks: readonly (Partial<PeriodicTask> & Pick<PeriodicTask, 'name'>)[]) {
   let nowMs = 0;
   const logged: string[] = [];
   const real = scopedMachine().env;
@@ -70,29 +70,29 @@ it('a run that hangs is reported after the limit, is not started again, and hold
   const run = () => runs[runs.push(Promise.withResolvers()) - 1]?.promise ?? fail();
   const { runner, tick, listReported } = start({ name: 'slow', run });
   await tick(0);
-  await tick(RUN_LIMIT_MS - 1);
+  await tick(TASK_HUNG_AFTER_MS - 1);
   assert.deepEqual(listReported(), []);
   await tick(1);
   assert.deepEqual(
     [listReported(), runs.length, runner.successes],
-    [['GNH011 slow'], 1, { good: RUN_LIMIT_MS }],
+    [['GNH011 slow'], 1, { good: TASK_HUNG_AFTER_MS }],
   );
   runs[0]?.resolve(true);
   await settle();
   await tick();
-  assert.deepEqual([runs.length, runner.successes.slow], [2, RUN_LIMIT_MS]);
+  assert.deepEqual([runs.length, runner.successes.slow], [2, TASK_HUNG_AFTER_MS]);
 });
 
 it('a task with a limit of its own is reported only after that limit', async () => {
   const { tick, listReported } = start({
     name: 'long',
-    limitMs: 2 * RUN_LIMIT_MS,
+    limitMs: 2 * TASK_HUNG_AFTER_MS,
     run: () => new Promise(() => {}),
   });
   await tick(0);
-  await tick(RUN_LIMIT_MS);
+  await tick(TASK_HUNG_AFTER_MS);
   assert.deepEqual(listReported(), []);
-  await tick(RUN_LIMIT_MS);
+  await tick(TASK_HUNG_AFTER_MS);
   assert.deepEqual(listReported(), ['GNH011 long']);
 });
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { UpgradePauseTask } from '../../../src/daemon/upgrade-task.ts';
+import { PauseDuringGanetiUpgradeTask } from '../../../src/daemon/upgrade-task.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -22,7 +22,7 @@ async function follow(...programs: readonly string[]): Promise<readonly string[]
     changes.push(args[args.indexOf('ganeti-ha-pause-upgrade') + 1] ?? '');
     return printed('');
   };
-  const task = new UpgradePauseTask({
+  const task = new PauseDuringGanetiUpgradeTask({
     ...machine.env,
     run,
     clock: { ...machine.env.clock, monotonic: () => nowMs },

@@ -1,8 +1,8 @@
 // Builds DRBD devices and records, for the tests of the rules.
 
 import assert from 'node:assert/strict';
+import type { AheadRecord, DrbdCibState } from '../../../src/drbd/rules/ahead-records.ts';
 import { type Device, parseDevices } from '../../../src/drbd/rules/device.ts';
-import type { AheadRecord, DrbdRecords } from '../../../src/drbd/rules/records.ts';
 
 /** The states of one end, as /proc/drbd prints them. */
 const LINES = {
@@ -71,7 +71,7 @@ export function aheadOn(node: string, isGivenUp = false, volume = VOLUME): Ahead
 }
 
 /** The records of an armed cluster in which `a` and `b` have promised. */
-export function armedWith(...ahead: readonly AheadRecord[]): DrbdRecords {
+export function armedWith(...ahead: readonly AheadRecord[]): DrbdCibState {
   const guards = new Map(['a', 'b'].map((node) => [node, 'guarded'] as const));
   return { siteHelper: '/bin/true', guards, ahead, exempt: [] };
 }

@@ -2,9 +2,9 @@
 // each change.
 
 import assert from 'node:assert/strict';
-import { syncDrbd } from '../../../src/drbd/sync.ts';
+import { syncAheadRecords } from '../../../src/drbd/sync.ts';
 import type { Command, CommandOutcome, Env, NetResult, SocketStream } from '../../../src/env/env.ts';
-import { DRBD_CALLS_DIR } from '../../../src/env/paths.ts';
+import { DRBD_FENCE_PEER_CALLS_DIR } from '../../../src/env/paths.ts';
 import { createRealEnv } from '../../../src/env/real.ts';
 import { crmMonXml, type MonNode } from '../../programs/pacemaker-xml.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
@@ -116,14 +116,16 @@ export class DrbdHost {
 
   /** Files a call as the handler does. */
   call(minor = 0): void {
-    for (const answer of ['allow', 'refuse']) this.disk.remove(`${DRBD_CALLS_DIR}/${minor}.77.${answer}`);
-    this.disk.put(`${DRBD_CALLS_DIR}/${minor}.77.call`, '');
+    for (const answer of ['allow', 'refuse']) {
+      this.disk.remove(`${DRBD_FENCE_PEER_CALLS_DIR}/${minor}.77.${answer}`);
+    }
+    this.disk.put(`${DRBD_FENCE_PEER_CALLS_DIR}/${minor}.77.call`, '');
   }
 
   /** The answers to the calls, in the order of the minors. A call without an answer is `call`. */
   get verdict(): string {
     return this.disk
-      .list(DRBD_CALLS_DIR)
+      .list(DRBD_FENCE_PEER_CALLS_DIR)
       .join()
       .replaceAll(/\d+\.77\./g, '');
   }
@@ -223,7 +225,7 @@ export class DrbdHost {
 /** Returns a node that has done one round with a mirror in sync. */
 export async function settled(properties: Readonly<Record<string, string>> = HANDLER): Promise<DrbdHost> {
   const host = new DrbdHost('primary', properties);
-  assert.deepEqual(await syncDrbd(host.env, 'all'), { kind: 'done' });
+  assert.deepEqual(await syncAheadRecords(host.env, 'all'), { kind: 'done' });
   host.changes.length = 0;
   host.commands.length = 0;
   return host;
@@ -233,6 +235,6 @@ export async function settled(properties: Readonly<Record<string, string>> = HAN
 export async function losePeer(host: DrbdHost): Promise<string> {
   host.setState('suspended');
   host.call();
-  await syncDrbd(host.env, 'handler');
+  await syncAheadRecords(host.env, 'handler');
   return host.verdict;
 }

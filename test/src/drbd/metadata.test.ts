@@ -2,7 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { acceptOutdatedCopies, inspectCopies, markCopiesOutdated } from '../../../src/drbd/metadata.ts';
+import {
+  clearOutdatedFlags,
+  findUnpromotableCopies,
+  markCopiesOutdated,
+} from '../../../src/drbd/metadata.ts';
 import { formatDevice } from './devices.ts';
 import { DrbdHost } from './host.ts';
 
@@ -35,7 +39,7 @@ for (const [title, device, metadata, expected] of [
 ] as const) {
   it(title, async () => {
     const host = hostWith(device, metadata);
-    await acceptOutdatedCopies(host.env, [COPY]);
+    await clearOutdatedFlags(host.env, [COPY]);
     assert.deepEqual(host.changes, expected);
   });
 }
@@ -63,8 +67,8 @@ for (const [title, device, metadata, expected] of [
 it('the state of a copy comes from its device, or else from its metadata', async () => {
   const host = hostWith(formatDevice('outdated', 1), 'Inconsistent');
   const copies = [0, 1, 2].map((minor) => ({ ...COPY, minor }));
-  assert.deepEqual(await inspectCopies(host.env, copies), { incomplete: [2], outdated: [1] });
+  assert.deepEqual(await findUnpromotableCopies(host.env, copies), { incomplete: [2], outdated: [1] });
 
   host.disk.remove('/proc/drbd');
-  assert.deepEqual(await inspectCopies(host.env, copies), { incomplete: [0, 1, 2], outdated: [] });
+  assert.deepEqual(await findUnpromotableCopies(host.env, copies), { incomplete: [0, 1, 2], outdated: [] });
 });

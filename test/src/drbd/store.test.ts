@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { saveConnectionHistories } from '../../../src/drbd/devices.ts';
-import { checkWriteQuorum, commitProperties, releaseGuards } from '../../../src/drbd/store.ts';
+import { checkWriteQuorum, commitCibProperties, releaseWriteGuards } from '../../../src/drbd/store.ts';
 import { DONE, failure } from '../../../src/env/attempt.ts';
 import { deviceOf } from './devices.ts';
 import { DrbdHost, GUARDED, OWN, RAISE, recordOf, SET_OWN } from './host.ts';
@@ -31,7 +31,7 @@ describe('a commit', () => {
     it(`fails if ${step} fails, even if the local CIB has the record`, async () => {
       const host = new DrbdHost('primary', { [OWN]: recordOf('a') });
       host.failing = failing;
-      assert.equal((await commitProperties(host.env, [RECORD])).kind, 'failed');
+      assert.equal((await commitCibProperties(host.env, [RECORD])).kind, 'failed');
       assert.ok(!host.changes.includes(RAISE));
     });
   }
@@ -39,13 +39,16 @@ describe('a commit', () => {
   it('fails if only one of its properties has been replaced', async () => {
     const host = new DrbdHost('primary');
     host.afterWrite = () => host.properties.delete(OWN);
-    assert.equal((await commitProperties(host.env, [RECORD, ['ganeti-ha-other', 'value']])).kind, 'failed');
+    assert.equal(
+      (await commitCibProperties(host.env, [RECORD, ['ganeti-ha-other', 'value']])).kind,
+      'failed',
+    );
   });
 
   it('of a majority keeps the guard of an absent node', async () => {
     const host = new DrbdHost('waiting', TWO_GUARDS);
     host.nodes.b = { online: false };
-    await commitProperties(host.env, [RECORD]);
+    await commitCibProperties(host.env, [RECORD]);
     assert.deepEqual(host.changes, [SET_OWN, RAISE]);
   });
 });
@@ -59,7 +62,7 @@ describe('one of two nodes that commits alone', () => {
 
   it("removes the other's guard before its CIB wins, because it may have missed records before its boot", async () => {
     const host = loneHost();
-    await commitProperties(host.env, [RECORD]);
+    await commitCibProperties(host.env, [RECORD]);
     assert.deepEqual(host.changes, [SET_OWN, 'delete drbd-guard-b', RAISE]);
   });
 
@@ -67,7 +70,7 @@ describe('one of two nodes that commits alone', () => {
     const host = loneHost();
     host.failing = /--delete-all/;
     assert.deepEqual(
-      [(await commitProperties(host.env, [RECORD])).kind, host.changes],
+      [(await commitCibProperties(host.env, [RECORD])).kind, host.changes],
       ['failed', [SET_OWN]],
     );
   });
@@ -75,7 +78,7 @@ describe('one of two nodes that commits alone', () => {
   it('keeps that guard if it has met the other node since its boot', async () => {
     const host = loneHost();
     saveConnectionHistories(host.env, [deviceOf('secondary')]);
-    await commitProperties(host.env, [RECORD]);
+    await commitCibProperties(host.env, [RECORD]);
     assert.deepEqual(host.changes, [SET_OWN, RAISE]);
   });
 });
@@ -89,30 +92,30 @@ describe('the release of guards', () => {
     it(`leaves out a node that is ${state}`, async () => {
       const host = new DrbdHost('primary', { ...TWO_GUARDS, 'drbd-guard-c': 'guarded' });
       host.nodes = { a: {}, c: {}, ...others };
-      assert.deepEqual([await releaseGuards(host.env), listGuarded(host)], [DONE, ['b']]);
+      assert.deepEqual([await releaseWriteGuards(host.env), listGuarded(host)], [DONE, ['b']]);
     });
   }
 
   it('writes nothing for a node that has no guard', async () => {
     const host = new DrbdHost('primary', TWO_GUARDS);
-    assert.deepEqual([await releaseGuards(host.env, 'c'), host.changes], [DONE, []]);
+    assert.deepEqual([await releaseWriteGuards(host.env, 'c'), host.changes], [DONE, []]);
   });
 
   it('writes nothing without quorum', async () => {
     const host = new DrbdHost('primary', TWO_GUARDS);
     host.pacemaker = 'no quorum';
-    assert.deepEqual([(await releaseGuards(host.env, 'a')).kind, host.changes], ['failed', []]);
+    assert.deepEqual([(await releaseWriteGuards(host.env, 'a')).kind, host.changes], ['failed', []]);
   });
 
   it('frees no node while the others may still rely on its guard', async () => {
     const host = new DrbdHost('primary', TWO_GUARDS);
     host.failing = /--xml-text/;
-    assert.deepEqual([(await releaseGuards(host.env)).kind, listGuarded(host)], ['failed', ['a', 'b']]);
+    assert.deepEqual([(await releaseWriteGuards(host.env)).kind, listGuarded(host)], ['failed', ['a', 'b']]);
   });
 
   it('has nothing to do without Pacemaker', async () => {
     const host = new DrbdHost('primary');
     host.pacemaker = 'stopped';
-    assert.deepEqual(await releaseGuards(host.env), DONE);
+    assert.deepEqual(await releaseWriteGuards(host.env), DONE);
   });
 });

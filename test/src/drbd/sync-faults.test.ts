@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { updateLocalDrbdState } from '../../../src/drbd/local-state.ts';
 import { runDrbdTask } from '../../../src/drbd/program.ts';
-import { syncDrbd } from '../../../src/drbd/sync.ts';
+import { syncAheadRecords } from '../../../src/drbd/sync.ts';
 import { DONE } from '../../../src/env/attempt.ts';
 import { DRBD_HELPER_PATH, DRBD_STATE_FILE } from '../../../src/env/paths.ts';
 import { readPublishedProblems } from '../../../src/state/problems.ts';
@@ -20,7 +20,7 @@ describe('a node sets no guard', () => {
       if (line.startsWith('sh')) change(host);
     };
     assert.deepEqual(
-      [(await syncDrbd(host.env, 'all')).kind, host.changes],
+      [(await syncAheadRecords(host.env, 'all')).kind, host.changes],
       ['failed', [`helper ${DRBD_HELPER_PATH}`]],
     );
   }
@@ -46,7 +46,10 @@ describe('a node sets no guard', () => {
     it(when, async () => {
       const host = new DrbdHost('primary', HANDLER);
       Object.assign(host, difference);
-      assert.deepEqual([await syncDrbd(host.env, 'all'), host.properties.has('drbd-guard-a')], [DONE, false]);
+      assert.deepEqual(
+        [await syncAheadRecords(host.env, 'all'), host.properties.has('drbd-guard-a')],
+        [DONE, false],
+      );
     });
   }
 });
@@ -76,11 +79,11 @@ describe('while Pacemaker does not answer', () => {
     await losePeer(host);
     host.setState();
     host.pacemaker = 'stopped';
-    await syncDrbd(host.env, 'all');
+    await syncAheadRecords(host.env, 'all');
 
     host.pacemaker = 'quorum';
     for (const name of [OWN, 'drbd-guard-a']) host.properties.delete(name);
-    await syncDrbd(host.env, 'all');
+    await syncAheadRecords(host.env, 'all');
     assert.ok(host.properties.has(OWN));
   });
 });
@@ -96,7 +99,7 @@ describe('a record', () => {
   it('of unrecorded writes stays although the device is now outdated', async () => {
     const host = new DrbdHost('alone', HANDLER);
     host.pacemaker = 'stopped';
-    await syncDrbd(host.env, 'handler');
+    await syncAheadRecords(host.env, 'handler');
 
     host.pacemaker = 'quorum';
     host.afterWrite = () => host.properties.set(PEER_RECORD, recordOf('b'));
@@ -111,14 +114,14 @@ describe('a record', () => {
 
     host.setState();
     host.pacemaker = 'quorum';
-    await syncDrbd(host.env, 'all');
+    await syncAheadRecords(host.env, 'all');
     assert.deepEqual(host.changes, []);
   });
 
   it('is not removed without quorum', async () => {
     const host = new DrbdHost('primary', { [OWN]: recordOf('a') });
     host.pacemaker = 'no quorum';
-    assert.deepEqual([(await syncDrbd(host.env, 'handler')).kind, host.changes], ['failed', []]);
+    assert.deepEqual([(await syncAheadRecords(host.env, 'handler')).kind, host.changes], ['failed', []]);
   });
 
   for (const [kind, properties] of [
@@ -130,7 +133,7 @@ describe('a record', () => {
       await losePeer(host);
       host.setState();
       host.properties.delete(OWN);
-      await syncDrbd(host.env, 'all');
+      await syncAheadRecords(host.env, 'all');
       assert.ok(!host.properties.has(OWN));
     });
   }
@@ -141,7 +144,7 @@ describe('a record', () => {
     host.setState('waiting');
     host.properties.set(OWN, recordOf('a').replace('ahead', 'given-up'));
     host.properties.delete('drbd-guard-a');
-    await syncDrbd(host.env, 'all');
+    await syncAheadRecords(host.env, 'all');
     assert.match(host.properties.get(OWN) ?? '', /^given-up/);
   });
 });
@@ -152,7 +155,7 @@ describe('a call', () => {
     host.setState('primary', 'suspended');
     host.call(0);
     host.call(1);
-    await syncDrbd(host.env, 'handler');
+    await syncAheadRecords(host.env, 'handler');
     assert.equal(host.verdict, 'refuse,allow');
   });
 
@@ -160,14 +163,14 @@ describe('a call', () => {
     const host = await settled();
     host.setState('suspended', 'suspended');
     host.call(0);
-    await syncDrbd(host.env, 'handler');
+    await syncAheadRecords(host.env, 'handler');
     assert.deepEqual(host.changes, [SET_OWN, RAISE]);
   });
 
   it('that is refused is logged with the reason', async () => {
     const host = new DrbdHost('waiting', { [PEER_RECORD]: recordOf('b') });
     host.call();
-    await syncDrbd(host.env, 'handler');
+    await syncAheadRecords(host.env, 'handler');
     assert.deepEqual(host.log, [
       `warning: drbd0 (${VOLUME}) is not promoted: the copy on b has newer writes`,
     ]);
@@ -189,7 +192,7 @@ describe('a call', () => {
 it('a round fails without an error on a host that has neither Ganeti nor DRBD', async () => {
   const { disk, env } = new DrbdHost('primary');
   for (const file of ['/proc/drbd', `${DATA}/ssconf_node_list`]) disk.remove(file);
-  assert.deepEqual([(await syncDrbd(env, 'all')).kind, readPublishedProblems(env)], ['failed', []]);
+  assert.deepEqual([(await syncAheadRecords(env, 'all')).kind, readPublishedProblems(env)], ['failed', []]);
 });
 
 it('the local state is written only when it changes', () => {

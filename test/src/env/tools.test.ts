@@ -6,7 +6,7 @@ import type { CommandOutcome } from '../../../src/env/env.ts';
 import { createRealEnv } from '../../../src/env/real.ts';
 import { runTool } from '../../../src/env/tools.ts';
 import {
-  deleteAttributeOf,
+  deleteAttributeOnNode,
   setPromotionScore,
   setRemoteConnectionEnabled,
   setStandby,
@@ -50,7 +50,7 @@ for (const [name, kind] of [
       setStandby(env, name, true),
       setRemoteConnectionEnabled(env, name, true),
       setPromotionScore(env, name, 'h1', 1, 1),
-      deleteAttributeOf(env, name, 'ganeti-sick'),
+      deleteAttributeOnNode(env, name, 'ganeti-sick'),
     ]);
     for (const attempt of attempts) assert.equal(attempt.kind, kind);
   });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, symlinkSync } from 'node:fs';
-import { checkSafeToRun } from '../../../src/env/process.ts';
+import { checkSafeToRunAsRoot } from '../../../src/env/process.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 
 onMachine(
@@ -13,10 +13,10 @@ onMachine(
     for (const file of ['/home/user/bin/script', '/etc/commands/other']) machine.put(file, '#!/bin/sh\n');
     chmodSync(`${root}/home/user/bin/script`, 0o755);
     symlinkSync('../../home/user/bin/script', `${root}/etc/commands/own`);
-    assert.equal(checkSafeToRun(env, '/etc/commands/own', 'file').kind, 'done');
+    assert.equal(checkSafeToRunAsRoot(env, '/etc/commands/own', 'file').kind, 'done');
     chmodSync(`${root}/home/user`, 0o775);
     assert.match(
-      JSON.stringify(checkSafeToRun(env, '/etc/commands/own', 'file')),
+      JSON.stringify(checkSafeToRunAsRoot(env, '/etc/commands/own', 'file')),
       /only root may own and change \/home\/user,/,
     );
   },

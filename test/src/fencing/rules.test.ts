@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import {
   type FenceDevice,
   findUnsafeDevice,
-  formatStatusRequest,
+  formatFenceAgentStatusInput,
   parsePowerStatus,
   redactCibSecrets,
 } from '../../../src/fencing/rules.ts';
@@ -82,13 +82,16 @@ describe('setup accepts', () => {
 
 it('a trial asks for the status last, whatever the options say', () => {
   assert.match(
-    formatStatusRequest({ node: 'h1', agent: 'fence_x', options: { action: 'off' } }),
+    formatFenceAgentStatusInput({ node: 'h1', agent: 'fence_x', options: { action: 'off' } }),
     /\naction=status\n$/,
   );
 });
 
 it('a trial asks for the plug that Pacemaker will switch', () => {
-  assert.match(withMap('h1:7;h2:8', 'a', 'a').map(formatStatusRequest).join(''), /^plug=7$.*^plug=8$/ms);
+  assert.match(
+    withMap('h1:7;h2:8', 'a', 'a').map(formatFenceAgentStatusInput).join(''),
+    /^plug=7$.*^plug=8$/ms,
+  );
 });
 
 it('a device that says "off" is not taken for one that says "on"', () => {

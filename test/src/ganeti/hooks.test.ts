@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { HOOKS_DIR, SHIPPED_HOOKS_DIR } from '../../../src/env/paths.ts';
 import { listMissingHooks } from '../../../src/ganeti/hooks.ts';
-import { planHookLinks } from '../../../src/setup/rules/hook-links.ts';
+import { planMissingHookSymlinks } from '../../../src/setup/rules/hook-links.ts';
 import { facts } from '../setup/rules/hosts.ts';
 import { onMachine } from './on-machine.ts';
 
@@ -21,7 +21,7 @@ onMachine(
     files.write(`${HOOKS_DIR}/unexecutable-pre.d/ganeti-ha`, 'ours', 0o644);
     assert.deepEqual(listMissingHooks(files), HOOKS.toSpliced(1, 1));
 
-    const [step] = planHookLinks(facts({ h1: {}, h2: { lacksHooks: true }, h3: undefined }));
+    const [step] = planMissingHookSymlinks(facts({ h1: {}, h2: { lacksHooks: true }, h3: undefined }));
     assert.ok(step !== undefined && 'command' in step);
     assert.deepEqual(step.nodes, ['h2.lab.test']);
     const command = [HOOKS_DIR, SHIPPED_HOOKS_DIR].reduce(

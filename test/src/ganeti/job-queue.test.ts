@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runTrialJob } from '../../../src/ganeti/changes/jobs.ts';
+import { runNoOpTestJob } from '../../../src/ganeti/changes/jobs.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { env, luxidWithJob } from './scripted-luxid.ts';
 
@@ -12,5 +12,5 @@ test('a trial job that does not start is reported, although luxid refuses to arc
     if (method === 'ArchiveJob') throw new Error('refused');
     return method === 'SubmitJob' ? 7 : await query(method, args);
   };
-  assert.deepEqual(await runTrialJob(call, env, 0), { kind: 'unfinished', status: 'queued' });
+  assert.deepEqual(await runNoOpTestJob(call, env, 0), { kind: 'unfinished', status: 'queued' });
 });

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { killIfWaiting } from '../../../src/ganeti/changes/jobs.ts';
+import { killJobIfWaitingForLock } from '../../../src/ganeti/changes/jobs.ts';
 import { queryFailedInstanceJobs } from '../../../src/ganeti/instances.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { scopedMachine } from './on-machine.ts';
@@ -22,7 +22,11 @@ async function tryKill(status: string, atStop: string, command: string): Promise
     return done.push(name) > 0;
   };
   const call: LuxiCall = async (method) => done.push(method);
-  const isKilled = await killIfWaiting(call, { ...machine.env, host: { ...machine.env.host, signal } }, 7);
+  const isKilled = await killJobIfWaitingForLock(
+    call,
+    { ...machine.env, host: { ...machine.env.host, signal } },
+    7,
+  );
   assert.equal(isKilled, done.includes('SIGKILL'));
   return done;
 }

@@ -6,18 +6,22 @@ import fc from 'fast-check';
 import {
   isSameNode,
   mapGanetiToPacemakerNames,
-  type NamedNode,
-  type NameMatch,
+  normalizeNodeNameCase,
+  type PacemakerNameMatch,
+  type PacemakerNodeIdentity,
   resolveName,
-  toListedSpelling,
 } from '../../../src/ganeti/names.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 
-function node(name: string, ganetiName?: string): NamedNode {
+function node(name: string, ganetiName?: string): PacemakerNodeIdentity {
   return { name, attributes: ganetiName === undefined ? {} : { 'ganeti-name': ganetiName } };
 }
 
-function match(nodes: readonly NamedNode[], names: readonly string[], name: string): NameMatch | undefined {
+function match(
+  nodes: readonly PacemakerNodeIdentity[],
+  names: readonly string[],
+  name: string,
+): PacemakerNameMatch | undefined {
   return mapGanetiToPacemakerNames(nodes, names).byGaneti.get(name);
 }
 
@@ -26,7 +30,7 @@ const ABC = ['a.example.com', 'b.example.com', 'c.example.com'];
 describe('the Pacemaker node of a.example.com', () => {
   const A = 'a.example.com';
   const TWINS = [A, 'a.example.org'];
-  const cases: readonly [string, readonly NamedNode[], readonly string[], string][] = [
+  const cases: readonly [string, readonly PacemakerNodeIdentity[], readonly string[], string][] = [
     ['is found by its exact name', [node(A)], ABC, `exact ${A}`],
     ['is found regardless of upper and lower case', [node('A.Example.COM')], ABC, 'exact A.Example.COM'],
     ['is found by its short name if that is unique', [node('b'), node('a')], ABC, 'short a'],
@@ -50,7 +54,7 @@ describe('the Pacemaker node of a.example.com', () => {
 });
 
 describe('two Pacemaker entries for one node whose id has changed', () => {
-  const entry = (name: string, id: string): NamedNode => ({ ...node(name), id });
+  const entry = (name: string, id: string): PacemakerNodeIdentity => ({ ...node(name), id });
 
   for (const name of ['h3', 'H3', 'h3.example.com']) {
     it(`named h3 and ${name}: the remedy removes the old entry`, () => {
@@ -129,8 +133,8 @@ describe('node names', () => {
   });
 
   it('get the spelling of the node list', () => {
-    assert.equal(toListedSpelling(['h1', 'Node3'], 'node3'), 'Node3');
-    assert.equal(toListedSpelling(['h1'], 'gone'), 'gone');
+    assert.equal(normalizeNodeNameCase(['h1', 'Node3'], 'node3'), 'Node3');
+    assert.equal(normalizeNodeNameCase(['h1'], 'gone'), 'gone');
   });
 });
 

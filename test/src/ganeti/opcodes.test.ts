@@ -3,15 +3,15 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { failOverInSteps } from '../../../src/ganeti/conditions.ts';
+import { failOverByChangingPrimary } from '../../../src/ganeti/job-preconditions.ts';
 import {
   delay,
   failover,
+  InvalidNameInOpcodeError,
   type JobReason,
   migrate,
   move,
   type Opcode,
-  OpcodeRefusedError,
   offlineNode,
   powerOffNode,
   reinstall,
@@ -27,7 +27,7 @@ const WHY: JobReason = { source: 'ocf:ganeti:ganeti-node', text: 'h3 was fenced'
 for (const name of ['', ' ', '\t', 'h3 h2', 'h3\n', '-f', '--force', 'h3;reboot', '.', 'ａ']) {
   it(`no opcode is built for the invalid node name ${JSON.stringify(name)}`, () => {
     const refused = (error: unknown): boolean =>
-      error instanceof OpcodeRefusedError && error.message.includes(JSON.stringify(name));
+      error instanceof InvalidNameInOpcodeError && error.message.includes(JSON.stringify(name));
     assert.throws(() => offlineNode(name, { autoPromote: false }, WHY), refused);
     assert.throws(() => powerOffNode(name, WHY), refused);
   });
@@ -53,9 +53,9 @@ it('tags and flags are changed on exactly one node', () => {
   for (const make of [setTags, removeTags]) {
     const { kind, name, tags } = make({ kind: 'node', name: 'h3.lab.test' }, ['a:b'], WHY);
     assert.deepEqual([kind, name, tags], ['node', 'h3.lab.test', ['a:b']]);
-    assert.throws(() => make({ kind: 'node', name: '' }, ['a:b'], WHY), OpcodeRefusedError);
+    assert.throws(() => make({ kind: 'node', name: '' }, ['a:b'], WHY), InvalidNameInOpcodeError);
   }
-  assert.throws(() => setNodeFlags('h3 h4', { offline: false }, WHY), OpcodeRefusedError);
+  assert.throws(() => setNodeFlags('h3 h4', { offline: false }, WHY), InvalidNameInOpcodeError);
 });
 
 const HAIL = { kind: 'allocated', by: 'hail' } as const;
@@ -72,7 +72,7 @@ const MADE: Readonly<Record<string, (name: string) => readonly Opcode[]>> = {
     setTags({ kind: 'instance', name }, ['a'], WHY),
     removeTags({ kind: 'nodegroup', name }, ['a'], WHY),
   ],
-  'a failover side by side': (name) => failOverInSteps(name, 'h2', WHY),
+  'a failover side by side': (name) => failOverByChangingPrimary(name, 'h2', WHY),
 };
 
 describe('an opcode of a repair', () => {
@@ -85,7 +85,7 @@ describe('an opcode of a repair', () => {
 
     it(`for ${title} is not built for an invalid name`, () => {
       for (const name of ['', 'web db', 'web,db', '-web', '*']) {
-        assert.throws(() => make(name), OpcodeRefusedError);
+        assert.throws(() => make(name), InvalidNameInOpcodeError);
       }
     });
   }

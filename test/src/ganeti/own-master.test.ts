@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GANETI_DATA_DIR } from '../../../src/env/paths.ts';
-import { demoteSelf } from '../../../src/ganeti/changes/own-master.ts';
+import { demoteSelfToRegularNode } from '../../../src/ganeti/changes/accept-master.ts';
 import { ssconfPath } from '../../../src/ganeti/ssconf.ts';
 import { makeMachine } from './machine.ts';
 
@@ -17,8 +17,8 @@ test('it saves its configuration, and accepts only the candidates of the master,
   machine.put(AUTHORIZED_KEYS, 'ssh-rsa OWN admin');
   const credentials = { master: 'h1', certificates: ['u1=AA:BB'] };
 
-  const first = demoteSelf(machine.env, credentials);
-  const second = demoteSelf(machine.env, credentials);
+  const first = demoteSelfToRegularNode(machine.env, credentials);
+  const second = demoteSelfToRegularNode(machine.env, credentials);
 
   assert.equal(machine.read(first.value ?? ''), 'forked');
   assert.deepEqual(second, { kind: 'ok', value: undefined });

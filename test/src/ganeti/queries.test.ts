@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { queryTable } from '../../../src/ganeti/luxi-table.ts';
-import { readOwnershipTags } from '../../../src/ganeti/node-roles.ts';
-import { findBlockers } from '../../../src/ganeti/open-jobs.ts';
+import { readOfflineHistoryTags } from '../../../src/ganeti/node-roles.ts';
+import { findJobsHoldingNeededLocks } from '../../../src/ganeti/open-jobs.ts';
 import { queryClusterInfo, queryConfigValues, queryLocks, queryNodes } from '../../../src/ganeti/queries.ts';
 import { isProtocolError, replayed, tableOf } from './scripted-luxid.ts';
 
@@ -19,7 +19,7 @@ const H3 = {
   powered: undefined,
   serial: 1,
   changedMs: 1_797_794_805_370,
-  ownershipTags: readOwnershipTags([]),
+  ownershipTags: readOfflineHistoryTags([]),
   tags: [],
 };
 
@@ -120,8 +120,11 @@ test('a lock lists the jobs that own it and the jobs that wait for it', async ()
 
 test('a job is blocked by the owner of a lock that it waits for, not by jobs that share a lock', async () => {
   const locks = await queryLocks(async () => RECORDED);
-  assert.deepEqual([...findBlockers(10, locks)], [[8, ['node/4837a0b6-0780-4f26-92eb-36d6a9f7ffb1']]]);
-  assert.deepEqual([...findBlockers(8, locks)], []);
+  assert.deepEqual(
+    [...findJobsHoldingNeededLocks(10, locks)],
+    [[8, ['node/4837a0b6-0780-4f26-92eb-36d6a9f7ffb1']]],
+  );
+  assert.deepEqual([...findJobsHoldingNeededLocks(8, locks)], []);
 });
 
 test('an owner that is not a job is ignored, and a cell without a value is an empty list', async () => {

@@ -6,24 +6,28 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { observeStatus } from '../../../src/health/observe.ts';
-import { readCall } from '../../../src/ocf/call.ts';
+import { readOcfCall } from '../../../src/ocf/call.ts';
 import { actionFailure, degraded } from '../../../src/ocf/result.ts';
 import { createResultPublisher } from '../../../src/ocf-actions/publish.ts';
 import type { ReasonCode } from '../../../src/problems/codes.ts';
-import type { ReasonOrigin } from '../../../src/problems/meanings/meaning.ts';
-import { isReasonCode, matchReason, REASONS } from '../../../src/problems/reasons.ts';
+import type { ProblemReportingSource } from '../../../src/problems/meanings/meaning.ts';
+import {
+  createReasonCodeFilter,
+  isReasonCode,
+  REASON_CODE_DEFINITIONS,
+} from '../../../src/problems/reasons.ts';
 import { publishOneTimeProblem } from '../../../src/state/problems.ts';
-import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
+import { IDLE_REPAIR_STATE } from '../../../src/state/repair-state.ts';
 import { filesOf, PROJECT } from '../../runner/files.ts';
 import { parseCluster } from '../../simulator/scenario/cluster.ts';
 import { startCluster } from '../../simulator/scenario/scenario.ts';
 import { clusterView } from '../monitoring/views.ts';
 import { listNamedCodes } from '../problems/named-codes.ts';
 
-const CODES = Object.keys(REASONS).filter(isReasonCode);
+const CODES = Object.keys(REASON_CODE_DEFINITIONS).filter(isReasonCode);
 
-const codesOf = (origin: ReasonOrigin): readonly ReasonCode[] =>
-  CODES.filter((code) => matchReason(origin)({ code }));
+const codesOf = (origin: ProblemReportingSource): readonly ReasonCode[] =>
+  CODES.filter((code) => createReasonCodeFilter(origin)({ code }));
 
 const read = (file: string): string => readFileSync(join(PROJECT, file), 'utf8');
 
@@ -48,7 +52,7 @@ async function hearOnMaster(say: (env: Env) => void): Promise<readonly string[]>
 const publish = createResultPublisher('ganeti-master');
 
 const callOf = (action: string) =>
-  readCall('ganeti-master', [action], { OCF_RESKEY_CRM_meta_interval: '20000' });
+  readOcfCall('ganeti-master', [action], { OCF_RESKEY_CRM_meta_interval: '20000' });
 
 describe('the health on the master has', () => {
   it('each code with which the monitor of another node is degraded', async () => {
@@ -77,7 +81,7 @@ describe('the health on the master has', () => {
 
   it('each code that the maintenance daemon finds', () => {
     for (const code of codesOf('daemon')) {
-      const repairs = { ...NO_REPAIRS, atMs: 0, reasons: [{ code, text: '' }] };
+      const repairs = { ...IDLE_REPAIR_STATE, atMs: 0, reasons: [{ code, text: '' }] };
       assert.deepEqual(clusterView({}, { repairs }).health.problems, repairs.reasons);
     }
   });

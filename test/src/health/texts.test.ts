@@ -2,7 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { listShownProblems, mergeNodeProblems, summarizeInstances } from '../../../src/health/texts.ts';
+import {
+  listShownProblems,
+  mergeSameProblemAcrossNodes,
+  summarizeInstances,
+} from '../../../src/health/texts.ts';
 
 it('the summary of the instances begins with the worst state, and counts an unknown protection apart', () => {
   const summary = summarizeInstances([
@@ -19,7 +23,7 @@ it('problems that differ only in their node make one line, and another cause kee
       ({ code: 'GNH376', node: `${host}.test`, cause: error, text: `${host} has ${error}.` }) as const,
   );
   assert.deepEqual(
-    mergeNodeProblems(problems).map(({ text }) => text),
+    mergeSameProblemAcrossNodes(problems).map(({ text }) => text),
     ['h1 has ENOSPC. Also affected: h10.test.', 'h2 has EROFS.'],
   );
 });

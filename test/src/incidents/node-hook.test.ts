@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import { chmodSync, chownSync, mkdirSync, rmSync, symlinkSync, utimesSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Env } from '../../../src/env/env.ts';
-import { toHookVars } from '../../../src/ganeti/hooks.ts';
+import { encodeHookRequestAsEnv } from '../../../src/ganeti/hooks.ts';
 import {
   diagnoseNode,
-  type RepairAnswer,
+  type RepairCommandReply,
   type RepairCommandRequest,
   repairNode,
 } from '../../../src/incidents/node-hook.ts';
@@ -217,10 +217,15 @@ function toVars(event: string, command?: string) {
     command === undefined
       ? { kind: 'query-command', event }
       : { kind: 'run-command', event, command, report: { disk: 'ü' } };
-  return toHookVars(request);
+  return encodeHookRequestAsEnv(request);
 }
 
-function repair(machine: Machine, event: string, command?: string, env = machine.env): Promise<RepairAnswer> {
+function repair(
+  machine: Machine,
+  event: string,
+  command?: string,
+  env = machine.env,
+): Promise<RepairCommandReply> {
   return repairNode({ ...env, vars: { ...env.vars, ...toVars(event, command) } });
 }
 

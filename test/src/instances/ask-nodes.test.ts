@@ -2,19 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { GuestNode } from '../../../src/ganeti/guest-config.ts';
+import type { NodeWithInstances } from '../../../src/ganeti/guest-config.ts';
 import {
-  askFingerprint,
   askNode,
+  canPollByStateFingerprint,
   type GuestQueryDepth,
-  isFingerprintCheaper,
   listDrbdDisks,
-  type NodeAccess,
+  type NodeQueryContext,
+  queryGuestStateFingerprint,
 } from '../../../src/instances/ask-nodes.ts';
-import type { NodeAnswer } from '../../../src/instances/facts.ts';
+import type { NodeGuestsReport } from '../../../src/instances/facts.ts';
 import { MIRRORED, RUNNING, type ScriptedCluster, SENDING, scriptedCluster } from './scripted-cluster.ts';
 
-type Answered = Extract<NodeAnswer, { kind: 'answered' }>;
+type Answered = Extract<NodeGuestsReport, { kind: 'answered' }>;
 
 const VOLUME = 'disk-of-web';
 const TWO_MIRRORS = { instances: [MIRRORED, { ...MIRRORED, name: 'db' }] };
@@ -23,12 +23,12 @@ const HISTORY = { connectedMs: 5, end: 'lost' };
 function onNode<T>(
   cluster: ScriptedCluster,
   name: string,
-  code: (access: NodeAccess, node: GuestNode) => T | Promise<T>,
+  code: (access: NodeQueryContext, node: NodeWithInstances) => T | Promise<T>,
 ): Promise<T> {
   return cluster.withAccess((access) => code(access, access.config.nodes.get(name) ?? assert.fail(name)));
 }
 
-function expectAnswer(answer: NodeAnswer | undefined): Answered {
+function expectAnswer(answer: NodeGuestsReport | undefined): Answered {
   return answer?.kind === 'answered' ? answer : assert.fail(`the answer is ${answer?.kind}`);
 }
 
@@ -162,26 +162,29 @@ it('a report of the mirrors counts only if it is complete', async () => {
 
 it('a fingerprint is used only for a node with mirrors, in a cluster with nothing but KVM', async () => {
   const cluster = await scriptedCluster({ instances: [MIRRORED] });
-  assert.equal(await onNode(cluster, 'h3', isFingerprintCheaper), true);
-  assert.equal(await onNode(cluster, 'h1', isFingerprintCheaper), false);
+  assert.equal(await onNode(cluster, 'h3', canPollByStateFingerprint), true);
+  assert.equal(await onNode(cluster, 'h1', canPollByStateFingerprint), false);
 
   cluster.setConfigField('enabled_hypervisors', ['kvm', 'xen-pvm']);
-  assert.equal(await onNode(cluster, 'h3', isFingerprintCheaper), false);
+  assert.equal(await onNode(cluster, 'h3', canPollByStateFingerprint), false);
 });
 
 it('a broken hook gives no fingerprint, but only an unreachable node counts as silent', async () => {
   const cluster = await scriptedCluster();
   cluster.replyFromHook('h3 take-fingerprint', 'a\\nb\\ncomplete');
-  assert.deepEqual(await onNode(cluster, 'h3', askFingerprint), { kind: 'taken', text: 'a\\nb\\ncomplete' });
+  assert.deepEqual(await onNode(cluster, 'h3', queryGuestStateFingerprint), {
+    kind: 'taken',
+    text: 'a\\nb\\ncomplete',
+  });
 
   cluster.replyFromHook('h3 take-fingerprint', 'a\\nb');
-  assert.deepEqual(await onNode(cluster, 'h3', askFingerprint), { kind: 'none' });
+  assert.deepEqual(await onNode(cluster, 'h3', queryGuestStateFingerprint), { kind: 'none' });
 
   cluster.fail('h3 take-fingerprint');
-  assert.deepEqual(await onNode(cluster, 'h3', askFingerprint), { kind: 'none' });
+  assert.deepEqual(await onNode(cluster, 'h3', queryGuestStateFingerprint), { kind: 'none' });
 
   cluster.sim.command('kill-daemon h2 noded');
-  assert.equal((await onNode(cluster, 'h2', askFingerprint)).kind, 'no-reply');
+  assert.equal((await onNode(cluster, 'h2', queryGuestStateFingerprint)).kind, 'no-reply');
 });
 
 it('the metadata of a copy without a device is read if its peer is silent', async () => {

@@ -2,10 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { GATE_FILE, GOING_DOWN_FILE, MASTER_STARTED_FILE } from '../../../src/env/paths.ts';
-import { FORCE_REASON } from '../../../src/ganeti/conditions.ts';
+import {
+  HOST_SHUTTING_DOWN_FILE,
+  INSTANCE_START_GATE_FILE,
+  MASTER_STARTED_FILE,
+} from '../../../src/env/paths.ts';
+import { FORCED_JOB_REASON } from '../../../src/ganeti/job-preconditions.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
-import { runGate, writeGateFile } from '../../../src/instances/gate.ts';
+import { runOpcodeSafetyGate, writeInDoubtInstancesFile } from '../../../src/instances/gate.ts';
 import { OBSERVE_ONLY_TAG } from '../../../src/permissions/rules/observe-only.ts';
 import { buildHookVariables } from '../../simulator/ganeti/hook-variables.ts';
 import { putRunningOpcode } from './running-opcode.ts';
@@ -23,14 +27,16 @@ import {
 const START = opcode('INSTANCE_STARTUP');
 const FAILOVER = opcode('INSTANCE_FAILOVER');
 const FAILOVER_WITHOUT_CONSISTENCY = { ...FAILOVER, ignore_consistency: true };
-const RAPI = submittedBy('gnt:library:rlib2', FORCE_REASON);
+const RAPI = submittedBy('gnt:library:rlib2', FORCED_JOB_REASON);
 const PASSED = 'passed';
 const REPLACED = /another node has become the master/;
 
 /** Writes the gate file, and returns its lines after the header. */
 async function publish(cluster: ScriptedCluster, membership = membershipWith()) {
-  await cluster.withSnapshot((snapshot, env) => writeGateFile(env, snapshot, 41_999), { membership });
-  return cluster.disk.read(GATE_FILE).value?.split('\n').slice(1, -1);
+  await cluster.withSnapshot((snapshot, env) => writeInDoubtInstancesFile(env, snapshot, 41_999), {
+    membership,
+  });
+  return cluster.disk.read(INSTANCE_START_GATE_FILE).value?.split('\n').slice(1, -1);
 }
 
 /** Runs the gate for an opcode on `web`, and returns `PASSED` or the text of the refusal. */
@@ -43,7 +49,7 @@ async function askGate(
   const name = String(op.instance_name);
   const vars = buildHookVariables({ op, name, primary: 'h3', isUp: false });
 
-  const answer = await cluster.run((env) => runGate({ ...env, vars }, name, isInDoubt));
+  const answer = await cluster.run((env) => runOpcodeSafetyGate({ ...env, vars }, name, isInDoubt));
   return answer.kind === 'nothing' ? PASSED : answer.text;
 }
 
@@ -57,7 +63,7 @@ it('the gate file has the second in which the pass began, and lists no node that
   const cluster = await scriptedCluster();
   cluster.silence('h2', 'h3');
   await publish(cluster, membershipWith({ h2: FENCED }));
-  assert.match(cluster.disk.read(GATE_FILE).value ?? '', /^\d+ \d+ 41\ndoubt web\ndead h2\n$/);
+  assert.match(cluster.disk.read(INSTANCE_START_GATE_FILE).value ?? '', /^\d+ \d+ 41\ndoubt web\ndead h2\n$/);
 });
 
 it('a gate file that cannot be replaced is removed', async () => {
@@ -89,15 +95,17 @@ it('an instance on an offline node is in doubt until that node is dead', async (
 
 it('an instance that was not observed is in doubt', async () => {
   const cluster = await scriptedCluster();
-  await cluster.withSnapshot((snapshot, env) => writeGateFile(env, { ...snapshot, instances: new Map() }, 0));
-  assert.match(cluster.disk.read(GATE_FILE).value ?? '', /doubt web/);
+  await cluster.withSnapshot((snapshot, env) =>
+    writeInDoubtInstancesFile(env, { ...snapshot, instances: new Map() }, 0),
+  );
+  assert.match(cluster.disk.read(INSTANCE_START_GATE_FILE).value ?? '', /doubt web/);
 });
 
 it('a second copy is refused, which only the command line can override', async () => {
   const cluster = await withStrayGuest();
   assert.match(await askGate(cluster, START), /process on h2.*gnt-ha status --all.*--reason=ha-force/);
   assert.match(await askGate(cluster, { ...START, ...RAPI }), /RAPI cannot override/);
-  assert.equal(await askGate(cluster, { ...START, ...submittedBy('gnt:user', FORCE_REASON) }), PASSED);
+  assert.equal(await askGate(cluster, { ...START, ...submittedBy('gnt:user', FORCED_JOB_REASON) }), PASSED);
 });
 
 it('the nodes are asked only where the job runs, for an instance in doubt that it may start', async () => {
@@ -114,7 +122,7 @@ it('our own start is refused if somebody has stopped the instance meanwhile', as
 
 it('a node that is shutting down gets no guest, but allows cleanups and other opcodes', async () => {
   const cluster = await scriptedCluster();
-  cluster.disk.put(GOING_DOWN_FILE, 'h3\n');
+  cluster.disk.put(HOST_SHUTTING_DOWN_FILE, 'h3\n');
   const ask = (name: string, fields = {}) =>
     askGate(cluster, opcode(`INSTANCE_${name}`, fields), { hasJob: false });
 

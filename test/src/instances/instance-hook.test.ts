@@ -5,12 +5,12 @@ import { it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import {
   GANETI_DATA_DIR,
-  GATE_FILE,
-  GOING_DOWN_FILE,
+  HOST_SHUTTING_DOWN_FILE,
+  INSTANCE_START_GATE_FILE,
+  LAST_MIGRATION_TIMES_DIR,
   MAINTD_PID_FILE,
   MASTER_STARTED_FILE,
   MASTER_STARTING_FILE,
-  MIGRATIONS_DIR,
 } from '../../../src/env/paths.ts';
 import { readInstanceHookFacts } from '../../../src/instances/instance-hook.ts';
 import type { InstanceHookFacts } from '../../../src/instances/rules/instance-hook.ts';
@@ -53,7 +53,7 @@ it('the instance comes from the variables, and the offline flag of its node from
 });
 
 it('the uptime and the time of the last migration are whole seconds', () => {
-  const facts = readFacts({ '/proc/uptime': '41.99 0.00\n', [`${MIGRATIONS_DIR}/web`]: '40\n' });
+  const facts = readFacts({ '/proc/uptime': '41.99 0.00\n', [`${LAST_MIGRATION_TIMES_DIR}/web`]: '40\n' });
   assert.deepEqual([facts.uptimeSeconds, facts.migratedSeconds], [41, 40]);
 });
 
@@ -66,7 +66,8 @@ it('a configured master role is held only while it is starting or started', () =
 });
 
 it('the gate file counts only if the current daemon wrote it, and only with whole names', () => {
-  const read = (text: string) => readFacts({ [GATE_FILE]: text, [MAINTD_PID_FILE]: '12 34\n' }).assessment;
+  const read = (text: string) =>
+    readFacts({ [INSTANCE_START_GATE_FILE]: text, [MAINTD_PID_FILE]: '12 34\n' }).assessment;
   assert.deepEqual(read('12 34 56\ndoubt web\ndead h3\n'), {
     beganSeconds: 56,
     isInDoubt: true,
@@ -82,7 +83,7 @@ it('the gate file counts only if the current daemon wrote it, and only with whol
 
 it('a shutdown matters only on the node that would have the guest after the opcode', () => {
   const isGoingDown = (node: string, vars = {}) =>
-    readFacts({ [GOING_DOWN_FILE]: `${node}\n` }, vars).isTargetGoingDown;
+    readFacts({ [HOST_SHUTTING_DOWN_FILE]: `${node}\n` }, vars).isTargetGoingDown;
   assert.equal(isGoingDown('h3'), true);
   assert.equal(isGoingDown('', { GANETI_INSTANCE_PRIMARY: '' }), false);
   for (const vars of [{ GANETI_NEW_PRIMARY: 'h2' }, { GANETI_TARGET_NODE: 'h2' }]) {

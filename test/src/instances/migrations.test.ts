@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { CleanupPlan } from '../../../src/instances/facts.ts';
+import type { MigrationCleanupPlan } from '../../../src/instances/facts.ts';
 import {
-  endTransfersToDeadNodes,
+  abortMigrationsToDeadNodes,
   killLeftoverProcesses,
-  wakeFrozenGuests,
+  resumeGuestsPausedByMigration,
 } from '../../../src/instances/migrations.ts';
 import { MIGRATION_PORT } from '../../simulator/ganeti/config-file.ts';
 import { situationWith } from '../permissions/situations.ts';
@@ -44,7 +44,7 @@ function endTransfers(
   membership = membershipWith({ h2: FENCED }),
 ) {
   const selected = ['db', 'web', 'gone'].map((name) => ({ name }));
-  return cluster.withSnapshot((snapshot) => endTransfersToDeadNodes(snapshot, selected, situation), {
+  return cluster.withSnapshot((snapshot) => abortMigrationsToDeadNodes(snapshot, selected, situation), {
     membership,
   });
 }
@@ -57,7 +57,7 @@ async function withFrozenGuest(offline: string[] = []): Promise<ScriptedCluster>
 }
 
 function wake(cluster: ScriptedCluster, situation = ALLOWED) {
-  return cluster.withSnapshot((snapshot) => wakeFrozenGuests(snapshot, situation));
+  return cluster.withSnapshot((snapshot) => resumeGuestsPausedByMigration(snapshot, situation));
 }
 
 async function withArrivedGuest(): Promise<ScriptedCluster> {
@@ -67,7 +67,7 @@ async function withArrivedGuest(): Promise<ScriptedCluster> {
   return cluster;
 }
 
-function cleanUp(cluster: ScriptedCluster, plan: CleanupPlan, name = 'web', situation = ALLOWED) {
+function cleanUp(cluster: ScriptedCluster, plan: MigrationCleanupPlan, name = 'web', situation = ALLOWED) {
   return cluster.withAccess((access, { instances }) =>
     killLeftoverProcesses(access, situation, name, instances.get('web')?.guests ?? [], plan),
   );

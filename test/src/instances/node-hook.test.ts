@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { CommandOutcome, Env } from '../../../src/env/env.ts';
-import { toHookVars } from '../../../src/ganeti/hooks.ts';
+import { encodeHookRequestAsEnv } from '../../../src/ganeti/hooks.ts';
 import { answerGuestsRequest, reportGuests } from '../../../src/instances/node-hook.ts';
 import { formatDevice } from '../drbd/devices.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -95,7 +95,7 @@ describe('the report of the guests of a node', () => {
       commands.push([program, ...args].join(' '));
       return { kind: 'exited', code: 0, stdout: `${stored}\n`, stderr: '', durationMs: 1 };
     };
-    const vars = toHookVars({
+    const vars = encodeHookRequestAsEnv({
       kind,
       copies: [
         { minor: 3, metaVolume: 'xenvg/a.disk0_meta' },
@@ -199,7 +199,7 @@ describe('the order to wake a guest', () => {
         if (command === 'cont') now = 'running';
         socket.write(answerQmp(command, now));
       });
-      const vars = toHookVars({ kind: 'wake-guest', instance: 'web.lab.test' });
+      const vars = encodeHookRequestAsEnv({ kind: 'wake-guest', instance: 'web.lab.test' });
       assert.deepEqual(await answerGuestsRequest({ ...machine.env, vars }), { isRunning: isWoken });
     });
   }
@@ -291,7 +291,7 @@ describe('the transfers to dead nodes', () => {
     const commands: string[] = [];
     const env: Env = {
       ...scopedMachine().withHost({ addresses: () => ['192.0.2.11'] }),
-      vars: toHookVars({ kind: 'close-transfers', addresses, port }),
+      vars: encodeHookRequestAsEnv({ kind: 'close-transfers', addresses, port }),
       run: async ({ program, args }) => {
         commands.push([program, ...args].join(' '));
         return outcome;

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { MAX_FENCING_TO_OFFLINE_MS } from '../../../src/cluster/rules/dead.ts';
-import { NO_RECORDS } from '../../../src/drbd/rules/records.ts';
-import type { NodeAnswer } from '../../../src/instances/facts.ts';
+import { EMPTY_DRBD_CIB_STATE } from '../../../src/drbd/rules/ahead-records.ts';
+import type { NodeGuestsReport } from '../../../src/instances/facts.ts';
 import { type Membership, observeInstances, toMembership } from '../../../src/instances/observe.ts';
-import type { Reachability } from '../../../src/instances/task.ts';
+import type { NodeReachability } from '../../../src/instances/task.ts';
 import { OBSERVE_ONLY_TAG } from '../../../src/permissions/rules/observe-only.ts';
 import { writeShunEntries } from '../../../src/state/shunned-nodes.ts';
 import { clusterOf, type StateText } from '../cluster/rules/small-snapshot.ts';
@@ -25,7 +25,7 @@ import {
 
 const NO_PACEMAKER = toMembership(undefined, []);
 const EVIDENCE_LOST = 'ocf:node-offline:evidence:lost';
-const POLLED: Reachability = { noReply: new Map(), returned: new Set() };
+const POLLED: NodeReachability = { noReply: new Map(), returned: new Set() };
 const SILENT = { kind: 'no-reply', message: 'instance_list: no luck' } as const;
 const OLD_PROOF = 'lost fencing-not-observed';
 const LEFT = 'left clean-stop';
@@ -33,8 +33,8 @@ const LEFT = 'left clean-stop';
 async function askH3(
   cluster: ScriptedCluster,
   given: StateText | Membership,
-  reachability?: Reachability,
-): Promise<NodeAnswer> {
+  reachability?: NodeReachability,
+): Promise<NodeGuestsReport> {
   const membership = typeof given === 'string' ? membershipWith({ h3: given }) : given;
   const { answers } = await cluster.observe({ membership, reachability });
   return answers.get('h3') ?? assert.fail('h3 has no answer');
@@ -74,18 +74,18 @@ it('without config.data no node counts as dead, and the DRBD records are still r
     [access, answers.get('h3')?.kind, instances.get('web')?.state.kind],
     [undefined, 'no-reply', 'unknown'],
   );
-  assert.notEqual(records, NO_RECORDS);
+  assert.notEqual(records, EMPTY_DRBD_CIB_STATE);
 });
 
 it('the DRBD records are read if DRBD is enabled or in use, but not without Pacemaker', async () => {
   for (const instance of [SHARED, MIRRORED]) {
     const cluster = await scriptedCluster({ instances: [BYSTANDER, instance] });
     cluster.setConfigField('enabled_disk_templates', ['sharedfile']);
-    assert.equal((await cluster.observe()).records === NO_RECORDS, instance === SHARED);
+    assert.equal((await cluster.observe()).records === EMPTY_DRBD_CIB_STATE, instance === SHARED);
 
     cluster.setConfigField('enabled_disk_templates', ['drbd']);
-    assert.notEqual((await cluster.observe()).records, NO_RECORDS);
-    assert.equal((await cluster.observe({ membership: NO_PACEMAKER })).records, NO_RECORDS);
+    assert.notEqual((await cluster.observe()).records, EMPTY_DRBD_CIB_STATE);
+    assert.equal((await cluster.observe({ membership: NO_PACEMAKER })).records, EMPTY_DRBD_CIB_STATE);
   }
 });
 
@@ -182,7 +182,7 @@ it('the daemon does not wait for a lost or silent node, unless that node may ans
 
 it('only the daemon hurries the other nodes, and only just after the loss of a node', async () => {
   const cluster = await scriptedCluster();
-  const findTimeoutMs = async (state: StateText, reachability?: Reachability) => {
+  const findTimeoutMs = async (state: StateText, reachability?: NodeReachability) => {
     await askH3(cluster, state, reachability);
     return cluster.findCall('h1 report-guests')?.timeoutMs;
   };

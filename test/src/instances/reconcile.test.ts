@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { type ReconcileRequest, reconcileInstances } from '../../../src/instances/reconcile.ts';
-import { formatReconcileSource } from '../../../src/instances/rules/reconnect.ts';
+import { formatReconcileReasonSource } from '../../../src/instances/rules/reconnect.ts';
 import type { InstanceEvent } from '../../../src/state/event-log.ts';
 import { situationWith } from '../permissions/situations.ts';
 import {
@@ -28,7 +28,7 @@ const WAITING = { did: [], isBusy: true };
 const RECONNECTED = { did: ['reconnect'], isBusy: true };
 const SUSPENDED = { repairable: new Set<string>() };
 const DURING_PAUSE = { situation: situationWith({ pause: 'paused' }) };
-const RECONNECTION = opcode('INSTANCE_ACTIVATE_DISKS', submittedBy(formatReconcileSource('reconnect')));
+const RECONNECTION = opcode('INSTANCE_ACTIVATE_DISKS', submittedBy(formatReconcileReasonSource('reconnect')));
 
 /** Takes a snapshot, calls `meanwhile`, and reconciles all instances. */
 function reconcile(cluster: ScriptedCluster, given: Partial<ReconcileRequest> = {}, meanwhile = () => {}) {
@@ -264,7 +264,7 @@ it('a cleanup waits during a suspension or a pause, and after its own job has fa
   assert.deepEqual(await reconcile(cluster, SUSPENDED), IDLE);
   assert.deepEqual(await reconcile(cluster, DURING_PAUSE), IDLE);
 
-  const cleanup = opcode('INSTANCE_MIGRATE', submittedBy(formatReconcileSource('cleanup')));
+  const cleanup = opcode('INSTANCE_MIGRATE', submittedBy(formatReconcileReasonSource('cleanup')));
   cluster.addJob({ ...cleanup, instance_name: 'db' }, 'error');
   assert.deepEqual((await reconcile(cluster)).did, ['leftover-ended', 'cleanup']);
 

@@ -1,12 +1,12 @@
 // An idle cluster in which a test dictates the job queue and single answers of the nodes. The master is h1.
 
 import assert from 'node:assert/strict';
-import type { Env, HttpsPost } from '../../../src/env/env.ts';
+import type { Env, HttpsPostRequest } from '../../../src/env/env.ts';
 import { GANETI_DATA_DIR } from '../../../src/env/paths.ts';
 import { type LuxiCall, withLuxi } from '../../../src/ganeti/luxi.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { QemuState } from '../../../src/ganeti/qmp.ts';
-import type { NodeAccess } from '../../../src/instances/ask-nodes.ts';
+import type { NodeQueryContext } from '../../../src/instances/ask-nodes.ts';
 import type { ObservedInstance } from '../../../src/instances/facts.ts';
 import {
   type InstancesSnapshot,
@@ -239,7 +239,7 @@ export class ScriptedCluster {
   }
 
   /** Runs code that queries the nodes. Afterwards `calls` has only the calls of that code. */
-  withAccess<T>(code: (access: NodeAccess, snapshot: InstancesSnapshot) => T | Promise<T>): Promise<T> {
+  withAccess<T>(code: (access: NodeQueryContext, snapshot: InstancesSnapshot) => T | Promise<T>): Promise<T> {
     return this.withSnapshot((snapshot) => {
       this.calls = [];
       return code(snapshot.access ?? assert.fail('config.data is unreadable'), snapshot);
@@ -255,7 +255,7 @@ export class ScriptedCluster {
     return instances.get('web') ?? assert.fail('web was not observed');
   }
 
-  async #answerNoded(env: Env, post: HttpsPost): ReturnType<Env['net']['httpsPost']> {
+  async #answerNoded(env: Env, post: HttpsPostRequest): ReturnType<Env['net']['httpsPost']> {
     const node = this.sim.world.hosts.find(({ address }) => address === post.host)?.name;
     const args = JSON.parse(post.body);
     const request = post.path === '/hooks_runner' ? JSON.parse(args[2].GANETI_MAINTD_REQUEST) : args;

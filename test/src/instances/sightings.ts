@@ -1,7 +1,7 @@
 // Builds what is known about one instance, for the tests of the rules.
 
 import type { InstanceJob } from '../../../src/ganeti/instances.ts';
-import type { Guest, GuestActivity, NodeAnswer } from '../../../src/instances/facts.ts';
+import type { Guest, GuestActivity, NodeGuestsReport } from '../../../src/instances/facts.ts';
 import type { InstanceStateFacts } from '../../../src/instances/rules/state.ts';
 
 export const ACTIVITIES = [
@@ -56,7 +56,7 @@ export function sightingOf(described: Described): InstanceStateFacts {
   };
 }
 
-function answerOf(node: NodeName, described: Described): NodeAnswer {
+function answerOf(node: NodeName, described: Described): NodeGuestsReport {
   const { [node]: said = 'nothing', transferMs, hasTwoPrimaries, userDown } = described;
   if (said === 'dead') return { kind: 'dead' };
   if (said === 'no-reply') return { kind: 'no-reply', message: 'timed out' };

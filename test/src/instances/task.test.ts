@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
 import { TaskRunner } from '../../../src/daemon/task-runner.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { readGuestConfig } from '../../../src/ganeti/guest-config.ts';
+import { readInstancePlacementConfig } from '../../../src/ganeti/guest-config.ts';
 import { askNode } from '../../../src/instances/ask-nodes.ts';
 import { InstancePollTask } from '../../../src/instances/task.ts';
 import { isAnswering, makeCluster } from '../../luxi-cluster/cluster.ts';
@@ -56,7 +56,7 @@ function makeMaster(description: ClusterDescription) {
 async function watching(description = CLUSTER) {
   const master = makeMaster(description);
   const { env } = master;
-  const read = readGuestConfig(env);
+  const read = readInstancePlacementConfig(env);
   assert.ok(read.kind === 'ok');
   const config = read.value;
   const access = { env, config };

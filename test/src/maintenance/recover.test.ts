@@ -8,20 +8,20 @@ import { DONE, failure } from '../../../src/env/attempt.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { type ClusterStatus, observeStatus } from '../../../src/health/observe.ts';
 import {
-  beginRecovery,
-  checkRecovery,
-  describeBadCopies,
+  beginDeadNodeRecovery,
   describeFailedMasterStarts,
-  gainQuorum,
+  describeUnusableDrbdCopies,
+  forceQuorumOnLoneNode,
   liftOfflineLimit,
+  mayConfirmNodesOff,
   NOTHING_CHANGED_MESSAGE,
-  type RecoverContext,
+  type RecoverCommandContext,
 } from '../../../src/maintenance/recover.ts';
 import { readOverrides, writePause } from '../../../src/permissions/stored-overrides.ts';
 import { type IdleCluster, idleCluster } from '../idle-cluster.ts';
 
 type Description = Parameters<typeof idleCluster>[0];
-type Step<T> = (recovery: RecoverContext, status: ClusterStatus) => Promise<T>;
+type Step<T> = (recovery: RecoverCommandContext, status: ClusterStatus) => Promise<T>;
 
 const H3 = 'h3.lab.test';
 const DB = { name: 'db', template: 'drbd', primary: 'h3', secondary: 'h2' } as const;
@@ -150,26 +150,26 @@ describe('the check before a recovery', () => {
   it('accepts a silent node, and confirms nothing', async () => {
     const { result, output, confirmed } = await run(
       await after(['power-off h3']),
-      checkRecovery,
+      mayConfirmNodesOff,
       exiting('ssh', 1),
     );
     assert.deepEqual([result, output, confirmed], [true, `Looking for signs of life of ${H3}...\n`, []]);
   });
 
   it('does not probe a node that is fenced already', async () => {
-    const { result, output } = await run(await withFencedNode(), checkRecovery);
+    const { result, output } = await run(await withFencedNode(), mayConfirmNodesOff);
     assert.deepEqual([result, output], [true, '']);
   });
 
   it('refuses while the job queue is drained', async () => {
-    const { result, output } = await run(await after(['drain-queue on', 'power-off h3']), checkRecovery);
+    const { result, output } = await run(await after(['drain-queue on', 'power-off h3']), mayConfirmNodesOff);
     assert.equal(result, false);
     assert.match(output, /drained/);
   });
 
   it('refuses at once if any member reaches the node, and lists each sign', async () => {
     const cluster = await after(['kill-cluster h3'], { instances: [DB] });
-    const { result, output, seconds } = await run(cluster, checkRecovery, answering(/^db/));
+    const { result, output, seconds } = await run(cluster, mayConfirmNodesOff, answering(/^db/));
     assert.equal(result, false);
     assert.match(output, /h3.lab.test seems to be on:\n.*from h1.*\n.*from h2.*\n.*mirror of db/);
     assert.match(output, /getting-started/);
@@ -180,11 +180,11 @@ describe('the check before a recovery', () => {
     const cluster = await after(['power-off h3'], {
       instances: [{ name: 'web', template: 'rbd', primary: 'h3' }],
     });
-    const { result, output } = await run(cluster, checkRecovery, answering(/^web/));
+    const { result, output } = await run(cluster, mayConfirmNodesOff, answering(/^web/));
     assert.equal(result, false);
     assert.match(output, /--ignore-instance/);
     assert.equal(
-      (await run(cluster, checkRecovery, { ...answering(/^web/), ignored: ['web.lab.test'] })).result,
+      (await run(cluster, mayConfirmNodesOff, { ...answering(/^web/), ignored: ['web.lab.test'] })).result,
       true,
     );
   });
@@ -197,7 +197,7 @@ describe('the check before a recovery', () => {
       const cluster = await after([`drbd-notices-after ${delay} ${delay}`, 'power-off h3'], {
         instances: [DB],
       });
-      const { result, seconds } = await run(cluster, checkRecovery);
+      const { result, seconds } = await run(cluster, mayConfirmNodesOff);
       assert.equal(result, isAccepted);
       assert.ok(seconds > 10);
     }
@@ -206,7 +206,7 @@ describe('the check before a recovery', () => {
   it('names a member that could not be asked', async () => {
     const { result, output } = await run(
       await after(['power-off h3', 'stop-daemon h2 noded']),
-      checkRecovery,
+      mayConfirmNodesOff,
     );
     assert.equal(result, true);
     assert.match(output, /Not checked: h2/);
@@ -215,7 +215,7 @@ describe('the check before a recovery', () => {
   it('warns of a member that is shutting down', async () => {
     const { output } = await run(await after(['power-off h3']), (recovery, status) => {
       Object.assign(status.snapshot.cluster.states[1]?.pacemaker ?? {}, { shutdown: true });
-      return checkRecovery(recovery, status);
+      return mayConfirmNodesOff(recovery, status);
     });
     assert.match(output, /^h2.lab.test is shutting down/);
   });
@@ -223,7 +223,7 @@ describe('the check before a recovery', () => {
   it('refuses if the master objects to a dry run, but not if it cannot be reached', async () => {
     const cluster = await after(['power-off h3']);
     const check = (code: number) =>
-      run(cluster, checkRecovery, { ...exiting('ssh', code), host: 'h2', ignored: ['web'] });
+      run(cluster, mayConfirmNodesOff, { ...exiting('ssh', code), host: 'h2', ignored: ['web'] });
     const { result, output } = await check(1);
     assert.equal(result, false);
     assert.match(
@@ -234,7 +234,7 @@ describe('the check before a recovery', () => {
   });
 
   it('does not ask a dead master', async () => {
-    const { result } = await run(await after(['power-off h1']), checkRecovery, {
+    const { result } = await run(await after(['power-off h1']), mayConfirmNodesOff, {
       ...exiting('ssh', 1),
       host: 'h2',
       nodes: ['h1'],
@@ -245,7 +245,7 @@ describe('the check before a recovery', () => {
 
 describe('the warning about surviving copies', () => {
   const warn = async (cluster: IdleCluster, node = H3) =>
-    (await run(cluster, ({ env }, status) => describeBadCopies(env, node, status))).result.join('');
+    (await run(cluster, ({ env }, status) => describeUnusableDrbdCopies(env, node, status))).result.join('');
 
   it('is empty for a current copy, and without Pacemaker or the configuration', async () => {
     const cluster = await withFencedNode({ instances: [{ ...DB, primary: 'h2', secondary: 'h3' }] });
@@ -335,7 +335,7 @@ describe('one of two nodes that has booted alone', () => {
   it('gains quorum, and continues as soon as its agent runs', async () => {
     const { result, seconds, output } = await run(
       await coldStart(2, { stonith_enabled: false }),
-      gainQuorum,
+      forceQuorumOnLoneNode,
       {
         nodes,
       },
@@ -346,17 +346,17 @@ describe('one of two nodes that has booted alone', () => {
   });
 
   it('continues at the timeout if its agent waits for the fencing of the other node', async () => {
-    const { result, seconds } = await run(await coldStart(2), gainQuorum, { nodes });
+    const { result, seconds } = await run(await coldStart(2), forceQuorumOnLoneNode, { nodes });
     assert.deepEqual(result, DONE);
     assert.ok(seconds >= 90);
   });
 
   it('fails if Corosync refuses, or gives no quorum', async () => {
     const cluster = await coldStart(2);
-    const refused = await run(cluster, gainQuorum, { nodes, ...exiting('corosync-cmapctl', 1) });
+    const refused = await run(cluster, forceQuorumOnLoneNode, { nodes, ...exiting('corosync-cmapctl', 1) });
     assert.deepEqual([refused.result.kind, refused.output], ['failed', '']);
     assert.deepEqual(
-      (await run(cluster, gainQuorum, { nodes, ...exiting('corosync-cmapctl', 0) })).result,
+      (await run(cluster, forceQuorumOnLoneNode, { nodes, ...exiting('corosync-cmapctl', 0) })).result,
       NO_AGENTS,
     );
   });
@@ -364,13 +364,13 @@ describe('one of two nodes that has booted alone', () => {
 
 describe('the confirmation that a node is off', () => {
   it("is sent once, with Pacemaker's name of the node, and wakes the master", async () => {
-    const { result, confirmed, programs } = await run(await after(['power-off h3']), beginRecovery);
+    const { result, confirmed, programs } = await run(await after(['power-off h3']), beginDeadNodeRecovery);
     assert.deepEqual([result, confirmed], [DONE, ['h3']]);
     assert.match(programs, /--confirm h3.*\ncrm_attribute .*over answers \d+ 0 0 0/);
   });
 
   it('is not sent for a node that is fenced already', async () => {
-    const { result, confirmed } = await run(await withFencedNode(), beginRecovery);
+    const { result, confirmed } = await run(await withFencedNode(), beginDeadNodeRecovery);
     assert.deepEqual([result, confirmed], [DONE, []]);
   });
 
@@ -379,7 +379,7 @@ describe('the confirmation that a node is off', () => {
     const { result, confirmed } = await run(cluster, async (recovery, status) => {
       cluster.command('cut h1');
       await recovery.env.clock.sleep(10_000);
-      return await beginRecovery(recovery, status);
+      return await beginDeadNodeRecovery(recovery, status);
     });
     assert.deepEqual([result.kind, confirmed], ['failed', []]);
   });
@@ -387,7 +387,7 @@ describe('the confirmation that a node is off', () => {
 
 describe('the confirmation after a cold start', () => {
   it('is repeated as soon as all agents run', async () => {
-    const { result, confirmed, seconds, output } = await run(await coldStart(3), beginRecovery);
+    const { result, confirmed, seconds, output } = await run(await coldStart(3), beginDeadNodeRecovery);
     assert.deepEqual([result, confirmed], [DONE, ['h3', 'h3']]);
     assert.match(output, /now counts as fenced.\nWaiting for the agents/);
     assert.ok(seconds < 60);
@@ -396,13 +396,17 @@ describe('the confirmation after a cold start', () => {
   it('is repeated at the timeout if only some agents run', async () => {
     const cluster = await coldStart(3);
     cluster.command('standby h2');
-    const { confirmed, seconds } = await run(cluster, beginRecovery);
+    const { confirmed, seconds } = await run(cluster, beginDeadNodeRecovery);
     assert.deepEqual(confirmed, ['h3', 'h3']);
     assert.ok(seconds >= 90);
   });
 
   it('waits for no agent if it has failed', async () => {
-    const { result, output } = await run(await coldStart(3), beginRecovery, exiting('stonith_admin', 1));
+    const { result, output } = await run(
+      await coldStart(3),
+      beginDeadNodeRecovery,
+      exiting('stonith_admin', 1),
+    );
     assert.deepEqual([result.kind, output], ['failed', '']);
   });
 
@@ -420,7 +424,7 @@ describe('the confirmation after a cold start', () => {
   ] as const) {
     it(`is not repeated if ${what}`, async () => {
       const cluster = await coldStart(3);
-      const { result, confirmed } = await run(cluster, beginRecovery, fault(cluster));
+      const { result, confirmed } = await run(cluster, beginDeadNodeRecovery, fault(cluster));
       assert.deepEqual(confirmed, ['h3']);
       assert.ok(result.kind === 'failed');
       assert.match(result.message, message);
@@ -463,7 +467,7 @@ describe('failed starts of the master role', () => {
     for (const node of ['h1', 'h3']) {
       const { programs } = await run(
         await after([`power-off ${node}`]),
-        (recovery, status) => beginRecovery(recovery, withBans(status)),
+        (recovery, status) => beginDeadNodeRecovery(recovery, withBans(status)),
         { host: 'h2', nodes: [node] },
       );
       assert.equal(/h2.*fail-count-ganeti-master/.test(programs), node === 'h1');

@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planReturns, type ReturningInstance } from '../../../src/maintenance/rules/return.ts';
+import { type FailbackInstance, planInstanceFailbacks } from '../../../src/maintenance/rules/failback.ts';
 import {
-  findDeparturesSince,
   KEEP_VOLUMES_TAG,
-  planDepartureTags,
-} from '../../../src/state/departure-tags.ts';
+  listTagsSinceLeavingNode,
+  planFormerNodeTags,
+} from '../../../src/state/former-node-tags.ts';
 
 const FROM = 'ocf:repair:from:1:h3';
 const REPLACED = 'ocf:repair:replaced:h3';
 
-const DB: ReturningInstance = {
+const DB: FailbackInstance = {
   name: 'db',
   storage: 'mirrored',
   primary: 'h1',
@@ -26,9 +26,9 @@ const DB: ReturningInstance = {
   oldVolumes: ['xenvg/old'],
 };
 
-function stepsOf(change: Partial<ReturningInstance>, removesVolumes = true): readonly string[] {
+function stepsOf(change: Partial<FailbackInstance>, removesVolumes = true): readonly string[] {
   const instances = [{ ...DB, ...change }];
-  const plans = planReturns({
+  const plans = planInstanceFailbacks({
     node: 'h3',
     instances,
     places: { targets: [] },
@@ -47,7 +47,7 @@ describe('a mirrored instance that a failure took away', () => {
     assert.deepEqual(stepsOf({}, false), []);
   });
 
-  const doubts: Readonly<Record<string, Partial<ReturningInstance>>> = {
+  const doubts: Readonly<Record<string, Partial<FailbackInstance>>> = {
     'the node does not list its volumes': { oldVolumes: undefined },
     'a repair has given up data': { tags: [...DB.tags, KEEP_VOLUMES_TAG] },
     'no repair has replaced that copy': { tags: [FROM] },
@@ -72,7 +72,7 @@ describe('a mirrored instance that a failure took away', () => {
 });
 
 it('an instance that has returned to its first node does not return to the nodes of later failures', () => {
-  const tags = [FROM, ...planDepartureTags([FROM], 'h1').set];
-  assert.deepEqual(findDeparturesSince(tags, 'h1'), ['ocf:repair:from:2:h1']);
-  assert.deepEqual(findDeparturesSince(tags, 'h3'), tags);
+  const tags = [FROM, ...planFormerNodeTags([FROM], 'h1').set];
+  assert.deepEqual(listTagsSinceLeavingNode(tags, 'h1'), ['ocf:repair:from:2:h1']);
+  assert.deepEqual(listTagsSinceLeavingNode(tags, 'h3'), tags);
 });

@@ -2,15 +2,23 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { observeForCommand } from '../../../src/cluster/observe.ts';
+import { observeClusterForCli } from '../../../src/cluster/observe.ts';
 import type { ClusterSnapshot } from '../../../src/cluster/rules/snapshot.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { KNOWN_OFFLINE_FILE, MASTER_TAKEOVER_FILE, NO_VOTING_FILE } from '../../../src/env/paths.ts';
-import { readText } from '../../../src/env/process.ts';
-import { claimVotesOfOutdatedNodes, runNewMasterPass, takeMasterRole } from '../../../src/master/failover.ts';
+import {
+  MASTER_TAKEOVER_FILE,
+  NO_VOTING_FILE,
+  OWN_NODE_MARKED_OFFLINE_FILE,
+} from '../../../src/env/paths.ts';
+import { readFileOrEmpty } from '../../../src/env/process.ts';
+import {
+  handleFailedNodesAsNewMaster,
+  makeOutdatedNodesVoteForSelf,
+  takeMasterRole,
+} from '../../../src/master/failover.ts';
 import { startDeadline } from '../../../src/ocf/deadline.ts';
 import { SUCCESS } from '../../../src/ocf/result.ts';
-import { GOING_DOWN_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
+import { SHUTTING_DOWN_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
 import { setNodeAttribute } from '../../../src/permissions/records.ts';
 import { Reason } from '../../../src/problems/codes.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
@@ -22,7 +30,7 @@ import { situationWith } from '../permissions/situations.ts';
 
 const FORBIDDEN = situationWith({ 'no-quorum': 'there is no quorum' });
 
-const observe = (env: Env) => observeForCommand(env, ssconfOf(env).nodeList);
+const observe = (env: Env) => observeClusterForCli(env, ssconfOf(env).nodeList);
 
 async function clusterAfter(...commands: readonly string[]): Promise<IdleCluster> {
   const cluster = await idleCluster({ domain: '' });
@@ -48,7 +56,10 @@ describe('a claim of votes', () => {
     const request = { do: 'claim-votes', nodes: ['h3', 'h1'], me: 'h2', ssconf, situation } as const;
     assert.ok(cluster.host('h1').addresses.has(ssconf.masterIp));
     const result = await cluster.on('h2', (env) =>
-      claimVotesOfOutdatedNodes(withoutProcedure(withoutDns(withLog(env, log)), failingProcedure), request),
+      makeOutdatedNodesVoteForSelf(
+        withoutProcedure(withoutDns(withLog(env, log)), failingProcedure),
+        request,
+      ),
     );
 
     await cluster.pass(1);
@@ -138,9 +149,9 @@ function take(
       log: log.join('\n'),
       timeoutMs: failover.timeoutMs,
       waitedMs: env.clock.now() - failover.endMs,
-      isKnownOffline: readText(env, KNOWN_OFFLINE_FILE) !== '',
+      isKnownOffline: readFileOrEmpty(env, OWN_NODE_MARKED_OFFLINE_FILE) !== '',
       isVotingDisabled: isVotingDisabled(env),
-      record: readText(env, MASTER_TAKEOVER_FILE),
+      record: readFileOrEmpty(env, MASTER_TAKEOVER_FILE),
       events: openEventLog(env, 'test')
         .recent('master-taken', 60_000)
         .map(({ from, to, text }) => [from, to, text]),
@@ -215,7 +226,7 @@ describe('before the failover, the old master', () => {
 
   it('is asked to stop if it goes down, and a failure is logged', async () => {
     const cluster = await clusterAfter('stop-daemon h1 noded');
-    await cluster.on('h1', (env) => setNodeAttribute(env, GOING_DOWN_ATTRIBUTE, '1'));
+    await cluster.on('h1', (env) => setNodeAttribute(env, SHUTTING_DOWN_ATTRIBUTE, '1'));
     assert.match(
       (await take(cluster, REFUSED)).log,
       /h1 goes down, and its master daemons did not stop in time/,
@@ -243,7 +254,7 @@ describe('the pass during the failover', () => {
     const cluster = await clusterAfter();
     const seen: string[] = [];
     const start = async (env: Env) => {
-      seen.push(readText(env, MASTER_TAKEOVER_FILE) + cluster.effects('luxid').join());
+      seen.push(readFileOrEmpty(env, MASTER_TAKEOVER_FILE) + cluster.effects('luxid').join());
       return printed('');
     };
     await take(cluster, { programs: { 'ganeti-maintd': start } });
@@ -293,7 +304,7 @@ describe('the pass during the failover', () => {
 
 describe('the first pass of a master', () => {
   function pass(cluster: IdleCluster, known?: ClusterSnapshot) {
-    return cluster.on('h1', (env) => runNewMasterPass(contextOf(env), 0, known));
+    return cluster.on('h1', (env) => handleFailedNodesAsNewMaster(contextOf(env), 0, known));
   }
 
   it('reuses a snapshot only while it is valid', async () => {
@@ -308,7 +319,7 @@ describe('the first pass of a master', () => {
     const cluster = await clusterAfter('remove-ssconf h2 master_node');
     const log: string[] = [];
     const passWithBug = (env: Env) =>
-      runNewMasterPass(contextOf(withLog({ ...env, run: () => assert.fail('a bug') }, log)), 0);
+      handleFailedNodesAsNewMaster(contextOf(withLog({ ...env, run: () => assert.fail('a bug') }, log)), 0);
     for (const host of ['h1', 'h2']) assert.equal(await cluster.on(host, passWithBug), undefined);
     assert.deepEqual(log, ['GNH011 the pass after the start failed: a bug']);
   });

@@ -2,16 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { observeForCommand } from '../../../src/cluster/observe.ts';
+import { observeClusterForCli } from '../../../src/cluster/observe.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import type { Env } from '../../../src/env/env.ts';
-import { KNOWN_OFFLINE_FILE, MASTER_STARTING_FILE } from '../../../src/env/paths.ts';
-import { formatProcessIdentity, readText } from '../../../src/env/process.ts';
+import { MASTER_STARTING_FILE, OWN_NODE_MARKED_OFFLINE_FILE } from '../../../src/env/paths.ts';
+import { formatProcessIdentity, readFileOrEmpty } from '../../../src/env/process.ts';
 import { KVM_DIR } from '../../../src/ganeti/qmp.ts';
 import {
   followWorkingMaster,
-  publishIdleAfterFork,
-  publishIdleAfterForkInProbe,
+  publishYieldedToMaster,
+  publishYieldedToMasterInProbe,
 } from '../../../src/master/follow.ts';
 import type { FollowMasterTrigger } from '../../../src/master/rules/follow.ts';
 import { YIELDED_TO_MASTER_ATTRIBUTE } from '../../../src/pacemaker/attributes.ts';
@@ -43,7 +43,11 @@ async function follow(
     const self = { me: 'h2', ssconf: ssconfOf(env) };
     const hasFollowed = await followWorkingMaster(withLog(wrap(env), log), self, occasion);
     const state = [hasFollowed, ssconfOf(env).masterNode, cluster.ganeti.daemonState('h2', 'luxid')];
-    return { state, log: log.join('\n'), offlineSerial: Number(readText(env, KNOWN_OFFLINE_FILE)) };
+    return {
+      state,
+      log: log.join('\n'),
+      offlineSerial: Number(readFileOrEmpty(env, OWN_NODE_MARKED_OFFLINE_FILE)),
+    };
   });
 }
 
@@ -136,7 +140,7 @@ it('the holder of the role does not ask itself whether to follow', async () => {
 
 describe('the declaration that a node has given way', () => {
   const readOwnNode = async (env: Env) =>
-    findNode(await observeForCommand(env, ['h1', 'h2', 'h3']), env.host.nodename).pacemaker;
+    findNode(await observeClusterForCli(env, ['h1', 'h2', 'h3']), env.host.nodename).pacemaker;
   const readDeclaration = async (env: Env) =>
     (await readOwnNode(env))?.attributes[YIELDED_TO_MASTER_ATTRIBUTE];
 
@@ -149,7 +153,7 @@ describe('the declaration that a node has given way', () => {
 
   function publish(cluster: IdleCluster, me = 'h2'): Promise<string | undefined> {
     return cluster.on(me, async (env) => {
-      await publishIdleAfterFork(withoutDns(env), { me, ssconf: ssconfOf(env) }, await readOwnNode(env));
+      await publishYieldedToMaster(withoutDns(env), { me, ssconf: ssconfOf(env) }, await readOwnNode(env));
       return await readDeclaration(env);
     });
   }
@@ -205,7 +209,7 @@ describe('the declaration that a node has given way', () => {
     const cluster = await forked();
     cluster.command('remove-ssconf h3 master_node');
     for (const [host, expected] of Object.entries({ h1: undefined, h2: 'h4', h3: undefined })) {
-      await cluster.on(host, (env) => publishIdleAfterForkInProbe(contextOf(env)));
+      await cluster.on(host, (env) => publishYieldedToMasterInProbe(contextOf(env)));
       assert.equal(await cluster.on(host, readDeclaration), expected);
     }
   });

@@ -16,7 +16,7 @@ import {
 import { formatProcessIdentity } from '../../../src/env/process.ts';
 import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
 import {
-  ensureDefaultsBlock,
+  ensureGanetiDefaultsBlock,
   GANETI_DEFAULTS_BLOCK,
   GANETI_DEFAULTS_FILE,
 } from '../../../src/master/defaults.ts';
@@ -96,13 +96,13 @@ describe('the vote of luxid and wconfd', () => {
   });
 
   it('still takes place with the block that each master adds, and a block that cannot be added is reported', () => {
-    assert.deepEqual(ensureDefaultsBlock(machine.env), []);
+    assert.deepEqual(ensureGanetiDefaultsBlock(machine.env), []);
     assert.equal(machine.read(GANETI_DEFAULTS_FILE), OWN + GANETI_DEFAULTS_BLOCK);
     assert.equal(argumentsOf('LUXID'), '[-d ]');
 
     machine.env.files.remove(GANETI_DEFAULTS_FILE);
     mkdirSync(machine.root + GANETI_DEFAULTS_FILE);
-    assert.equal(ensureDefaultsBlock(machine.env)[0]?.code, 'GNH365');
+    assert.equal(ensureGanetiDefaultsBlock(machine.env)[0]?.code, 'GNH365');
   });
 
   it('is skipped again by the next call after a package upgrade replaced the defaults file', async () => {

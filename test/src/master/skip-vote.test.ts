@@ -10,20 +10,20 @@ import {
   NO_VOTING_ENV_FILE,
   NO_VOTING_FILE,
 } from '../../../src/env/paths.ts';
-import { readText } from '../../../src/env/process.ts';
+import { readFileOrEmpty } from '../../../src/env/process.ts';
 import { GANETI_DEFAULTS_FILE } from '../../../src/master/defaults.ts';
 import {
   enableNoVoting,
   endNoVoting,
   persistNoVotingOrWarn,
+  recheckNoVotingMode,
   reconcileNoVoting,
-  watchNoVoting,
 } from '../../../src/master/no-voting.ts';
 import {
   isVotingDisabled,
   markMasterStarted,
   restoreVoting,
-  withStartMarker,
+  withMasterStartingFile,
 } from '../../../src/state/run-state.ts';
 import { makeHosts } from '../../simulator/tests/hosts.ts';
 import { contextOf, ssconfOf, withLog, withNetError, withOutput, withoutProgram } from '../cluster/envs.ts';
@@ -60,7 +60,7 @@ function underSystemd(title: string, body: Parameters<typeof onHost>[1]): void {
     let loaded: readonly string[] = [];
     const run: Env['run'] = async ({ args: [verb = '', , unit = ''] }) => {
       changes.push(verb);
-      if (verb === 'daemon-reload') loaded = DROP_INS.filter((path) => readText(env, path) !== '');
+      if (verb === 'daemon-reload') loaded = DROP_INS.filter((path) => readFileOrEmpty(env, path) !== '');
       const files = loaded.includes(dropInOf(unit))
         ? [GANETI_DEFAULTS_FILE, NO_VOTING_ENV_FILE]
         : [GANETI_DEFAULTS_FILE];
@@ -89,13 +89,15 @@ describe('under the init script, the vote', () => {
       assert.equal((await enableNoVoting(env)).kind, 'done');
       assert.equal((await enableNoVoting(env)).kind, 'done');
       assert.deepEqual(changes, [GANETI_DEFAULTS_FILE, NO_VOTING_FILE]);
-      assert.ok(readText(env, NO_VOTING_FILE).includes(`EXTRA_LUXID_ARGS="$EXTRA_LUXID_ARGS ${SKIP}"`));
+      assert.ok(
+        readFileOrEmpty(env, NO_VOTING_FILE).includes(`EXTRA_LUXID_ARGS="$EXTRA_LUXID_ARGS ${SKIP}"`),
+      );
     },
   );
 
   onHost('is not restored while the role starts', async (env) => {
     await enableNoVoting(env);
-    await withStartMarker(env, async () => endNoVoting(env, 'enough nodes'));
+    await withMasterStartingFile(env, async () => endNoVoting(env, 'enough nodes'));
     assert.equal(isVotingDisabled(env), true);
   });
 
@@ -166,7 +168,7 @@ describe('under systemd, the vote', () => {
     underSystemd(`is not skipped, and no file is left, if ${when}`, async (env) => {
       env.files.write(NO_VOTING_ENV_FILE, 'left over');
       await assertStillVotes(wrap(env), message);
-      assert.equal(readText(env, LUXID_DROP_IN), '');
+      assert.equal(readFileOrEmpty(env, LUXID_DROP_IN), '');
     });
   }
 
@@ -196,7 +198,10 @@ describe('under systemd, the vote', () => {
     underSystemd(`is skipped with the arguments from ${JSON.stringify(defaults)}`, async (env) => {
       env.files.write(GANETI_DEFAULTS_FILE, defaults);
       await enableNoVoting(env);
-      assert.equal(readText(env, NO_VOTING_ENV_FILE), `WCONFD_ARGS="${SKIP}"\nLUXID_ARGS="-d ${SKIP}"\n`);
+      assert.equal(
+        readFileOrEmpty(env, NO_VOTING_ENV_FILE),
+        `WCONFD_ARGS="${SKIP}"\nLUXID_ARGS="-d ${SKIP}"\n`,
+      );
     });
   }
 
@@ -232,7 +237,7 @@ describe('the master of two nodes', () => {
   async function watch(cluster: IdleCluster, wrap = (env: Env) => env) {
     const log: string[] = [];
     return await cluster.on('h1', async (env) => {
-      await watchNoVoting(contextOf(withLog(wrap(env), log)));
+      await recheckNoVotingMode(contextOf(withLog(wrap(env), log)));
       return { skips: isVotingDisabled(env), log: log.join('\n') };
     });
   }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { applyMasterStopAction } from '../../../src/master/stop-daemons.ts';
-import type { MasterParts } from '../../../src/permissions/master-daemons.ts';
+import type { MasterServicesToStop } from '../../../src/permissions/master-daemons.ts';
 import { Reason } from '../../../src/problems/codes.ts';
 import { contextOf, withLog } from '../cluster/envs.ts';
 import { idleCluster } from '../idle-cluster.ts';
@@ -11,7 +11,7 @@ import { situationWith } from '../permissions/situations.ts';
 
 const FORBIDDEN = situationWith({ 'observe-only': 'it only observes' });
 
-async function stop(host: string, parts: MasterParts, situation = situationWith()) {
+async function stop(host: string, parts: MasterServicesToStop, situation = situationWith()) {
   const cluster = await idleCluster();
   const log: string[] = [];
   const action = { do: 'stop-master-daemons', parts, because: 'h3 is master' } as const;

@@ -7,8 +7,8 @@ import { NO_VOTING_FILE } from '../../../src/env/paths.ts';
 import {
   isVotingDisabled,
   markMasterStarted,
-  markSteppedDown,
-  readRunState,
+  markMasterSteppedDown,
+  readMasterRoleRunState,
 } from '../../../src/state/run-state.ts';
 import { rulesOf, type Watch, watch } from '../../campaign/watch.ts';
 import { describeOutcome } from '../../scenarios/run.ts';
@@ -109,10 +109,10 @@ onMachine(
     const { env } = machine;
     markMasterStarted(env);
     machine.put(NO_VOTING_FILE, '');
-    assert.deepEqual([readRunState(env), isVotingDisabled(env)], ['started', true]);
+    assert.deepEqual([readMasterRoleRunState(env), isVotingDisabled(env)], ['started', true]);
 
     const fullDisk = { ...env.files, write: () => failure('ENOSPC') };
-    assert.equal(markSteppedDown({ ...env, files: fullDisk }).kind, 'failed');
-    assert.deepEqual([readRunState(env), isVotingDisabled(env)], ['none', false]);
+    assert.equal(markMasterSteppedDown({ ...env, files: fullDisk }).kind, 'failed');
+    assert.deepEqual([readMasterRoleRunState(env), isVotingDisabled(env)], ['none', false]);
   },
 );

@@ -4,18 +4,18 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { describe, it } from 'node:test';
 import type { HttpAnswer } from '../../../src/env/http-server.ts';
-import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
-import type { MonitoringView } from '../../../src/monitoring/metric.ts';
+import { answerRequest, type HttpEndpointData } from '../../../src/monitoring/http.ts';
+import type { ClusterStatusWithFailures } from '../../../src/monitoring/metric.ts';
 import { renderStatusPage } from '../../../src/monitoring/page.ts';
 import { advise } from '../../../src/problems/remedy.ts';
-import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
+import { IDLE_REPAIR_STATE } from '../../../src/state/repair-state.ts';
 import { NOW_MS } from '../repair/small-cluster.ts';
 import { failureOf } from '../report/records.ts';
 import { clusterView, INCIDENT, largeView, lineOf, viewOf } from './views.ts';
 
 type HttpPath = Parameters<typeof answerRequest>[0];
 
-function get(path: HttpPath, view: HttpView = viewOf()): HttpAnswer {
+function get(path: HttpPath, view: HttpEndpointData = viewOf()): HttpAnswer {
   return answerRequest(path, view, NOW_MS);
 }
 
@@ -78,7 +78,7 @@ it('the page shows no text of a script or of a person', () => {
 });
 
 /** Returns what a reader sees, one line for each element. */
-function textOf(view: MonitoringView, nowMs = NOW_MS): string {
+function textOf(view: ClusterStatusWithFailures, nowMs = NOW_MS): string {
   const [, body = ''] = renderStatusPage(view, nowMs).split(/<\/?main>/);
   return body
     .replaceAll(/<\/?code>/g, '')
@@ -86,7 +86,7 @@ function textOf(view: MonitoringView, nowMs = NOW_MS): string {
     .replaceAll(/\s*\n\s*/g, '\n');
 }
 
-const seenOf = (given: Parameters<typeof viewOf>[0] = {}): MonitoringView =>
+const seenOf = (given: Parameters<typeof viewOf>[0] = {}): ClusterStatusWithFailures =>
   viewOf(given).seen ?? assert.fail('not seen');
 
 describe('the page shows', () => {
@@ -191,13 +191,17 @@ describe('the page shows', () => {
   });
 
   it('why balancing waits', () => {
-    const repairs = { ...NO_REPAIRS, atMs: NOW_MS, balancing: 'on; it waits, because job 7 works on web' };
+    const repairs = {
+      ...IDLE_REPAIR_STATE,
+      atMs: NOW_MS,
+      balancing: 'on; it waits, because job 7 works on web',
+    };
     assert.match(textOf(seenOf({ repairs })), /\nBalancing is on; it waits, because job 7 works on web\n/);
   });
 
   it('that the last pass is too old', () => {
     // A healthy cluster is checked every five minutes, and a check may take a while.
-    const quiet = seenOf({ repairs: { ...NO_REPAIRS, atMs: NOW_MS } });
+    const quiet = seenOf({ repairs: { ...IDLE_REPAIR_STATE, atMs: NOW_MS } });
     assert.doesNotMatch(textOf(quiet, NOW_MS + 360_000), / old\./);
     assert.match(textOf(quiet, NOW_MS + 840_000), /states are 14 min old/);
     // While repairs run, there is a check every few seconds.
@@ -206,7 +210,7 @@ describe('the page shows', () => {
 });
 
 /** A view that has this text wherever other users can write one. */
-function viewWith(text: string): MonitoringView {
+function viewWith(text: string): ClusterStatusWithFailures {
   const failure = failureOf({ instances: [{ instance: text, from: text, to: text, runningMs: null }] });
   return seenOf({
     cluster: text,
@@ -222,7 +226,7 @@ function viewWith(text: string): MonitoringView {
 }
 
 it('no text of another user becomes part of the page itself', () => {
-  const elements = (view: MonitoringView): readonly string[] =>
+  const elements = (view: ClusterStatusWithFailures): readonly string[] =>
     renderStatusPage(view, NOW_MS).match(/<[^>]*>/g) ?? [];
   for (const attack of [
     '<script>alert(1)</script>',

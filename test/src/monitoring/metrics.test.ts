@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { answerRequest, type HttpView } from '../../../src/monitoring/http.ts';
-import type { MonitoringView } from '../../../src/monitoring/metric.ts';
+import { answerRequest, type HttpEndpointData } from '../../../src/monitoring/http.ts';
+import type { ClusterStatusWithFailures } from '../../../src/monitoring/metric.ts';
 import { formatMetrics, METRICS } from '../../../src/monitoring/metrics.ts';
-import { REASONS } from '../../../src/problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../../../src/problems/reasons.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 import type { FailureRecord } from '../../../src/report/records.ts';
-import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
+import { IDLE_REPAIR_STATE } from '../../../src/state/repair-state.ts';
 import { NOW } from '../cluster/rules/small-snapshot.ts';
 import { clusterOf, instance, NOW_MS } from '../repair/small-cluster.ts';
 import { DIED_MS, failureOf, fencingBy } from '../report/records.ts';
@@ -47,12 +47,12 @@ function parse(text: string): Readonly<Record<string, number>> {
 }
 
 /** What the daemon answers. */
-function read(shown: HttpView): Readonly<Record<string, number>> {
+function read(shown: HttpEndpointData): Readonly<Record<string, number>> {
   return parse(answerRequest('/metrics', shown, NOW_MS).body);
 }
 
 /** What `gnt-ha status -o prometheus` prints where no maintenance daemon runs. */
-function print(view: MonitoringView): Readonly<Record<string, number>> {
+function print(view: ClusterStatusWithFailures): Readonly<Record<string, number>> {
   return parse(formatMetrics(view));
 }
 
@@ -131,7 +131,7 @@ describe('the metrics of the cluster', () => {
 
   it('give each problem its severity, its subject and a remedy that quotes nobody', () => {
     const problem = { code: 'GNH430', instances: ['db'], remedy: advise('Stop db on b') } as const;
-    const labels = `code="GNH430",severity="critical",planned="false",node="",name="db",reason="${REASONS.GNH430.title}"`;
+    const labels = `code="GNH430",severity="critical",planned="false",node="",name="db",reason="${REASON_CODE_DEFINITIONS.GNH430.title}"`;
     assertHas(print(clusterView({}, { found: [{ ...problem, text: 'SECRET' }] })), {
       [`ganeti_ha_problem ${labels},remedy="Stop db on b"`]: 1,
     });
@@ -201,7 +201,7 @@ describe('the metrics of the maintenance daemon', () => {
 
   it('lack what is not known while repairs are switched off', () => {
     const names = Object.keys(
-      read(viewOf({ repairs: { ...NO_REPAIRS, atMs: NOW_MS, off: true }, instances: null })),
+      read(viewOf({ repairs: { ...IDLE_REPAIR_STATE, atMs: NOW_MS, off: true }, instances: null })),
     );
     assert.ok(names.includes('ganeti_ha_last_pass_timestamp_seconds'));
     assert.deepEqual(
@@ -212,7 +212,7 @@ describe('the metrics of the maintenance daemon', () => {
 
   it('have one series for two problems with the same code', () => {
     const reasons = ['one', 'two'].map((text) => ({ code: 'GNH406', text, sinceMs: NOW_MS }) as const);
-    const repairs = { ...NO_REPAIRS, atMs: NOW_MS, reasons };
+    const repairs = { ...IDLE_REPAIR_STATE, atMs: NOW_MS, reasons };
     assert.equal(Object.keys(read(viewOf({ repairs }))).filter((key) => key.includes('GNH406')).length, 1);
   });
 

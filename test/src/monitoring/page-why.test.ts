@@ -5,19 +5,19 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { DOCS_DIR } from '../../../src/env/paths.ts';
-import { renderReasonsPage } from '../../../src/monitoring/page-why.ts';
-import { REASONS } from '../../../src/problems/reasons.ts';
+import { renderReasonCodesPage } from '../../../src/monitoring/page-why.ts';
+import { REASON_CODE_DEFINITIONS } from '../../../src/problems/reasons.ts';
 
 const DOCS = join(import.meta.dirname, '../../../docs');
 
 function render(read: (path: string) => string): string {
-  return renderReasonsPage({ read: (path) => ({ kind: 'ok', value: read(path), mtimeMs: 0 }) });
+  return renderReasonCodesPage({ read: (path) => ({ kind: 'ok', value: read(path), mtimeMs: 0 }) });
 }
 
 describe('the page of explanations', () => {
   it('has each word of the documentation of each code, and no Markdown', () => {
     const page = render((path) => readFileSync(path.replace(DOCS_DIR, DOCS), 'utf8'));
-    for (const code of Object.keys(REASONS)) {
+    for (const code of Object.keys(REASON_CODE_DEFINITIONS)) {
       const section = page.split(`id="${code}">`)[1]?.split('</section>')[0] ?? '';
       const shown = section.replaceAll(/<small>.*?<\/small>|<[^>]+>|&#?\w+;/g, ' ');
       const written = readFileSync(join(DOCS, `reference/reasons/${code}.md`), 'utf8').replaceAll(
@@ -36,6 +36,6 @@ describe('the page of explanations', () => {
   });
 
   it('says what to do if the documentation is missing', () => {
-    assert.match(renderReasonsPage({ read: () => ({ kind: 'missing' }) }), /Install ganeti-ha again/);
+    assert.match(renderReasonCodesPage({ read: () => ({ kind: 'missing' }) }), /Install ganeti-ha again/);
   });
 });

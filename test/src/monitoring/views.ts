@@ -4,21 +4,21 @@ import assert from 'node:assert/strict';
 import { ALL_CHECKS } from '../../../src/check/rules/all.ts';
 import { findNode } from '../../../src/cluster/rules/node.ts';
 import type { NodesSnapshot } from '../../../src/cluster/rules/snapshot.ts';
-import { findMasterSuccessors, isRoleOnGanetiMaster } from '../../../src/cluster/rules/successors.ts';
+import { doesPacemakerAgreeOnMaster, findMasterSuccessors } from '../../../src/cluster/rules/successors.ts';
 import { assessHealth, fingerprintCluster } from '../../../src/health/rules/health.ts';
 import {
   type InstanceHealth,
   isInstanceUnavailable,
   listInstances,
 } from '../../../src/health/rules/instances.ts';
-import type { HttpView } from '../../../src/monitoring/http.ts';
-import type { MonitoringView } from '../../../src/monitoring/metric.ts';
+import type { HttpEndpointData } from '../../../src/monitoring/http.ts';
+import type { ClusterStatusWithFailures } from '../../../src/monitoring/metric.ts';
 import { planNodePass } from '../../../src/nodes/rules/plan.ts';
 import type { ResourcePlacement } from '../../../src/pacemaker/cib.ts';
 import type { RepairFacts } from '../../../src/repair/facts.ts';
-import { summarizePass } from '../../../src/repair/summary.ts';
+import { summarizeRepairPass } from '../../../src/repair/summary.ts';
 import type { Incident } from '../../../src/state/incident-tags.ts';
-import { NO_REPAIRS } from '../../../src/state/repair-state.ts';
+import { IDLE_REPAIR_STATE } from '../../../src/state/repair-state.ts';
 import { goneNode } from '../cluster/rules/offline-node.ts';
 import {
   joinAnswer,
@@ -85,10 +85,12 @@ function withPacemaker(changes: SnapshotChanges): NodesSnapshot {
 }
 
 /** `instances`: with the protections of a check of this very cluster. */
-export type Given = Partial<MonitoringView & { readonly instances: readonly InstanceHealth[] | null }>;
+export type Given = Partial<
+  ClusterStatusWithFailures & { readonly instances: readonly InstanceHealth[] | null }
+>;
 
 /** A cluster of the nodes a, b and c, as its master `a` sees it. Its health follows from the rest. */
-export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): MonitoringView {
+export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): ClusterStatusWithFailures {
   const snapshot = withPacemaker(changes);
   const { ssconf, cluster } = snapshot;
   const { instances = [] } = given;
@@ -98,7 +100,7 @@ export function clusterView(changes: SnapshotChanges = {}, given: Given = {}): M
     plan: planNodePass(snapshot),
     placement: PLACEMENT,
     roleHolders: ['a'],
-    mastersAgree: isRoleOnGanetiMaster(ssconf, cluster, ['a']),
+    mastersAgree: doesPacemakerAgreeOnMaster(ssconf, cluster, ['a']),
     successors: findMasterSuccessors(ssconf, cluster, PLACEMENT) ?? null,
     mayFail: 1,
     isSetUp: true,
@@ -147,7 +149,11 @@ export function lineOf(name: string, given: Partial<InstanceHealth> = {}): Insta
 export function afterPass(facts: RepairFacts, incidents: readonly Incident[] = []): Given {
   const pass = passOf(facts);
   const repairs = {
-    ...summarizePass({ ...NO_REPAIRS, atMs: NOW_MS - 5_000 }, { kind: 'ok', value: pass }, NOW_MS),
+    ...summarizeRepairPass(
+      { ...IDLE_REPAIR_STATE, atMs: NOW_MS - 5_000 },
+      { kind: 'ok', value: pass },
+      NOW_MS,
+    ),
     incidents,
   };
   return { repairs, instances: listInstances(pass).map((line) => ({ ...line, protection: 'not-checked' })) };
@@ -157,7 +163,7 @@ export function afterPass(facts: RepairFacts, incidents: readonly Incident[] = [
 export function viewOf({
   incidents = [INCIDENT],
   ...given
-}: Given & { incidents?: readonly Incident[] } = {}): HttpView {
+}: Given & { incidents?: readonly Incident[] } = {}): HttpEndpointData {
   const facts = clusterOf(
     [
       instance('web1', { tags: [`${P}result:failover:first:${NOW - 900}:failure:4`] }),
@@ -172,7 +178,7 @@ export function viewOf({
 }
 
 /** 100 nodes with 20 instances each. node77 is fenced, and its instances are down. */
-export function largeView(): MonitoringView {
+export function largeView(): ClusterStatusWithFailures {
   const nodes = Array.from({ length: 100 }, (_, index) => `node${index + 1}.example.org`);
   const dead = 'node77.example.org';
   const instances = nodes.flatMap((node, first) =>

@@ -5,14 +5,18 @@ import { afterEach, beforeEach, describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Command, CommandOutcome } from '../../../src/env/env.ts';
 import { addressFamily } from '../../../src/ganeti/addresses.ts';
-import { type CloseResult, closeConnections } from '../../../src/ganeti/changes/connections.ts';
-import { type BlockedNode, blockTraffic, buildRuleset } from '../../../src/nodes/firewall.ts';
+import { type CloseConnectionsResult, closeConnections } from '../../../src/ganeti/changes/connections.ts';
+import {
+  blockTraffic,
+  buildFencedNodesRuleset,
+  type FencedNodeAddresses,
+} from '../../../src/nodes/firewall.ts';
 import { formatRemedy } from '../../../src/problems/remedy.ts';
 import { type Machine, makeMachine } from '../ganeti/machine.ts';
 import { printed } from '../pacemaker/fixtures.ts';
 import { situationWith } from '../permissions/situations.ts';
 
-const H3: BlockedNode = { addresses: ['192.0.2.13', '198.51.100.13'], sshPort: 2222 };
+const H3: FencedNodeAddresses = { addresses: ['192.0.2.13', '198.51.100.13'], sshPort: 2222 };
 
 describe('the block of traffic to fenced nodes', () => {
   let machine: Machine;
@@ -76,7 +80,9 @@ describe('the block of traffic to fenced nodes', () => {
       /^( *(elements = \{ [0-9A-Fa-f.:, ]+ \}|set (ip6?_down|vacant) \{|type ipv[46]_addr; flags (dynamic, )?timeout; timeout \d+s|chain (in|out)put \{|type filter hook (in|out)put priority filter; policy accept;|ip6? daddr @ip6?_down tcp dport \{ \d+(, \d+)* \} (update @ip6?_down \{ ip6? daddr timeout \d+s \} )?reject with tcp reset|oifname != "lo" ip6? daddr @vacant tcp dport 1811 reject with icmpx type host-unreachable|iifname != "lo" ip6? saddr @ip6?_down delete @ip6?_down \{ ip6? saddr \}|\})|(add|delete) table inet ganeti_ha|table inet ganeti_ha \{|)$/;
     fc.assert(
       fc.property(fc.array(nodes, { maxLength: 3 }), (blockedNodes) => {
-        for (const line of (buildRuleset(blockedNodes) ?? '').split('\n')) assert.match(line, lines);
+        for (const line of (buildFencedNodesRuleset(blockedNodes) ?? '').split('\n')) {
+          assert.match(line, lines);
+        }
       }),
     );
   });
@@ -105,7 +111,7 @@ describe('the address family of', () => {
 async function closeWith(
   addresses: readonly string[],
   outcome: CommandOutcome,
-): Promise<{ readonly result: CloseResult; readonly commands: readonly Command[] }> {
+): Promise<{ readonly result: CloseConnectionsResult; readonly commands: readonly Command[] }> {
   const machine = makeMachine();
   const commands: Command[] = [];
   const host = { ...machine.env.host, addresses: () => ['192.0.2.11'] };

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
-import { findUnacknowledgedJobs } from '../../../src/nodes/jobs.ts';
-import { describeExpiredSnapshot, describeLuxidFailure } from '../../../src/nodes/offline.ts';
-import { findDecisionsWithoutJob } from '../../../src/nodes/rules/jobs.ts';
+import { logUnacknowledgedOfflineJobs } from '../../../src/nodes/jobs.ts';
+import { describeJobsSkippedForSlowLuxid, describeLuxidFailure } from '../../../src/nodes/offline.ts';
+import { findOfflineDecisionsWithoutJob } from '../../../src/nodes/rules/jobs.ts';
 import {
   appendEvents,
   type LogEntry,
@@ -47,7 +47,7 @@ for (const [title, nowMs, events, isListed] of [
 ] as const) {
   test(`a decision ${isListed ? 'counts' : 'does not count'} as unacknowledged ${title}`, () => {
     const entries = events.map((event, index): LogEntry => ({ at: index, trigger: 'monitor', ...event }));
-    const nodes = findDecisionsWithoutJob(entries, nowMs).map(({ node }) => node);
+    const nodes = findOfflineDecisionsWithoutJob(entries, nowMs).map(({ node }) => node);
     assert.deepEqual(nodes, isListed ? ['h3'] : []);
   });
 }
@@ -80,12 +80,12 @@ onMachine('every unacknowledged job of a decision is logged, but only once', asy
   appendEvents(env, 'monitor', [DECIDED]);
   const decidedMs = readEntriesSince(env, 0)[0]?.at ?? 0;
   const jobs = luxid({ id: 7, receivedMs: decidedMs + 5_000 }, { id: 8, receivedMs: decidedMs + 6_000 });
-  await findUnacknowledgedJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
+  await logUnacknowledgedOfflineJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
   const logged = (): readonly unknown[] =>
     readEntriesSince(env, 0).flatMap((entry) => (entry.event === 'offline-submitted' ? [entry.job] : []));
   assert.deepEqual(logged(), [7, 8]);
   appendEvents(env, 'monitor', [ENDED, DECIDED]);
-  await findUnacknowledgedJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
+  await logUnacknowledgedOfflineJobs(jobs, decidedMs + 9_000, openEventLog(env, 'monitor'));
   assert.deepEqual(logged(), [7, 8]);
 });
 
@@ -139,13 +139,19 @@ test('the message names what the next pass will do, and what will not be done at
   const power = { ...none, usePoweroff: true };
   const readmit = { ...none, onReturn: 'readmit' } as const;
   const done = { offlined: ['h3'], powered: [], tagged: [] };
-  assert.match(describeExpiredSnapshot(['h3', 'h4'], done, none) ?? '', /the next passes mark h4 offline\.$/);
-  assert.match(describeExpiredSnapshot(['h3'], done, power) ?? '', /: the next pass powers off h3\.$/);
   assert.match(
-    describeExpiredSnapshot(['h3'], done, readmit) ?? '',
+    describeJobsSkippedForSlowLuxid(['h3', 'h4'], done, none) ?? '',
+    /the next passes mark h4 offline\.$/,
+  );
+  assert.match(
+    describeJobsSkippedForSlowLuxid(['h3'], done, power) ?? '',
+    /: the next pass powers off h3\.$/,
+  );
+  assert.match(
+    describeJobsSkippedForSlowLuxid(['h3'], done, readmit) ?? '',
     /: h3 is not set online automatically\.$/,
   );
-  assert.equal(describeExpiredSnapshot(['h3'], { ...done, powered: ['h3'] }, power), undefined);
-  assert.equal(describeExpiredSnapshot(['h3'], { ...done, tagged: ['h3'] }, readmit), undefined);
-  assert.equal(describeExpiredSnapshot(['h3'], done, none), undefined);
+  assert.equal(describeJobsSkippedForSlowLuxid(['h3'], { ...done, powered: ['h3'] }, power), undefined);
+  assert.equal(describeJobsSkippedForSlowLuxid(['h3'], { ...done, tagged: ['h3'] }, readmit), undefined);
+  assert.equal(describeJobsSkippedForSlowLuxid(['h3'], done, none), undefined);
 });

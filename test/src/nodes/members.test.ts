@@ -1,9 +1,9 @@
 // What a readmission accepts as proof that the master daemons of the node have stopped.
 
 import assert from 'node:assert/strict';
-import type { HttpsPost } from '../../../src/env/env.ts';
+import type { HttpsPostRequest } from '../../../src/env/env.ts';
 import type { GanetiNode } from '../../../src/ganeti/queries.ts';
-import { submitReadmit } from '../../../src/nodes/members.ts';
+import { submitSetOnlineJob } from '../../../src/nodes/members.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 import { situationWith } from '../permissions/situations.ts';
@@ -74,7 +74,7 @@ async function readmit(
   let nowMs = 0;
   const calls: string[] = [];
 
-  const httpsPost = async ({ path }: HttpsPost) => {
+  const httpsPost = async ({ path }: HttpsPostRequest) => {
     calls.push(path);
     const wasStopped = calls.includes('/node_stop_master');
     const answer = {
@@ -94,8 +94,8 @@ async function readmit(
     eventLog: { add: () => {} },
     source: 'gnt-ha',
     nowMs,
-  } as unknown as Parameters<typeof submitReadmit>[0];
+  } as unknown as Parameters<typeof submitSetOnlineJob>[0];
 
-  const { kind } = await submitReadmit(submitter, NODE, 'a test');
+  const { kind } = await submitSetOnlineJob(submitter, NODE, 'a test');
   return { kind, calls };
 }

@@ -6,26 +6,31 @@ import { type LuxiCall, LuxiError, withLuxi } from '../../../src/ganeti/luxi.ts'
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import { queryNodes } from '../../../src/ganeti/queries.ts';
 import {
-  describeExpiredSnapshot,
+  describeJobsSkippedForSlowLuxid,
   describeLuxidFailure,
   submitOfflineJobs,
-  submitOwnershipTags,
-  submitPowerJobs,
+  submitPowerOffJobs,
+  tagNodesAsOfflinedByHa,
 } from '../../../src/nodes/offline.ts';
-import { type PassAction, planNodePass } from '../../../src/nodes/rules/plan.ts';
+import { type PlannedNodeAction, planNodePass } from '../../../src/nodes/rules/plan.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
 import { snapshotOf } from '../cluster/rules/small-snapshot.ts';
 import { idleCluster } from '../idle-cluster.ts';
 import { situationWith } from '../permissions/situations.ts';
 
-const offline = (node: string): PassAction => ({ do: 'mark-offline', node, because: 'fenced', evidence: [] });
-const power = (node: string): PassAction => ({ do: 'power', node });
-const tag = (node: string): PassAction => ({ do: 'tag-offline', node, serial: 7 });
-const allFor = (node: string): PassAction[] => [offline(node), power(node), tag(node)];
+const offline = (node: string): PlannedNodeAction => ({
+  do: 'mark-offline',
+  node,
+  because: 'fenced',
+  evidence: [],
+});
+const power = (node: string): PlannedNodeAction => ({ do: 'power', node });
+const tag = (node: string): PlannedNodeAction => ({ do: 'tag-offline', node, serial: 7 });
+const allFor = (node: string): PlannedNodeAction[] => [offline(node), power(node), tag(node)];
 
 /** Carries out the actions in a cluster of four. luxid numbers the jobs from 1, and runs none of them. */
 async function submit(
-  actions: readonly PassAction[],
+  actions: readonly PlannedNodeAction[],
   { isExpired = false, rejected = /^$/, poolSize = 10, situation = situationWith() } = {},
 ) {
   const cluster = await idleCluster({ hosts: 4, domain: '', candidate_pool_size: poolSize });
@@ -54,8 +59,8 @@ async function submit(
       const ganeti = { masterNode: 'h1', queueDrained: false, jobs: [], nodes: await queryNodes(luxid) };
 
       const jobs = await submitOfflineJobs(submitter, ganeti);
-      const powered = await submitPowerJobs(submitter, jobs);
-      const tagged = await submitOwnershipTags(submitter, jobs);
+      const powered = await submitPowerOffJobs(submitter, jobs);
+      const tagged = await tagNodesAsOfflinedByHa(submitter, jobs);
       return {
         done: { offlined: [...jobs.keys()], powered, tagged },
         events: eventLog.entries().map(({ event }) => event),
@@ -154,7 +159,7 @@ describe('the report of an expired snapshot', () => {
   const submitted = { offlined: ['a', 'b'], powered: ['a'], tagged: ['b'] };
 
   it('names each skipped job', () => {
-    const text = describeExpiredSnapshot(['a', 'b', 'c'], submitted, {
+    const text = describeJobsSkippedForSlowLuxid(['a', 'b', 'c'], submitted, {
       usePoweroff: true,
       onReturn: 'readmit',
     });
@@ -165,6 +170,6 @@ describe('the report of an expired snapshot', () => {
   });
 
   it('is left out if the settings ask for no further job', () => {
-    assert.equal(describeExpiredSnapshot(['a', 'b'], submitted, snapshotOf().settings), undefined);
+    assert.equal(describeJobsSkippedForSlowLuxid(['a', 'b'], submitted, snapshotOf().settings), undefined);
   });
 });

@@ -6,8 +6,8 @@ import type { Env } from '../../../src/env/env.ts';
 import { MASTER_TAKEOVER_FILE } from '../../../src/env/paths.ts';
 import {
   readOldMasterStopSchedule,
-  saveFailoverDone,
-  saveFailoverRunning,
+  recordMasterFailoverDone,
+  recordMasterFailoverRunning,
 } from '../../../src/nodes/old-masters.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
@@ -20,7 +20,7 @@ function envAt({ env }: Machine, seconds: number): Env {
 
 describe('after a failover', () => {
   onMachine('other masters are stopped in three rounds: at once, after 20 s and after 60 s', (machine) => {
-    saveFailoverDone(envAt(machine, 0), 'h1');
+    recordMasterFailoverDone(envAt(machine, 0), 'h1');
     assert.equal(readOldMasterStopSchedule(envAt(machine, 0))?.isDue, true);
     assert.equal(readOldMasterStopSchedule(envAt(machine, 0))?.save(['h3']), true);
     assert.equal(readOldMasterStopSchedule(envAt(machine, 0))?.isDue, false);
@@ -32,13 +32,13 @@ describe('after a failover', () => {
   });
 
   onMachine('the first round is skipped while the failover still runs', (machine) => {
-    saveFailoverRunning(envAt(machine, 0), 'h1');
+    recordMasterFailoverRunning(envAt(machine, 0), 'h1');
     assert.equal(readOldMasterStopSchedule(envAt(machine, 0))?.isDue, false);
     assert.equal(readOldMasterStopSchedule(envAt(machine, 20))?.isDue, true);
   });
 
   onMachine('candidates that the last round did not reach are listed until they are reached', (machine) => {
-    saveFailoverDone(envAt(machine, 0), 'h1');
+    recordMasterFailoverDone(envAt(machine, 0), 'h1');
     for (let round = 0; round < 3; round++) readOldMasterStopSchedule(envAt(machine, 60))?.save(['h1', 'h3']);
     assert.deepEqual(readOldMasterStopSchedule(envAt(machine, 60))?.unconfirmed, ['h1', 'h3']);
     assert.equal(readOldMasterStopSchedule(envAt(machine, 60))?.takenFrom, 'h1');
@@ -50,7 +50,7 @@ describe('after a failover', () => {
   });
 
   onMachine('a clock that was set back does not delay the next round', (machine) => {
-    saveFailoverDone(envAt(machine, 0), 'h1');
+    recordMasterFailoverDone(envAt(machine, 0), 'h1');
     assert.equal(readOldMasterStopSchedule(envAt(machine, -3600))?.isDue, true);
   });
 });

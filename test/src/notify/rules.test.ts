@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterHealth } from '../../../src/health/rules/health.ts';
-import { decideMessages, NO_PROBLEM_TIMES, type NotifyFacts } from '../../../src/notify/rules.ts';
+import {
+  decideDueNotifications,
+  EMPTY_PROBLEM_TIMESTAMPS,
+  type NotificationDecisionFacts,
+} from '../../../src/notify/rules.ts';
 import type { Problem } from '../../../src/problems/problem.ts';
 import { advise } from '../../../src/problems/remedy.ts';
 import type { Logbook } from '../../../src/report/records.ts';
@@ -21,10 +25,13 @@ function degraded(...problems: readonly (Problem['code'] | Problem)[]): ClusterH
 /** Each phase lasts for so many seconds, and is looked at every 20 s. Returns the messages. */
 function run(
   phases: readonly (readonly [number, ClusterHealth])[],
-  given: Partial<NotifyFacts> = {},
+  given: Partial<NotificationDecisionFacts> = {},
   failures: Logbook['failures'] = [],
 ) {
-  let state = { logbook: { failures, crashes: [], messages: [] } as Logbook, times: NO_PROBLEM_TIMES };
+  let state = {
+    logbook: { failures, crashes: [], messages: [] } as Logbook,
+    times: EMPTY_PROBLEM_TIMESTAMPS,
+  };
   let nowMs = 0;
   for (const [seconds, health] of phases) {
     for (const endMs = nowMs + seconds * 1_000; nowMs < endMs; nowMs += 20_000) {
@@ -37,7 +44,7 @@ function run(
         receivers: ['mail'],
         isMaster: true,
       };
-      state = decideMessages(state.logbook, state.times, { ...facts, ...given });
+      state = decideDueNotifications(state.logbook, state.times, { ...facts, ...given });
     }
   }
   return state.logbook.messages;

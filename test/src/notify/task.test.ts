@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import { NOTIFY_DIR } from '../../../src/env/paths.ts';
+import { NOTIFICATION_SCRIPTS_DIR } from '../../../src/env/paths.ts';
 import { DeliveryTask, NotifyTask } from '../../../src/notify/task.ts';
 import { LocalLogbook } from '../../../src/report/logbook.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
@@ -18,7 +18,7 @@ it('a failing receiver is no longer a problem as soon as it is removed', async (
     files: makeDisk(() => 0),
     run: async () => ({ kind: 'exited', code: 1, stdout: '', stderr: '', durationMs: 1 }),
   };
-  env.files.write(`${NOTIFY_DIR}/pager`, '#!/bin/sh\n', 0o700);
+  env.files.write(`${NOTIFICATION_SCRIPTS_DIR}/pager`, '#!/bin/sh\n', 0o700);
   const logbook = new LocalLogbook(env);
   const message = messageOf('a', { atMs: env.clock.now() - 3_600_000, waitsFor: ['pager'] });
   logbook.replace({ ...logbook.content, messages: [message] });
@@ -32,6 +32,6 @@ it('a failing receiver is no longer a problem as soon as it is removed', async (
   await notify.run();
   await delivery.run('pager');
   assert.equal(delivery.problems[0]?.code, 'GNH470');
-  env.files.remove(`${NOTIFY_DIR}/pager`);
+  env.files.remove(`${NOTIFICATION_SCRIPTS_DIR}/pager`);
   assert.deepEqual(delivery.problems, []);
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Files } from '../../../src/env/env.ts';
-import { LAST_IDLE_PASS_FILE, PROBLEMS_DIR } from '../../../src/env/paths.ts';
+import { LAST_IDLE_NODE_PASS_FILE, PROBLEMS_DIR } from '../../../src/env/paths.ts';
 import { getRemedy, type Problem } from '../../../src/problems/problem.ts';
 import { formatRemedy } from '../../../src/problems/remedy.ts';
 import { NODE_MONITOR_SOURCE } from '../../../src/state/problems.ts';
@@ -18,7 +18,7 @@ async function listPublished(commands: string, ofPass: readonly Problem[] = []) 
     ...files,
     write: (path, text, mode) => {
       if (path === `${PROBLEMS_DIR}/${NODE_MONITOR_SOURCE}.json`) published.push(JSON.parse(text).problems);
-      if (path !== LAST_IDLE_PASS_FILE) return files.write(path, text, mode);
+      if (path !== LAST_IDLE_NODE_PASS_FILE) return files.write(path, text, mode);
       return files.write(path, JSON.stringify({ ...JSON.parse(text), problems: ofPass }));
     },
   });

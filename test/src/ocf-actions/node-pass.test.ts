@@ -5,9 +5,9 @@ import { it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
 import { createRealEnv } from '../../../src/env/real.ts';
 import { CONFD_REQUEST } from '../../../src/ganeti/confd.ts';
-import { reportBlockedNodes } from '../../../src/nodes/report.ts';
-import { isTemporaryBlock } from '../../../src/nodes/rules/offline.ts';
-import { readCall } from '../../../src/ocf/call.ts';
+import { reportNodesNotMarkedOffline } from '../../../src/nodes/report.ts';
+import { isOffliningTemporarilyBlocked } from '../../../src/nodes/rules/offline.ts';
+import { readOcfCall } from '../../../src/ocf/call.ts';
 import { runNodePass } from '../../../src/ocf-actions/node-pass.ts';
 import { openEventLog } from '../../../src/state/event-log.ts';
 import { parseCluster, parseCommands } from '../../simulator/scenario/cluster.ts';
@@ -29,7 +29,7 @@ it('an internal error in a pass is returned as a reason and logged, not thrown',
   const reasons = await runNodePass(
     {
       env,
-      call: readCall('ganeti-node', ['monitor'], {}),
+      call: readOcfCall('ganeti-node', ['monitor'], {}),
       simulations: { active: () => undefined, refused: [] },
     },
     { trigger: 'monitor', notifiedFenced: [], passWaitMs: 0 },
@@ -51,12 +51,12 @@ const BLOCKED = {
 } as const;
 
 onMachine('a running fencing is logged at once and reported after a minute', ({ env }) => {
-  assert.equal(isTemporaryBlock(BLOCKED), true);
+  assert.equal(isOffliningTemporarilyBlocked(BLOCKED), true);
   const nowMs = env.clock.now();
   const reportedAfter = (ageMs: number): readonly string[] => {
     const laterEnv: Env = { ...env, clock: { ...env.clock, now: () => nowMs + ageMs } };
     const eventLog = openEventLog(laterEnv, 'monitor');
-    reportBlockedNodes(
+    reportNodesNotMarkedOffline(
       [BLOCKED],
       { states: [], evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
       eventLog,
@@ -82,7 +82,7 @@ onMachine('each rule that blocks has its code, and only a wrong name is permanen
   for (const [rule, code] of Object.entries(codes) as [keyof typeof codes, string][]) {
     const decision = { about: 'offline', kind: 'blocked', node: 'h3', rule, text: 'so it is' } as const;
     const eventLog = openEventLog(machine.env, 'monitor');
-    reportBlockedNodes(
+    reportNodesNotMarkedOffline(
       [decision],
       { states: [], evidence: new Map(), answer: { kind: 'unavailable', message: '' } },
       eventLog,
@@ -91,7 +91,7 @@ onMachine('each rule that blocks has its code, and only a wrong name is permanen
     const [reason, ...more] = eventLog.reasons();
     assert.deepEqual([reason?.code, more], [code, []]);
     assert.match(reason?.text ?? '', /^so it is\b/);
-    assert.equal(isTemporaryBlock(decision), rule !== 'name');
+    assert.equal(isOffliningTemporarilyBlocked(decision), rule !== 'name');
   }
 });
 

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { listNotifiedFencings, readCall, readNotification } from '../../../src/ocf/call.ts';
+import { listFencedNodesInNotification, readNotification, readOcfCall } from '../../../src/ocf/call.ts';
 
 const META = 'OCF_RESKEY_CRM_meta_';
 
 function read(vars: Record<string, string>, args: readonly string[] = ['monitor']) {
-  return readCall('ganeti-node', args, vars);
+  return readOcfCall('ganeti-node', args, vars);
 }
 
 test('the variables of a recurring monitor are parsed', () => {
@@ -97,12 +97,12 @@ function vars(values: Readonly<Record<string, string>>): Record<string, string> 
 const FENCED = { type: 'post', operation: 'stop', key_operation: 'stonith', stop_uname: 'h3' };
 
 function fenced(changes: Readonly<Record<string, string>> = {}): readonly string[] {
-  return listNotifiedFencings(readNotification(vars({ ...FENCED, ...changes })));
+  return listFencedNodesInNotification(readNotification(vars({ ...FENCED, ...changes })));
 }
 
 test('without notify variables there is no notification', () => {
   assert.equal(readNotification({}), undefined);
-  assert.deepEqual(listNotifiedFencings(undefined), []);
+  assert.deepEqual(listFencedNodesInNotification(undefined), []);
 });
 
 test('a node that is listed twice is returned once', () =>

@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import { formatExitReason, MAX_EXIT_REASON_BYTES } from '../../../src/ocf/result.ts';
 import { formatProblem, getRemedy, type Problem } from '../../../src/problems/problem.ts';
-import { isReasonCode, REASONS } from '../../../src/problems/reasons.ts';
+import { isReasonCode, REASON_CODE_DEFINITIONS } from '../../../src/problems/reasons.ts';
 import { advise, formatRemedy } from '../../../src/problems/remedy.ts';
 
 const PREFIX = 'ocf-exit-reason:';
@@ -98,7 +98,7 @@ test('an exit reason is always one line and never longer than the limit of Pacem
 });
 
 describe('the default remedy of each code', () => {
-  const problems = Object.keys(REASONS)
+  const problems = Object.keys(REASON_CODE_DEFINITIONS)
     .filter(isReasonCode)
     .map((code) => ({
       code,

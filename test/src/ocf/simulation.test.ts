@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { chmodSync, chownSync, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs';
 import { describe, type TestOptions, test } from 'node:test';
-import { readSimulations, SIMULATED_CONDITIONS, type Simulations } from '../../../src/ocf/simulation.ts';
+import {
+  readSimulatedFaults,
+  SIMULATED_FAULT_NAMES,
+  type SimulatedFaults,
+} from '../../../src/ocf/simulation.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
@@ -18,9 +22,9 @@ function machineWith(path = FILE, content = ''): Machine {
   return machine;
 }
 
-function read(machine: Machine, aheadMs = 0): Simulations {
+function read(machine: Machine, aheadMs = 0): SimulatedFaults {
   const clock = { ...machine.env.clock, now: () => Date.now() + aheadMs };
-  return readSimulations({ ...machine.env, clock }, 'ganeti-node');
+  return readSimulatedFaults({ ...machine.env, clock }, 'ganeti-node');
 }
 
 function inForce(machine: Machine, aheadMs = 0): boolean {
@@ -80,7 +84,7 @@ test('a disk error simulates nothing and is reported', () => {
       throw new RangeError('out of order');
     },
   };
-  const simulations = readSimulations({ ...machine.env, files }, 'ganeti-node');
+  const simulations = readSimulatedFaults({ ...machine.env, files }, 'ganeti-node');
   assert.equal(simulations.active('monitor-fails'), undefined);
   assert.match(simulations.refused.join(), /simulate\.d could not be read: RangeError: out of order/);
 });
@@ -89,7 +93,7 @@ test('a file for another agent and a hidden file are ignored and not reported', 
   const machine = machineWith(`${FOLDER}/ganeti-master.monitor-fails`);
   machine.put(`${FOLDER}/.ganeti-node.monitor-fails.swp`, '');
   const simulations = read(machine);
-  for (const condition of SIMULATED_CONDITIONS) assert.equal(simulations.active(condition), undefined);
+  for (const condition of SIMULATED_FAULT_NAMES) assert.equal(simulations.active(condition), undefined);
   assert.deepEqual(simulations.refused, []);
 });
 
@@ -101,7 +105,7 @@ for (const name of [
 ]) {
   test(`a file with the unknown name ${name} has no effect and is reported`, () => {
     const simulations = read(machineWith(`${FOLDER}/${name}`));
-    for (const condition of SIMULATED_CONDITIONS) assert.equal(simulations.active(condition), undefined);
+    for (const condition of SIMULATED_FAULT_NAMES) assert.equal(simulations.active(condition), undefined);
     assert.equal(simulations.refused.length, 1);
     assert.ok(
       simulations.refused[0]?.startsWith(`${FOLDER}/${name} is not the name of a condition; known: `),
@@ -111,7 +115,7 @@ for (const name of [
 
 test('no condition simulates a fenced or lost node', () => {
   assert.deepEqual(
-    SIMULATED_CONDITIONS.filter((condition) => /dead|fenced|lost|offline|proven$/.test(condition)),
+    SIMULATED_FAULT_NAMES.filter((condition) => /dead|fenced|lost|offline|proven$/.test(condition)),
     ['fencing-unproven'],
   );
 });

@@ -3,16 +3,16 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Command, CommandOutcome } from '../../../src/env/env.ts';
-import { deleteAttributeOf } from '../../../src/pacemaker/changes/attributes.ts';
+import { deleteAttributeOnNode } from '../../../src/pacemaker/changes/attributes.ts';
 import {
   CIB_FILE,
   findPacemakerMasters,
-  isMasterConfigured,
-  queryPlacement,
+  isMasterResourceConfigured,
+  queryResourcePlacement,
   readAgentConfiguration,
-  readPermanentGanetiNames,
+  readGanetiNameAttributes,
 } from '../../../src/pacemaker/cib.ts';
-import { listUsableDevices, queryFencingReport } from '../../../src/pacemaker/fencing.ts';
+import { listUsableDevices, queryFenceDeviceStates } from '../../../src/pacemaker/fencing.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 import { capture, placementIn, printed } from './fixtures.ts';
 
@@ -27,27 +27,29 @@ describe('the configuration of the roles', () => {
       hasRemoteNodes: false,
       promotable: false,
     });
-    assert.ok(await isMasterConfigured(machine.env));
+    assert.ok(await isMasterResourceConfigured(machine.env));
   });
 
   it('has no master role when only an unused template defines it', async () => {
     const unused = capture('cib/templates.xml').replace('template="master-template"', 'type="Dummy"');
     machine.put(CIB_FILE, unused);
-    assert.ok(!(await isMasterConfigured(machine.env)));
+    assert.ok(!(await isMasterResourceConfigured(machine.env)));
   });
 });
 
 it('the permanent attribute ganeti-name is unknown when the CIB is truncated, empty or missing', async () => {
   for (const text of [capture('cib/ganeti-name.xml').slice(0, -200), '']) {
     machine.put(CIB_FILE, text);
-    assert.deepEqual(await readPermanentGanetiNames(machine.env), new Map());
+    assert.deepEqual(await readGanetiNameAttributes(machine.env), new Map());
   }
-  assert.deepEqual(await readPermanentGanetiNames(scopedMachine().env), new Map());
+  assert.deepEqual(await readGanetiNameAttributes(scopedMachine().env), new Map());
 });
 
 it('an attribute is deleted on the named node', async ({ mock }) => {
   const run = mock.fn(async (_: Command) => printed(''));
-  assert.deepEqual(await deleteAttributeOf({ ...machine.env, run }, 'h1', 'ganeti-moved'), { kind: 'done' });
+  assert.deepEqual(await deleteAttributeOnNode({ ...machine.env, run }, 'h1', 'ganeti-moved'), {
+    kind: 'done',
+  });
   assert.equal(run.mock.calls[0]?.arguments[0].args.join(' '), '--name ganeti-moved --delete --node h1');
 });
 
@@ -89,7 +91,7 @@ describe('the fence devices', () => {
 
   it('have the state that Pacemaker reports, also inside a group', async () => {
     const list = printed('<list><item name="device">fence-h1</item></list>');
-    const answer = await queryFencingReport(answering(list), 1_000);
+    const answer = await queryFenceDeviceStates(answering(list), 1_000);
     assert.ok(answer.kind === 'ok');
     const devices = Object.fromEntries(answer.value.devices);
     assert.deepEqual(devices, { 'fence-h1': 'started', 'fence-h2': 'stopped' });
@@ -104,7 +106,7 @@ describe('the fence devices', () => {
     const xml = `<pacemaker-result><resources>${device('dead', 'role="Stopped"')}${device('moves', 'role="Stopped"')}
       ${device('off', 'role="Stopped" target_role="Stopped"')}${device('moved', 'role="Started"')}</resources>
       <node_history><node name="h1">${failed('dead')}${failed('moved')}</node></node_history></pacemaker-result>`;
-    const placement = await queryPlacement({ ...machine.env, run: async () => printed(xml) }, 1_000);
+    const placement = await queryResourcePlacement({ ...machine.env, run: async () => printed(xml) }, 1_000);
     assert.deepEqual(placement?.brokenDevices, ['dead', 'off']);
   });
 

@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { CommandOutcome } from '../../../src/env/env.ts';
-import { parseClusterState, parseCompletionTime, queryClusterState } from '../../../src/pacemaker/crm-mon.ts';
+import {
+  parseClusterState,
+  parseFencingCompletionTime,
+  queryClusterState,
+} from '../../../src/pacemaker/crm-mon.ts';
 import { goneNode } from '../cluster/rules/offline-node.ts';
 import { summary } from '../env/results.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
@@ -193,7 +197,7 @@ describe('the fencing history', () => {
 });
 
 it('the time of a fencing is undefined when it cannot be parsed', () => {
-  assert.equal(parseCompletionTime('Sat Nov 21 02:34:50 2026'), undefined);
-  assert.equal(parseCompletionTime('2026-11-21 02:34:50'), undefined);
-  assert.equal(parseCompletionTime('2026-13-45 02:34:50Z'), undefined);
+  assert.equal(parseFencingCompletionTime('Sat Nov 21 02:34:50 2026'), undefined);
+  assert.equal(parseFencingCompletionTime('2026-11-21 02:34:50'), undefined);
+  assert.equal(parseFencingCompletionTime('2026-13-45 02:34:50Z'), undefined);
 });

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CommandOutcome } from '../../../src/env/env.ts';
 import { createRealEnv } from '../../../src/env/real.ts';
-import { queryPlacement } from '../../../src/pacemaker/cib.ts';
+import { queryResourcePlacement } from '../../../src/pacemaker/cib.ts';
 import { type ClusterState, parseClusterState } from '../../../src/pacemaker/crm-mon.ts';
 
 const FIXTURES = join(import.meta.dirname, '..', '..', 'fixtures');
@@ -29,6 +29,9 @@ export function printed(stdout: string, code = 0, stderr = ''): CommandOutcome {
 }
 
 /** Returns where resources run, if crm_mon prints this. */
-export function placementIn(xml: string, code = 0): ReturnType<typeof queryPlacement> {
-  return queryPlacement({ ...createRealEnv({}, () => {}), run: async () => printed(xml, code) }, 1_000);
+export function placementIn(xml: string, code = 0): ReturnType<typeof queryResourcePlacement> {
+  return queryResourcePlacement(
+    { ...createRealEnv({}, () => {}), run: async () => printed(xml, code) },
+    1_000,
+  );
 }

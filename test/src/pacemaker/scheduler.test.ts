@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { AgentInstance } from '../../../src/pacemaker/cib.ts';
+import type { ResourceAgentInstance } from '../../../src/pacemaker/cib.ts';
 import { parseSchedulerPrediction } from '../../../src/pacemaker/scheduler.ts';
 
 const AGENTS = [
@@ -11,7 +11,7 @@ const AGENTS = [
   ['ganeti-master-promotable', ['masters']],
 ].map(
   ([type, containers]) =>
-    ({ id: type, type, containers, role: '', disabled: false, nodes: [] }) as AgentInstance,
+    ({ id: type, type, containers, role: '', disabled: false, nodes: [] }) as ResourceAgentInstance,
 );
 
 function after(...lines: readonly string[]) {

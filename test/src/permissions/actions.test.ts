@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Env } from '../../../src/env/env.ts';
-import type { GuestInstance } from '../../../src/ganeti/guest-config.ts';
+import type { InstanceForNodedRpc } from '../../../src/ganeti/guest-config.ts';
 import type { LuxiCall } from '../../../src/ganeti/luxi.ts';
 import { offlineNode, setTags, startup } from '../../../src/ganeti/opcodes.ts';
 import type { Ssconf } from '../../../src/ganeti/ssconf.ts';
@@ -16,9 +16,9 @@ import * as nodes from '../../../src/permissions/nodes.ts';
 import * as pacemaker from '../../../src/permissions/pacemaker.ts';
 import * as power from '../../../src/permissions/power.ts';
 import * as queue from '../../../src/permissions/queue.ts';
-import { setAttributeOf, setMemberOrRemoteAttribute } from '../../../src/permissions/records.ts';
-import { MAX_SITUATION_AGE_MS } from '../../../src/permissions/rules/conditions.ts';
-import type { Situation } from '../../../src/permissions/rules/table.ts';
+import { setAttributeOnNode, setMemberOrRemoteAttribute } from '../../../src/permissions/records.ts';
+import { MAX_PERMISSION_CONTEXT_AGE_MS } from '../../../src/permissions/rules/conditions.ts';
+import type { PermissionContext } from '../../../src/permissions/rules/table.ts';
 import { JUST_OBSERVED, situationWith } from './situations.ts';
 
 const TOUCHED = new Error('the function has reached the world');
@@ -29,7 +29,7 @@ function touch(): never {
 
 /** Any use of these four throws, except for a look at the clock. */
 const env = new Proxy({}, { get: (_, key) => (key === 'clock' ? JUST_OBSERVED.clock : touch()) }) as Env;
-const guest = new Proxy({}, { get: touch }) as GuestInstance;
+const guest = new Proxy({}, { get: touch }) as InstanceForNodedRpc;
 const ssconf = new Proxy({}, { get: touch }) as Ssconf;
 const call: LuxiCall = touch;
 
@@ -46,48 +46,49 @@ const START = { noVoting: false, budgetMs: 1, timeoutMs: 1 };
 
 /** With the purpose for which the action is allowed in a healthy cluster. */
 const ACTIONS: Readonly<
-  Record<string, readonly [(given: Situation) => Promise<unknown>, Situation['purpose']?]>
+  Record<string, readonly [(given: PermissionContext) => Promise<unknown>, PermissionContext['purpose']?]>
 > = {
   cutPower: [(given) => power.cutPower(env, given, 'fence', TARGET)],
   restorePower: [(given) => power.restorePower(env, given, 'h2'), 'rehearsal'],
   powerCycle: [(given) => power.powerCycle(NODED, given, TARGET, { enabled: ['kvm'], parameters: {} })],
   confirmPowerCycle: [(given) => power.confirmPowerCycle(env, given, TARGET)],
-  confirmOff: [(given) => power.confirmOff(env, given, 'h2'), 'person'],
+  confirmOff: [(given) => power.confirmNodeIsOff(env, given, 'h2'), 'person'],
   submitJob: [(given) => jobs.submitJob(call, env, given, [offlineNode('h2', { autoPromote: false }, WHY)])],
   submitJobs: [(situation) => jobs.submitJobs(call, env, [{ situation, ops: [startup('web', WHY)] }])],
   runHbal: [(given) => jobs.runHbal(env, given, [], 1)],
   endJob: [(given) => jobs.endJob(call, env, given, 1, 'kill')],
   postponeJob: [(given) => jobs.postponeJob(call, env, given, { id: 1, ops: [] })],
-  holdJobs: [(given) => jobs.holdJobs(call, env, given, { id: '', opId: '', reason: [] })],
+  holdJobs: [(given) => jobs.pauseMatchingJobs(call, env, given, { id: '', opId: '', reason: [] })],
   failDeadJob: [(given) => jobs.failDeadJob(call, env, given, 1)],
   runMasterFailover: [(given) => master.runMasterFailover(env, given, START)],
   startMasterHere: [(given) => master.startMasterHere(env, given, 'all', START)],
   stopMasterOn: [(given) => master.stopMasterOn(NODED, given)],
   preferSuccessor: [
-    (given) => master.preferSuccessor(env, given, { node: 'h2', name: 'ganeti-a', value: 'b' }),
+    (given) => master.setPreferredNextMaster(env, given, { node: 'h2', name: 'ganeti-a', value: 'b' }),
   ],
   stopMasterHere: [(given) => stopMasterHere(env, given, 'all', 1)],
   changeStandby: [(given) => nodes.changeStandby(env, given, 'h2', 'standby')],
   runRollingCommand: [
-    (given) => nodes.runRollingCommand(env, given, ssconf, { node: 'h2', words: ['reboot'], timeoutMs: 1 }),
+    (given) =>
+      nodes.runRollingMaintenanceCommand(env, given, ssconf, { node: 'h2', words: ['reboot'], timeoutMs: 1 }),
     'person',
   ],
   restartOwnDaemon: [(given) => nodes.restartOwnDaemon(env, given, 'ganeti-noded', 1)],
-  endGuest: [(given) => nodes.endGuest(NODED, given, 'end-guest', guest)],
+  endGuest: [(given) => nodes.killGuestProcess(NODED, given, 'end-guest', guest)],
   removeVolume: [(given) => nodes.removeVolume(NODED, given, 'vg/lv'), 'person'],
   sendGuestsHookOrder: [
-    (given) => nodes.sendGuestsHookOrder(NODED, given, { kind: 'end-backup', instance: 'web' }),
+    (given) => nodes.sendGuestsHookChangeRequest(NODED, given, { kind: 'end-backup', instance: 'web' }),
   ],
   callRepairHook: [(given) => nodes.callRepairHook(NODED, given, { kind: 'run-command' })],
-  continueAlone: [(given) => power.continueAlone(env, given), 'person'],
+  continueAlone: [(given) => power.grantQuorumToLoneNode(env, given), 'person'],
   submitTrialJob: [(given) => jobs.submitTrialJob(call, env, given, 1), 'person'],
   drainForSwitchover: [(given) => queue.drainForSwitchover(call, env, given)],
-  claimVoteOf: [(given) => master.claimVoteOf(NODED, given, 'h1')],
+  claimVoteOf: [(given) => master.claimMasterVoteOf(NODED, given, 'h1')],
   giveUpConfiguration: [
-    (given) => master.giveUpConfiguration(env, given, { master: 'h1', certificates: [] }),
+    (given) => master.setOwnGanetiConfigAside(env, given, { master: 'h1', certificates: [] }),
     'person',
   ],
-  stopPredecessor: [(given) => master.stopPredecessor(NODED, given)],
+  stopPredecessor: [(given) => master.stopPreviousMaster(NODED, given)],
   standByForShutdown: [(given) => nodes.standByForShutdown(env, given, 'h2')],
   completeMigration: [(given) => nodes.completeMigration(NODED, NODED, given, guest)],
   removeIncompleteBackup: [(given) => nodes.removeIncompleteBackup(NODED, given, 'web')],
@@ -132,13 +133,13 @@ it('an old situation permits only the steps with which the master role starts an
     'stopPredecessor',
   ];
   assert.deepEqual(
-    await listActingDespite({ observedMs: -MAX_SITUATION_AGE_MS - 1 }),
+    await listActingDespite({ observedMs: -MAX_PERMISSION_CONTEXT_AGE_MS - 1 }),
     [...WITHOUT_CONDITIONS, ...ofRole].toSorted(),
   );
 });
 
 it("the functions that write records without a permission refuse Pacemaker's own attributes", async () => {
-  for (const set of [setAttributeOf, setMemberOrRemoteAttribute]) {
+  for (const set of [setAttributeOnNode, setMemberOrRemoteAttribute]) {
     assert.equal((await set(env, 'h2', 'terminate', 'true')).kind, 'failed');
     await assert.rejects(set(env, 'h2', 'ganeti-sick', 'true'), TOUCHED);
   }

@@ -6,22 +6,22 @@ import { DONE } from '../../../src/env/attempt.ts';
 import type { Env } from '../../../src/env/env.ts';
 import { disconnectPeer, takeDeviceDown } from '../../../src/permissions/drbd.ts';
 import { loadRuleset } from '../../../src/permissions/firewall.ts';
-import { assessSituationFromTags } from '../../../src/permissions/guard.ts';
+import { readPermissionContextFromTags } from '../../../src/permissions/guard.ts';
 import { runHbal } from '../../../src/permissions/jobs.ts';
 import {
-  followMaster,
+  acceptOtherNodeAsMaster,
   startMasterHere,
   stopMasterOn,
-  stopPredecessor,
+  stopPreviousMaster,
 } from '../../../src/permissions/master.ts';
-import { endOwnJobs, stopMasterHere } from '../../../src/permissions/master-daemons.ts';
+import { killJobsOfStoppedMaster, stopMasterHere } from '../../../src/permissions/master-daemons.ts';
 import { callRepairHook, changeStandby } from '../../../src/permissions/nodes.ts';
 import { cutPower } from '../../../src/permissions/power.ts';
-import { findRefusal } from '../../../src/permissions/rules/table.ts';
+import { findPermissionRefusal } from '../../../src/permissions/rules/table.ts';
 import {
   endPause,
   readOverrides,
-  writeLiftedLimit,
+  writeLiftedOfflineLimit,
   writePause,
 } from '../../../src/permissions/stored-overrides.ts';
 import { DATA } from '../ganeti/machine.ts';
@@ -99,8 +99,8 @@ for (const [title, act, command] of COMMANDS) {
 
 it('the cluster tags decide whether ganeti-ha only observes', async () => {
   const cluster = await idleCluster({ tags: ['ocf:observe-only'] });
-  const situation = await cluster.on('h2', (env) => assessSituationFromTags(env));
-  assert.equal(findRefusal(situation, 'control-drbd')?.kind, 'observe-only');
+  const situation = await cluster.on('h2', (env) => readPermissionContextFromTags(env));
+  assert.equal(findPermissionRefusal(situation, 'control-drbd')?.kind, 'observe-only');
 });
 
 it('the state of a repair command can be queried during a pause', async () => {
@@ -171,14 +171,14 @@ describe('on the master', () => {
     const cluster = await idleCluster();
     cluster.command('delay-job h2 60s');
     await cluster.pass(3);
-    await cluster.on('h1', (env) => endOwnJobs(env, situationWith({ 'observe-only': 'on' })));
+    await cluster.on('h1', (env) => killJobsOfStoppedMaster(env, situationWith({ 'observe-only': 'on' })));
     assert.match(cluster.effects('signal').join(), /^SIGKILL \d+$/);
   });
 });
 
 describe('a node that follows another master', () => {
   const follow = (cluster: IdleCluster, wasMaster: boolean) =>
-    cluster.on('h1', (env) => followMaster(env, ALLOWED, { master: 'h2.lab.test', wasMaster }));
+    cluster.on('h1', (env) => acceptOtherNodeAsMaster(env, ALLOWED, { master: 'h2.lab.test', wasMaster }));
 
   for (const [title, wasMaster, left] of [
     ['gives up its own role', true, ''],
@@ -218,16 +218,22 @@ for (const [stop, title, ip, lost, expected] of [
   [stopMasterOn, 'leaves an IP that it was not given', undefined, '', ['done', 'ip']],
   [stopMasterOn, 'fails if the daemons stay', MASTER_IP, 'node_stop_master', ['failed', 'luxid rapi']],
   [stopMasterOn, 'fails if the IP stays', MASTER_IP, 'node_deactivate_master_ip', ['failed', 'ip']],
-  [stopPredecessor, 'stops the daemons and removes the IP', MASTER_IP, '', ['done', '']],
-  [stopPredecessor, 'leaves an IP that it was not given', undefined, '', ['done', 'ip']],
+  [stopPreviousMaster, 'stops the daemons and removes the IP', MASTER_IP, '', ['done', '']],
+  [stopPreviousMaster, 'leaves an IP that it was not given', undefined, '', ['done', 'ip']],
   [
-    stopPredecessor,
+    stopPreviousMaster,
     'fails and leaves the IP if the daemons stay',
     MASTER_IP,
     'node_stop_master',
     ['failed', 'luxid rapi ip'],
   ],
-  [stopPredecessor, 'succeeds if only the IP stays', MASTER_IP, 'node_deactivate_master_ip', ['done', 'ip']],
+  [
+    stopPreviousMaster,
+    'succeeds if only the IP stays',
+    MASTER_IP,
+    'node_deactivate_master_ip',
+    ['done', 'ip'],
+  ],
 ] as const) {
   it(`${stop.name} ${title}`, async () => {
     const cluster = await idleCluster();
@@ -259,7 +265,7 @@ describe('the stored overrides', () => {
   it('lift the offline limit of one node for ten minutes', async () => {
     const cluster = await idleCluster();
     const nowMs = await cluster.on('h1', ({ clock }) => clock.now());
-    await cluster.on('h1', (env) => writeLiftedLimit(env, 'h3', 'ann'));
+    await cluster.on('h1', (env) => writeLiftedOfflineLimit(env, 'h3', 'ann'));
     const liftedLimits = [{ node: 'h3', who: 'ann', untilMs: nowMs + 600_000 }];
     assert.deepEqual(await cluster.on('h2', readOverrides), {
       kind: 'ok',

@@ -1,13 +1,16 @@
 // Situations for tests of planners and actions.
 
 import type { Env } from '../../../src/env/env.ts';
-import { type Condition, FORBIDDING_CONDITIONS } from '../../../src/permissions/rules/conditions.ts';
 import {
-  assessSituation,
+  FORBIDDING_CONDITIONS,
+  type ForbiddingCondition,
+} from '../../../src/permissions/rules/conditions.ts';
+import {
+  buildPermissionContext,
   type ConditionFindings,
   withConditions,
-} from '../../../src/permissions/rules/situation.ts';
-import type { Situation } from '../../../src/permissions/rules/table.ts';
+} from '../../../src/permissions/rules/context.ts';
+import type { PermissionContext } from '../../../src/permissions/rules/table.ts';
 import { NO_OVERRIDES } from '../cluster/rules/small-snapshot.ts';
 
 /** Some tests use the real clock, and must not depend on how long their process has been running. */
@@ -15,9 +18,9 @@ const NEVER_EXPIRES = Number.MAX_SAFE_INTEGER;
 
 /** The situation of an automatic action, in which exactly the given conditions hold. */
 export function situationWith(
-  clauses: Partial<ConditionFindings<Condition>> = {},
-  rest: Partial<Situation> = {},
-): Situation {
+  clauses: Partial<ConditionFindings<ForbiddingCondition>> = {},
+  rest: Partial<PermissionContext> = {},
+): PermissionContext {
   const none = Object.fromEntries(Object.keys(FORBIDDING_CONDITIONS).map((kind) => [kind, false]));
   const blank = {
     purpose: 'automatic',
@@ -26,12 +29,15 @@ export function situationWith(
     conditions: [],
     fenced: [],
   } as const;
-  return withConditions({ ...blank, ...rest }, { ...none, ...clauses } as ConditionFindings<Condition>);
+  return withConditions({ ...blank, ...rest }, {
+    ...none,
+    ...clauses,
+  } as ConditionFindings<ForbiddingCondition>);
 }
 
 /** The situation that follows from these pauses, and from the quorum. */
-export function situationFrom({ quorum = true, overrides = NO_OVERRIDES, nowMs = 0 }): Situation {
-  const situation = assessSituation('automatic', {
+export function situationFrom({ quorum = true, overrides = NO_OVERRIDES, nowMs = 0 }): PermissionContext {
+  const situation = buildPermissionContext('automatic', {
     clusterTags: [],
     cluster: 'no-pacemaker',
     overrides,

@@ -4,14 +4,17 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { CommandOutcome, Env } from '../../../src/env/env.ts';
 import type { NodeResources } from '../../../src/ganeti/capacity.ts';
-import type { RequirementsReport, RequirementsSurvey } from '../../../src/ganeti/requirements.ts';
+import type {
+  UnmetRequirementsByNode,
+  UnmetRequirementsReport,
+} from '../../../src/ganeti/node-requirements.ts';
 import { SOFT_RULES } from '../../../src/placement/facts.ts';
-import { buildLayout } from '../../../src/placement/rules/layout.ts';
+import { buildClusterLayout } from '../../../src/placement/rules/layout.ts';
 import { formatProblem } from '../../../src/problems/problem.ts';
 import type { RepairFacts, RepairInstance } from '../../../src/repair/facts.ts';
 import { askHailAboutRepairs } from '../../../src/repair/load-placement.ts';
-import { planTagsAndSteps } from '../../../src/repair/rules/plan.ts';
-import { assumeNodeFailure, predictInstances } from '../../../src/repair/rules/prediction.ts';
+import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
+import { assumeNodeFailure, predictInstanceFailovers } from '../../../src/repair/rules/prediction.ts';
 import { readText } from '../../docs/project.ts';
 import { clusterOf, instance, P, planned } from '../repair/small-cluster.ts';
 
@@ -36,7 +39,7 @@ function cluster(instances: readonly RepairInstance[], options: Options = {}): R
   const names = ['a', 'b', 'c'];
   const reports = new Map(names.map((name) => [name, { memory: free[name] ?? 8_192, disk: 0, size }]));
   const flags = { group: 'uuid', offline: false, drained: false, vmCapable: true };
-  const layout = buildLayout({
+  const layout = buildClusterLayout({
     cluster: {
       tags: TAGS,
       hypervisor: 'kvm',
@@ -56,7 +59,7 @@ function cluster(instances: readonly RepairInstance[], options: Options = {}): R
 }
 
 function predict(facts: RepairFacts): readonly string[] {
-  return predictInstances(facts, ['a'])
+  return predictInstanceFailovers(facts, ['a'])
     .map((line) => `${line.instance} ${line.kind === 'fails-over' ? `${line.to} ${line.broken}` : line.risk}`)
     .map((text) => text.trim());
 }
@@ -149,8 +152,8 @@ describe('nodes that differ', () => {
   /** b has more free memory than c, so it is chosen if nothing speaks against it. */
   function surveyed(
     instances: readonly RepairInstance[],
-    answers: Record<string, RequirementsReport>,
-    more: Partial<RequirementsSurvey> = {},
+    answers: Record<string, UnmetRequirementsReport>,
+    more: Partial<UnmetRequirementsByNode> = {},
   ) {
     const needs = {
       ofInstances: new Map(instances.map(({ name }) => [name, [ISO]])),
@@ -182,9 +185,9 @@ describe('nodes that differ', () => {
   });
 
   it('with hooks of the site, which may provide the file, such a node is the last resort', () => {
-    const place = (answers: Record<string, RequirementsReport>) => {
+    const place = (answers: Record<string, UnmetRequirementsReport>) => {
       const facts = assumeNodeFailure(surveyed([guest('web')], answers, { mayBePrepared: true }), ['a']);
-      const { action } = planned(facts, planTagsAndSteps).instances[0] ?? {};
+      const { action } = planned(facts, planRepairsWithTagChanges).instances[0] ?? {};
       return action?.kind === 'repair' ? action.target : action?.kind;
     };
     assert.deepEqual([place({ b: LACKS, c: HAS }), place({ b: LACKS, c: LACKS })], ['c', 'b']);

@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { REASONS } from '../../../src/problems/reasons.ts';
+import { REASON_CODE_DEFINITIONS } from '../../../src/problems/reasons.ts';
 import { listNamedCodes } from './named-codes.ts';
 
 const PROJECT = join(import.meta.dirname, '../../..');
 const PAGES = join(PROJECT, 'docs/reference/reasons');
 const CATALOGUE: Readonly<Record<string, string>> = Object.fromEntries(
-  Object.entries(REASONS).map(([code, { title }]) => [code, title]),
+  Object.entries(REASON_CODE_DEFINITIONS).map(([code, { title }]) => [code, title]),
 );
 const CODES = Object.keys(CATALOGUE);
 

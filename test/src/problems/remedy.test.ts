@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { renderRemedy } from '../../../src/monitoring/html.ts';
+import { renderRemedySteps } from '../../../src/monitoring/html.ts';
 import { getRemedy } from '../../../src/problems/problem.ts';
-import { advise, formatRemedy, formatWithRemedy, THE_MASTER } from '../../../src/problems/remedy.ts';
+import { advise, formatRemedy, formatWithRemedy, RUN_ON_MASTER } from '../../../src/problems/remedy.ts';
 
 const REMEDY = [
   ...advise('Boot h3'),
-  ...advise('Then run', 'gnt-ha readmit h3 && gnt-ha resume', THE_MASTER),
+  ...advise('Then run', 'gnt-ha readmit h3 && gnt-ha resume', RUN_ON_MASTER),
   ...advise('If it is lost, restore a backup.'),
 ];
 
@@ -30,13 +30,13 @@ it('the terminal shows each command on its own line', () => {
 
 it('the status page marks exactly the command, whatever words it contains', () => {
   assert.equal(
-    renderRemedy(advise('Run', 'gnt-node power on <h3>', 'h1')).html,
+    renderRemedySteps(advise('Run', 'gnt-node power on <h3>', 'h1')).html,
     'Run on h1: <code>gnt-node power on &lt;h3&gt;</code>',
   );
 });
 
 it('a default remedy names the node of the problem in its text and in its command', () => {
   assert.deepEqual(getRemedy({ code: 'GNH376', node: 'h3' }), [
-    { text: 'Boot h3, then run', command: 'gnt-ha readmit --bring-back h3', host: THE_MASTER },
+    { text: 'Boot h3, then run', command: 'gnt-ha readmit --bring-back h3', host: RUN_ON_MASTER },
   ]);
 });

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { formatRemedy } from '../../../src/problems/remedy.ts';
-import { adviseOnInstance } from '../../../src/repair/rules/advice.ts';
-import { describeCause } from '../../../src/repair/rules/problems.ts';
+import { adviseOnUnhealthyInstance } from '../../../src/repair/rules/advice.ts';
+import { describeInstanceProblemCause } from '../../../src/repair/rules/problems.ts';
 import { everyCase } from './every-case.ts';
 
 const AWAY: readonly unknown[] = ['dead', 'unknown', 'offline-running'];
@@ -17,8 +17,11 @@ for (const { placed, cases } of everyCase()) {
     ['plain', 'file', 'drbd'].includes(template) && AWAY.includes(primary) && AWAY.includes(secondary);
   for (const { plan, nodes } of cases) {
     if (plan === undefined || plan.state === 'healthy') continue;
-    const cause = describeCause(plan).replaceAll(plan.instance, 'db');
-    const remedy = formatRemedy(adviseOnInstance(plan, nodes, undefined)).replaceAll(plan.instance, 'db');
+    const cause = describeInstanceProblemCause(plan).replaceAll(plan.instance, 'db');
+    const remedy = formatRemedy(adviseOnUnhealthyInstance(plan, nodes, undefined)).replaceAll(
+      plan.instance,
+      'db',
+    );
     const isErased = plan.action.kind === 'repair' && plan.action.step === 'reinstall';
     answers.set([cause, remedy, isDataAway, isErased].join(), { cause, remedy, isDataAway, isErased });
   }

@@ -1,8 +1,8 @@
 // When the daemon sets its job filter to make luxid read a stalled queue again.
 
 import assert from 'node:assert/strict';
-import type { Refusal } from '../../../src/permissions/rules/table.ts';
-import { BlockingJobTask } from '../../../src/repair/blocking-jobs.ts';
+import type { PermissionRefusal } from '../../../src/permissions/rules/table.ts';
+import { UnblockRecoveryTask } from '../../../src/repair/blocking-jobs.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 import { answerFrame, env as realEnv, scriptedLuxid, tableOf } from '../ganeti/scripted-luxid.ts';
@@ -16,7 +16,7 @@ const JOBS: readonly Readonly<Record<string, unknown>>[] = [
 ];
 
 /** Job 7 stays in the queue. Returns a function that runs the task for a minute, and counts the filters so far. */
-async function stallFailover(machine: Machine, conditions: readonly Refusal[] = []) {
+async function stallFailover(machine: Machine, conditions: readonly PermissionRefusal[] = []) {
   let nowMs = 0;
   let filters = 0;
   const luxid = await scriptedLuxid(({ method, args: [what, fields] }, socket) => {
@@ -26,7 +26,12 @@ async function stallFailover(machine: Machine, conditions: readonly Refusal[] = 
     socket.write(answerFrame(tableOf(...rows)));
   });
   const clock = { ...realEnv.clock, monotonic: () => nowMs };
-  const task = new BlockingJobTask({ ...realEnv, files: machine.env.files, clock, luxiSocket: luxid.socket });
+  const task = new UnblockRecoveryTask({
+    ...realEnv,
+    files: machine.env.files,
+    clock,
+    luxiSocket: luxid.socket,
+  });
   task.follow({
     kind: 'ok',
     value: {
@@ -48,7 +53,7 @@ async function stallFailover(machine: Machine, conditions: readonly Refusal[] = 
 }
 
 onMachine('a filter that was refused is set once when it is allowed again', async (machine) => {
-  const conditions: Refusal[] = [];
+  const conditions: PermissionRefusal[] = [];
   const countFilters = await stallFailover(machine, conditions);
   conditions.push({ kind: 'pause', text: 'a pause is active' });
   assert.equal(await countFilters(), 0);

@@ -1,8 +1,8 @@
 // The decision table as data. The location of an instance leads to a situation. A situation and the tags lead to an
 // action.
 
-import { type InstancePlan, REPAIR_TYPES } from '../../../src/repair/facts.ts';
-import { isBlockedByGuestState } from '../../../src/repair/rules/observed.ts';
+import { type InstanceRepairPlan, REPAIR_TYPES } from '../../../src/repair/facts.ts';
+import { isBlockedByGuestState } from '../../../src/repair/rules/guest-diagnosis.ts';
 import { type Case, everyCase, NOW_S, type Placed, type TagCase } from './every-case.ts';
 
 export const PLACED_COLUMNS = ['template', 'primary', 'secondary', 'admin state', 'the nodes say'] as const;
@@ -65,7 +65,7 @@ function situations(): readonly Situation[] {
 }
 
 /** Removes what the sentence says about the nodes, because the columns show that already. */
-function withoutNodes(diagnosis: InstancePlan['diagnosis']): string {
+function withoutNodes(diagnosis: InstanceRepairPlan['diagnosis']): string {
   return `${diagnosis.kind === 'blocked' ? `${diagnosis.rule}: ` : ''}${diagnosis.because}`
     .replace(
       /((, and )?its (\w+ary node \S+|only disks are on \S+ which) is [^,;]+(, but still up)?)+/,
@@ -76,7 +76,7 @@ function withoutNodes(diagnosis: InstancePlan['diagnosis']): string {
     .replace(/ since \d[^:]*(?::\d[^:;]*)*/, ' since WHEN');
 }
 
-function baseName(diagnosis: InstancePlan['diagnosis']): string {
+function baseName(diagnosis: InstanceRepairPlan['diagnosis']): string {
   if (isBlockedByGuestState(diagnosis)) return 'not healthy';
   if (diagnosis.kind !== 'broken') return diagnosis.kind;
   const { step, type } = diagnosis;
@@ -98,7 +98,7 @@ function taggedRow({ tagged, plan }: Case): TableRow {
 const TYPES = REPAIR_TYPES.join('|');
 
 /** Names, times and job ids are left out, so that equal decisions have equal texts. */
-function actionWords({ action, ended }: InstancePlan, tags: TagCase): string {
+function actionWords({ action, ended }: InstanceRepairPlan, tags: TagCase): string {
   switch (action.kind) {
     case 'none':
       return 'none';
@@ -131,7 +131,7 @@ function tagWords(tag: string, { tags }: TagCase): string {
   return words;
 }
 
-function reasonWords({ because, diagnosis }: InstancePlan): string {
+function reasonWords({ because, diagnosis }: InstanceRepairPlan): string {
   return because
     .replace(diagnosis.because, 'DIAGNOSIS')
     .replaceAll(/\bi\d+\b/g, 'NAME')

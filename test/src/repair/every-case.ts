@@ -2,7 +2,7 @@
 // tags are in one large cluster.
 
 import {
-  type InstancePlan,
+  type InstanceRepairPlan,
   KNOWN_DISK_TEMPLATES,
   type KnownDiskTemplate,
   REPAIR_NODE_STATES,
@@ -13,7 +13,7 @@ import {
   type RepairNodeState,
   type RepairType,
 } from '../../../src/repair/facts.ts';
-import { planPass } from '../../../src/repair/rules/plan.ts';
+import { planRepairPass } from '../../../src/repair/rules/plan.ts';
 import { clusterOf, INSTANCE_STATES, instance, job, P, withObserved } from './small-cluster.ts';
 
 /** The time of every case, in seconds since the epoch. */
@@ -129,7 +129,7 @@ export interface Case {
   readonly placed: Placed;
   readonly tagged: Tagged;
   /** Undefined for a healthy instance that the plan does not list. */
-  readonly plan: InstancePlan | undefined;
+  readonly plan: InstanceRepairPlan | undefined;
   readonly nodes: RepairFacts['nodes'];
 }
 
@@ -200,7 +200,7 @@ export function* everyCase(): Generator<{ readonly placed: Placed; readonly case
 function casesAt(placed: Placed): readonly Case[] {
   const instances = TAGGED.map((tagged, index) => instanceOf(`i${index}`, placed, tagged));
   const facts = factsOf(instances, SIGHTINGS[placed.nodesSay]);
-  const plans = new Map(planPass(facts, () => 'ID').instances.map((plan) => [plan.instance, plan]));
+  const plans = new Map(planRepairPass(facts, () => 'ID').instances.map((plan) => [plan.instance, plan]));
   return TAGGED.map((tagged, index) => ({
     placed,
     tagged,

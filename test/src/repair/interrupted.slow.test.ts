@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runRepairRound } from '../../../src/repair/round.ts';
-import { isDepartureTag } from '../../../src/state/departure-tags.ts';
+import { isFormerNodeOrVolumeTag } from '../../../src/state/former-node-tags.ts';
 import type { LuxiCluster } from '../../luxi-cluster/server.ts';
 import type { World } from '../../programs/world.ts';
 import { DeadError, mortal, onMaster, REQUEST } from './on-master.ts';
@@ -63,7 +63,7 @@ async function isRepairedOnce(world: World, luxid: LuxiCluster, moment: string):
       `${moment}: ${name} is repaired once`,
     );
     assert.deepEqual([running, blank], [true, false], `${moment}: ${name}`);
-    const state = tags.filter((tag) => !isDepartureTag(tag));
+    const state = tags.filter((tag) => !isFormerNodeOrVolumeTag(tag));
     assert.equal(state.length, 1, `${moment}: ${name} has ${tags.join(' ')}`);
     assert.match(state[0] ?? '', /^ganeti:watcher:autorepair:result:\w+:[-\da-f]{36}:\d+:success:\d/, moment);
   }

@@ -2,20 +2,20 @@
 // diagnosis or decision table, so it finds faults in them.
 
 import type {
-  InstancePlan,
+  InstanceRepairPlan,
   RepairFacts,
   RepairInstance,
   RepairNode,
   RepairPlan,
-  StepKind,
+  RepairStepKind,
 } from '../../../src/repair/facts.ts';
 import { P } from './small-cluster.ts';
 
 /** A step that a plan starts, with its instance. */
 interface Begun {
-  readonly step: StepKind;
+  readonly step: RepairStepKind;
   readonly instance: RepairInstance;
-  readonly plan: InstancePlan;
+  readonly plan: InstanceRepairPlan;
   readonly state: (node: string | undefined) => RepairNode['state'] | 'not listed';
 }
 
@@ -47,7 +47,7 @@ export function checkPlan(facts: RepairFacts, plan: RepairPlan): readonly string
 function hasNotStarted(
   { jobs, nodes }: RepairFacts,
   instance: RepairInstance,
-  { action }: InstancePlan,
+  { action }: InstanceRepairPlan,
 ): boolean {
   const primary = nodes.get(instance.primary);
   if (action.kind !== 'repair' || instance.observed.state.kind !== 'down') return false;
@@ -118,7 +118,7 @@ function checkOldCopy({ step, instance, state }: Begun): readonly string[] {
 }
 
 /** Healthy and success are said only of an instance that runs with a good mirror, or that should not run. */
-function checkHealth({ observed }: RepairInstance, { state, ended }: InstancePlan): readonly string[] {
+function checkHealth({ observed }: RepairInstance, { state, ended }: InstanceRepairPlan): readonly string[] {
   if (state !== 'healthy' && ended !== 'success') return [];
   const { kind } = observed.state;
   if (kind === 'stopped' || kind === 'user-down') return [];
@@ -175,7 +175,7 @@ const RISK = ['fix-storage', 'migrate', 'failover', 'reinstall'];
 /** Checks that the repair's tag, or the policy, allows what a step does to running instances and to data. */
 function checkPermission(
   { adminState }: RepairInstance,
-  { action, policy, diagnosis, tags }: InstancePlan,
+  { action, policy, diagnosis, tags }: InstanceRepairPlan,
   isAfterStarts: boolean,
 ): readonly string[] {
   const allowed = policy.kind === 'allowed' ? RISK.indexOf(policy.type) : -1;
@@ -201,7 +201,7 @@ function checkPermission(
     .map(([, , , , type]) => `a repair of the type ${type} starts, which policy does not allow`);
 }
 
-function checkStopped({ action }: InstancePlan): readonly string[] {
+function checkStopped({ action }: InstanceRepairPlan): readonly string[] {
   if (action.kind === 'repair') return ['a step starts although repairs are stopped'];
   const isNewRepair =
     action.kind === 'tag' &&
@@ -214,7 +214,7 @@ function checkStopped({ action }: InstancePlan): readonly string[] {
 function checkUnfinished(
   { jobs }: RepairFacts,
   instance: RepairInstance,
-  { action }: InstancePlan,
+  { action }: InstanceRepairPlan,
 ): readonly string[] {
   if (action.kind !== 'repair') return [];
   const { jobs: listed } = action.pending;
@@ -226,7 +226,7 @@ function checkUnfinished(
 }
 
 /** A failure tag goes only if no reinstallation has failed, and the instance is well or has to be brought up. */
-function checkFailureTags({ tags }: RepairInstance, plan: InstancePlan): readonly string[] {
+function checkFailureTags({ tags }: RepairInstance, plan: InstanceRepairPlan): readonly string[] {
   const { action, diagnosis } = plan;
   const types = tags.flatMap(
     (tag) => /^ganeti:watcher:autorepair:result:([a-z-]+):[^:]+:\d+:failure:[\d+]*$/.exec(tag)?.[1] ?? [],
@@ -242,7 +242,10 @@ function checkFailureTags({ tags }: RepairInstance, plan: InstancePlan): readonl
     : ['something is done although it has a failure tag'];
 }
 
-function checkTags({ tags }: RepairInstance, { action, tags: withStep }: InstancePlan): readonly string[] {
+function checkTags(
+  { tags }: RepairInstance,
+  { action, tags: withStep }: InstanceRepairPlan,
+): readonly string[] {
   const starts = (word: string) => (tag: string) => tag.startsWith(P + word);
   const found: string[] = [];
   const isSuspended = tags.some((tag) => tag === `${P}suspend` || tag === `${P}suspend:`);
@@ -319,7 +322,7 @@ export function checkLimits(facts: RepairFacts, { instances }: RepairPlan): read
   return found;
 }
 
-function isLimitedByGaneti(step: StepKind | undefined): boolean {
+function isLimitedByGaneti(step: RepairStepKind | undefined): boolean {
   return step === 'failover' || step === 'start';
 }
 

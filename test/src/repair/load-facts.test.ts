@@ -4,16 +4,16 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { observeCluster } from '../../../src/cluster/observe.ts';
 import { SETTINGS } from '../../../src/cluster/rules/settings.ts';
-import { OBSERVATIONS_FILE } from '../../../src/env/paths.ts';
+import { NODE_OBSERVATIONS_FILE } from '../../../src/env/paths.ts';
 import { type LuxiCall, withLuxi } from '../../../src/ganeti/luxi.ts';
 import { offlineNode } from '../../../src/ganeti/opcodes.ts';
 import { readSsconf } from '../../../src/ganeti/ssconf.ts';
 import { CIB_FILE } from '../../../src/pacemaker/cib.ts';
-import type { RepairRequest } from '../../../src/repair/facts.ts';
+import type { RepairPassOptions } from '../../../src/repair/facts.ts';
 import {
-  checkPreconditions,
-  findStorageDeclaration,
-  loadFacts,
+  checkRepairPreconditions,
+  findSharedStorageDeclaration,
+  loadRepairInputs,
   type RepairInputs,
 } from '../../../src/repair/load.ts';
 import { PREFER_AVAILABILITY_TAG } from '../../../src/repair/tags.ts';
@@ -48,12 +48,12 @@ function withoutPacemaker(cluster: IdleCluster): IdleCluster {
   return cluster;
 }
 
-async function load(cluster: IdleCluster, options: Partial<RepairRequest> = {}): Promise<RepairInputs> {
+async function load(cluster: IdleCluster, options: Partial<RepairPassOptions> = {}): Promise<RepairInputs> {
   const result = await cluster.on('h1', (env) => {
     const request = { env, trigger: 'repair', ...options };
     const ssconf = readSsconf(env.files).value ?? assert.fail('no ssconf');
     return withLuxi(env, TIMEOUTS, (call) =>
-      loadFacts(call, request, ssconf, checkPreconditions(ssconf, request), false),
+      loadRepairInputs(call, request, ssconf, checkRepairPreconditions(ssconf, request), false),
     );
   });
   return result.kind === 'ok' ? result.value : assert.fail(result.message);
@@ -142,7 +142,7 @@ describe('the situation of a repair pass', () => {
     const check = () =>
       cluster.on('h1', async (env) => {
         const ssconf = readSsconf(env.files).value ?? assert.fail('no ssconf');
-        const { situation } = await checkPreconditions(ssconf, { env, trigger: 'repair' });
+        const { situation } = await checkRepairPreconditions(ssconf, { env, trigger: 'repair' });
         return situation.conditions.map(({ kind }) => kind);
       });
     assert.deepEqual(await check(), ['newer-master']);
@@ -159,7 +159,10 @@ describe('the situation of a repair pass', () => {
         return env.net.askUdp(question);
       };
       const ssconf = readSsconf(env.files).value ?? assert.fail('no ssconf');
-      return checkPreconditions(ssconf, { env: { ...env, net: { ...env.net, askUdp } }, trigger: 'repair' });
+      return checkRepairPreconditions(ssconf, {
+        env: { ...env, net: { ...env.net, askUdp } },
+        trigger: 'repair',
+      });
     });
     assert.deepEqual(
       ['h2', 'h3'].map((name) => asked.has(cluster.host(name).address)),
@@ -201,7 +204,7 @@ describe('an offline node', () => {
     await submit(byAgent, OFFLINE_H3);
     await byAgent.pass(120);
     const byHand = await after(['power-off h3'], { offline });
-    for (const cluster of [byAgent, byHand]) cluster.host('h1').disk.remove(OBSERVATIONS_FILE);
+    for (const cluster of [byAgent, byHand]) cluster.host('h1').disk.remove(NODE_OBSERVATIONS_FILE);
 
     assert.equal(h3Of(await load(byAgent)).state, 'dead');
     assert.equal(h3Of(await load(byHand)).state, 'unknown');
@@ -270,7 +273,7 @@ describe('a node that Ganeti lists as online', () => {
 
 describe('an outdated copy', () => {
   const tags = [PREFER_AVAILABILITY_TAG];
-  const mayUse = async (description: Description, options: Partial<RepairRequest> = {}) => {
+  const mayUse = async (description: Description, options: Partial<RepairPassOptions> = {}) => {
     const { facts } = await load(await after([], { instances: [DB], ...description }), options);
     return facts.instances.map(({ mayUseOldCopy }) => mayUseOldCopy);
   };
@@ -301,7 +304,7 @@ describe('storage that may be local', () => {
     );
 
     const sharing = snapshot.cluster.instances.map((each) =>
-      findStorageDeclaration({ ...snapshot, access: undefined }, each),
+      findSharedStorageDeclaration({ ...snapshot, access: undefined }, each),
     );
     assert.deepEqual(sharing, [{ isDeclaredLocal: true }, { undeclared: 'ext' }, {}]);
   });

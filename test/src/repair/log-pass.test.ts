@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { RepairPlan } from '../../../src/repair/facts.ts';
-import { logPass } from '../../../src/repair/log.ts';
+import { logRepairPass } from '../../../src/repair/log.ts';
 import type { SubmissionResult } from '../../../src/repair/submit.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import type { Machine } from '../ganeti/machine.ts';
@@ -29,7 +29,7 @@ onMachine(
   'a thousand repairs that start together are logged in one entry, with the first 20 names',
   (machine) => {
     const plan = planned(clusterOf(many(1_000), POLICY));
-    logPass(machine.env, 'monitor', plan, tagged(plan));
+    logRepairPass(machine.env, 'monitor', plan, tagged(plan));
     const [entry, ...more] = readEntriesSince(machine.env, 0);
     assert.deepEqual(more, []);
     assert.ok(entry?.event === 'repair-started');
@@ -40,7 +40,7 @@ onMachine(
 onMachine('a repair is not logged as started if its job was not submitted', (machine) => {
   const plan = planned(clusterOf(many(2), POLICY));
   const tagJob = { on: { object: 'instance', name: 'web1000' } } as const;
-  logPass(machine.env, 'monitor', plan, [{ ...tagJob, text: 'no', known: true }]);
+  logRepairPass(machine.env, 'monitor', plan, [{ ...tagJob, text: 'no', known: true }]);
   assert.deepEqual(logged(machine), []);
 });
 
@@ -49,7 +49,7 @@ onMachine('a submission that luxid did not answer is logged as not confirmed', (
   const tagJob = { on: { object: 'instance', name: 'web1000' } } as const;
   const attempt = { ...tagJob, text: 'no answer within 5 s', known: false } as const;
   for (const policy of [POLICY, denied]) {
-    logPass(machine.env, 'monitor', planned(clusterOf(many(1), policy)), [attempt]);
+    logRepairPass(machine.env, 'monitor', planned(clusterOf(many(1), policy)), [attempt]);
   }
   const entries = readEntriesSince(machine.env, 0);
   assert.deepEqual(
@@ -69,7 +69,7 @@ const ALIVE = { ...STATES, 'h1.lab.test': 'offline-running' } as const;
 onMachine('blocked repairs are logged once, and again when their number changes', (machine) => {
   const pass = (count: number): void => {
     const plan = planned(clusterOf(many(count), POLICY, ALIVE));
-    logPass(machine.env, 'monitor', plan, []);
+    logRepairPass(machine.env, 'monitor', plan, []);
   };
   for (let times = 0; times < 3; times += 1) pass(2);
   assert.equal(logged(machine).length, 1);
@@ -78,6 +78,6 @@ onMachine('blocked repairs are logged once, and again when their number changes'
 });
 
 onMachine('an instance without a repair policy is not logged as blocked', (machine) => {
-  logPass(machine.env, 'monitor', planned(clusterOf(many(2), {}, ALIVE)), []);
+  logRepairPass(machine.env, 'monitor', planned(clusterOf(many(2), {}, ALIVE)), []);
   assert.deepEqual(logged(machine), []);
 });

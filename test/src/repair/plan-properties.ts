@@ -9,7 +9,7 @@ import {
   type RepairInstance,
   type RepairPlan,
 } from '../../../src/repair/facts.ts';
-import { planPass, planTagsAndSteps } from '../../../src/repair/rules/plan.ts';
+import { planRepairPass, planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
 import { checkLimits, checkPlan } from './invariants.ts';
 import { anyTag, randomCluster } from './random-cluster.ts';
 import { planned } from './small-cluster.ts';
@@ -84,7 +84,7 @@ export const PROPERTIES = {
       // The cleanup of its migration needs the locks of its nodes, and goes before other steps there.
       fc.pre(observed?.state.kind !== 'interrupted');
       const others = (cluster: RepairFacts) =>
-        planPass(cluster, () => 'ID').instances.filter(({ instance }) => instance !== name);
+        planRepairPass(cluster, () => 'ID').instances.filter(({ instance }) => instance !== name);
       assert.deepEqual(others({ ...facts, instances }), others(facts));
     },
   ),
@@ -93,7 +93,7 @@ export const PROPERTIES = {
     randomCluster,
     course,
     (facts, drawnCourse) => {
-      const rest = runToEnd(facts, drawnCourse, planTagsAndSteps, (current, plan) => {
+      const rest = runToEnd(facts, drawnCourse, planRepairsWithTagChanges, (current, plan) => {
         assert.deepEqual([...checkPlan(current, plan), ...checkLimits(current, plan)], []);
       });
       assert.ok(rest !== undefined, 'the passes never end');

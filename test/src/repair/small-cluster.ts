@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { InstanceState } from '../../../src/instances/facts.ts';
 import type {
-  InstancePlan,
+  InstanceRepairPlan,
   RepairFacts,
   RepairInstance,
   RepairJob,
@@ -12,7 +12,7 @@ import type {
   RepairPlan,
 } from '../../../src/repair/facts.ts';
 import type { RepairPassReport } from '../../../src/repair/pass.ts';
-import { planPass } from '../../../src/repair/rules/plan.ts';
+import { planRepairPass } from '../../../src/repair/rules/plan.ts';
 import { situationWith } from '../permissions/situations.ts';
 
 export const P = 'ganeti:watcher:autorepair:';
@@ -157,13 +157,16 @@ export function taggedCluster({ cluster = [], group = [], instances = {} }: Clus
 }
 
 /** New repairs get the ids id-1, id-2, … */
-export function planned(facts: RepairFacts, plan = planPass): RepairPlan {
+export function planned(facts: RepairFacts, plan = planRepairPass): RepairPlan {
   let ids = 0;
   return plan(facts, () => `id-${++ids}`);
 }
 
 /** Returns the plan for each instance, by name. */
-export function plans(facts: RepairFacts, plan = planPass): Readonly<Record<string, InstancePlan>> {
+export function plans(
+  facts: RepairFacts,
+  plan = planRepairPass,
+): Readonly<Record<string, InstanceRepairPlan>> {
   return Object.fromEntries(
     planned(facts, plan).instances.map((instancePlan) => [instancePlan.instance, instancePlan]),
   );

@@ -5,8 +5,8 @@ import { describe, it } from 'node:test';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import type { Opcode } from '../../../src/ganeti/opcodes.ts';
 import type { RepairFacts, RepairInstance, RepairJob, RepairPlan } from '../../../src/repair/facts.ts';
-import { formatChosenNode } from '../../../src/repair/rules/jobs.ts';
-import { planTagsAndSteps } from '../../../src/repair/rules/plan.ts';
+import { formatTargetNodeReason } from '../../../src/repair/rules/jobs.ts';
+import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
 import { submitJobRequests, submitPlan } from '../../../src/repair/submit.ts';
 import { JUST_OBSERVED, situationWith } from '../permissions/situations.ts';
 import {
@@ -80,7 +80,7 @@ async function submit(facts: RepairFacts, { plan, tagging, lostCall, ...options 
   };
   const snapshot = {
     facts,
-    plan: { ...planned(facts, planTagsAndSteps), ...plan },
+    plan: { ...planned(facts, planRepairsWithTagChanges), ...plan },
     tagging: new Set(tagging),
   };
   const results = await submitPlan(call, JUST_OBSERVED, snapshot, {
@@ -221,7 +221,7 @@ describe('the tags of a repair step', () => {
     const facts = clusterOf([down('web', { tags: [ALLOWED, 'old'] })], {
       jobs: [job(90, { instances: ['web'], isStandingBy: true })],
     });
-    const instances = planned(facts, planTagsAndSteps).instances.map((instancePlan) => ({
+    const instances = planned(facts, planRepairsWithTagChanges).instances.map((instancePlan) => ({
       ...instancePlan,
       action: { ...instancePlan.action, memoryLimit: 512 },
       tags: { set: [], remove: ['old'] },
@@ -254,7 +254,12 @@ describe('the reason trail of a job', () => {
       tags: [`maintd:event:${incident}:evacuate:1`],
     });
     const { trails } = await submit(facts, { reason: 'ticket 7' });
-    for (const text of ['gnt-ha:repair:id-1', 'ticket 7: ', incident, formatChosenNode('h3.lab.test')]) {
+    for (const text of [
+      'gnt-ha:repair:id-1',
+      'ticket 7: ',
+      incident,
+      formatTargetNodeReason('h3.lab.test'),
+    ]) {
       assert.ok(String(trails).includes(text), text);
     }
   });

@@ -5,10 +5,10 @@ import { describe, it } from 'node:test';
 import type { InstanceJob } from '../../../src/ganeti/instances.ts';
 import { type LuxiCall, LuxiError } from '../../../src/ganeti/luxi.ts';
 import { failover } from '../../../src/ganeti/opcodes.ts';
-import type { RepairFacts, RepairInstance, RepairType, StepKind } from '../../../src/repair/facts.ts';
+import type { RepairFacts, RepairInstance, RepairStepKind, RepairType } from '../../../src/repair/facts.ts';
 import { toRepairJob } from '../../../src/repair/load-jobs.ts';
 import { findTagJobBackoffs } from '../../../src/repair/rules/jobs.ts';
-import { planTagsAndSteps } from '../../../src/repair/rules/plan.ts';
+import { planRepairsWithTagChanges } from '../../../src/repair/rules/plan.ts';
 import { buildStepOpcodes } from '../../../src/repair/step-opcodes.ts';
 import { type JobRequest, submitJobRequests, submitPlan } from '../../../src/repair/submit.ts';
 import { JUST_OBSERVED, situationWith } from '../permissions/situations.ts';
@@ -45,7 +45,7 @@ async function submitted(
       return dies ? undefined : [true, 100 + sent.length];
     });
   };
-  const plan = planned(facts, planTagsAndSteps);
+  const plan = planned(facts, planRepairsWithTagChanges);
   const options = { reason: undefined, failing: new Map(), isUnattended };
   await submitPlan(call, JUST_OBSERVED, { facts, plan, tagging: new Set() }, options);
   return sent;
@@ -244,7 +244,7 @@ const CONTEXT = {
 const DRBD = { template: 'drbd', secondary: 'h3.lab.test' } as const;
 
 function ops(
-  step: StepKind,
+  step: RepairStepKind,
   given: Partial<RepairInstance> = {},
   type: RepairType = 'failover',
   rest: { start?: boolean; target?: string } = {},

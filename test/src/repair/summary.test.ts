@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { formatProblem } from '../../../src/problems/problem.ts';
 import type {
-  FailedSubmission,
+  FailedJobSubmission,
   RepairFacts,
   RepairInstance,
   RepairNodeState,
   SubmittedRepairJob,
 } from '../../../src/repair/facts.ts';
-import type { PassRefusal, RepairPassReport } from '../../../src/repair/pass.ts';
-import { computeNextPassDelayMs, summarizePass } from '../../../src/repair/summary.ts';
-import { NO_REPAIRS, type RepairState } from '../../../src/state/repair-state.ts';
+import type { RepairPassFailure, RepairPassReport } from '../../../src/repair/pass.ts';
+import { computeNextPassDelayMs, summarizeRepairPass } from '../../../src/repair/summary.ts';
+import { IDLE_REPAIR_STATE, type RepairState } from '../../../src/state/repair-state.ts';
 import { situationWith } from '../permissions/situations.ts';
 import { clusterOf, instance, job, NOW_MS, P, passOf, STATES } from './small-cluster.ts';
 
@@ -23,8 +23,8 @@ const PAUSED = { ...POLICY, situation: situationWith({ pause: 'paused: p1 by roo
 const FULL = new Map(['h3.lab.test', 'h4.lab.test'].map((name) => [name, { memory: 0, disk: 0 }]));
 
 const WEB = { object: 'instance', name: 'web1' } as const;
-const REJECTED: FailedSubmission = { on: WEB, text: 'full', known: true };
-const UNCONFIRMED: FailedSubmission = { on: WEB, text: 'no answer', known: false };
+const REJECTED: FailedJobSubmission = { on: WEB, text: 'full', known: true };
+const UNCONFIRMED: FailedJobSubmission = { on: WEB, text: 'no answer', known: false };
 
 /** The node of web1 is h1. */
 const h1Is = (state: RepairNodeState): Readonly<Record<string, RepairNodeState>> => ({
@@ -41,9 +41,9 @@ function passOver(
   return passOf(clusterOf([instance('web1', given)], rest, states));
 }
 
-function reasonsOf(pass: RepairPassReport, failures: readonly FailedSubmission[] = []): readonly string[] {
-  return summarizePass(
-    { ...NO_REPAIRS, atMs: 0 },
+function reasonsOf(pass: RepairPassReport, failures: readonly FailedJobSubmission[] = []): readonly string[] {
+  return summarizeRepairPass(
+    { ...IDLE_REPAIR_STATE, atMs: 0 },
     { kind: 'ok', value: { ...pass, failures } },
     NOW_MS,
   ).reasons.map(formatProblem);
@@ -124,13 +124,13 @@ describe('the reasons of a pass contain', () => {
 });
 
 const BEFORE_MS = NOW_MS - 20_000;
-const NO_REPLY: PassRefusal = { kind: 'refused', code: 'GNH400', text: 'luxid does not answer' };
+const NO_REPLY: RepairPassFailure = { kind: 'refused', code: 'GNH400', text: 'luxid does not answer' };
 
 /** The state after an earlier pass, in which the repair of an instance had failed. */
 const LAST: RepairState = {
   atMs: BEFORE_MS,
   open: false,
-  counts: { ...NO_REPAIRS.counts, failed: 1 },
+  counts: { ...IDLE_REPAIR_STATE.counts, failed: 1 },
   reasons: [{ code: 'GNH401', text: 'web1: failed', sinceMs: BEFORE_MS }],
   waits: [],
   incidents: [],
@@ -143,7 +143,7 @@ function codesOf({
 }
 
 describe('a pass that luxid does not answer', () => {
-  const unresponsive = summarizePass(LAST, NO_REPLY, NOW_MS);
+  const unresponsive = summarizeRepairPass(LAST, NO_REPLY, NOW_MS);
 
   it('keeps the known counts and problems, and leaves the repairs open', () => {
     assert.deepEqual(
@@ -157,24 +157,27 @@ describe('a pass that luxid does not answer', () => {
   });
 
   it('is one problem that began with the first of these passes', () => {
-    const later = summarizePass(unresponsive, NO_REPLY, NOW_MS + 60_000);
+    const later = summarizeRepairPass(unresponsive, NO_REPLY, NOW_MS + 60_000);
     assert.deepEqual(codesOf(later), codesOf(unresponsive));
   });
 
   it('is forgotten after the next complete pass', () => {
-    assert.deepEqual(codesOf(summarizePass(unresponsive, { kind: 'ok', value: passOver() }, NOW_MS)), []);
+    assert.deepEqual(
+      codesOf(summarizeRepairPass(unresponsive, { kind: 'ok', value: passOver() }, NOW_MS)),
+      [],
+    );
   });
 
   it('names luxid as the problem if luxid serves another master', () => {
-    const moved = summarizePass(LAST, { kind: 'refused', code: 'GNH410', text: 'not here' }, NOW_MS);
+    const moved = summarizeRepairPass(LAST, { kind: 'refused', code: 'GNH410', text: 'not here' }, NOW_MS);
     assert.deepEqual(codesOf(moved), codesOf(unresponsive));
     assert.match(moved.reasons[0]?.text ?? '', /^luxid does not serve this master/);
   });
 });
 
 it('a pass that finds another one running keeps the problems, and notes since when that happens', () => {
-  const busy: PassRefusal = { kind: 'refused', code: 'GNH411', text: 'another pass runs' };
-  const twice = summarizePass(summarizePass(LAST, busy, BEFORE_MS), busy, NOW_MS);
+  const busy: RepairPassFailure = { kind: 'refused', code: 'GNH411', text: 'another pass runs' };
+  const twice = summarizeRepairPass(summarizeRepairPass(LAST, busy, BEFORE_MS), busy, NOW_MS);
   assert.deepEqual(twice, {
     ...LAST,
     atMs: NOW_MS,
@@ -209,7 +212,7 @@ describe('after a complete pass', () => {
   ];
   for (const [title, isOpen, waitMs, pass] of cases) {
     it(`the next one is due after ${waitMs / 1_000} s if ${title}`, () => {
-      const state = summarizePass(LAST, { kind: 'ok', value: pass }, NOW_MS);
+      const state = summarizeRepairPass(LAST, { kind: 'ok', value: pass }, NOW_MS);
       assert.deepEqual([state.open, computeNextPassDelayMs(state, pass)], [isOpen, waitMs]);
     });
   }
@@ -217,7 +220,7 @@ describe('after a complete pass', () => {
   it('each instance is counted by its problem', () => {
     const count = (pass: RepairPassReport): object =>
       Object.fromEntries(
-        Object.entries(summarizePass(LAST, { kind: 'ok', value: pass }, NOW_MS).counts).filter(
+        Object.entries(summarizeRepairPass(LAST, { kind: 'ok', value: pass }, NOW_MS).counts).filter(
           ([, n]) => n > 0,
         ),
       );
@@ -232,5 +235,5 @@ describe('after a complete pass', () => {
 });
 
 it('after a refused pass the next one is due after 5 s', () => {
-  assert.equal(computeNextPassDelayMs(summarizePass(LAST, NO_REPLY, NOW_MS), undefined), 5_000);
+  assert.equal(computeNextPassDelayMs(summarizeRepairPass(LAST, NO_REPLY, NOW_MS), undefined), 5_000);
 });

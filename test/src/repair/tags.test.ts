@@ -8,12 +8,12 @@ import {
   AUTOREPAIR_PREFIX,
   formatPendingTag,
   formatResultTag,
-  formatStartTag,
-  MAX_ID_LENGTH,
+  formatStartAfterRepairTag,
+  MAX_REPAIR_ID_LENGTH,
   parseRepairTag,
+  parseStartAfterRepairTag,
   REPAIR_OUTCOMES,
   type RepairTag,
-  readStartTag,
 } from '../../../src/repair/tags.ts';
 import { anyTag, forAll } from './random-cluster.ts';
 
@@ -170,7 +170,7 @@ describe('a pending tag', () => {
 
   it('always has space for the three jobs after which a repair fails', () => {
     const jobs = [111_111_111, 222_222_222, 333_333_333];
-    const id = 'i'.repeat(MAX_ID_LENGTH);
+    const id = 'i'.repeat(MAX_REPAIR_ID_LENGTH);
     const longest = { type: 'fix-storage', id, since: 99_999_999_999, jobs: [7, ...jobs] } as const;
     const read = parseRepairTag(formatPendingTag(longest));
     assert.deepEqual(read?.kind === 'pending' && read.pending.jobs, jobs);
@@ -195,9 +195,9 @@ describe('a result tag', () => {
 
 describe('the start tag of an instance that must run again after its repair', () => {
   it('names the repair, and is not one of the tags that harep reads', () => {
-    assert.equal(formatStartTag(UUID), `ocf:repair:start:${UUID}`);
-    assert.equal(readStartTag(formatStartTag(UUID)), UUID);
-    assert.equal(readStartTag('ocf:repair:priority:9'), undefined);
-    assert.equal(parseRepairTag(formatStartTag(UUID)), undefined);
+    assert.equal(formatStartAfterRepairTag(UUID), `ocf:repair:start:${UUID}`);
+    assert.equal(parseStartAfterRepairTag(formatStartAfterRepairTag(UUID)), UUID);
+    assert.equal(parseStartAfterRepairTag('ocf:repair:priority:9'), undefined);
+    assert.equal(parseRepairTag(formatStartAfterRepairTag(UUID)), undefined);
   });
 });

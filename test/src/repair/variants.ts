@@ -4,11 +4,11 @@
 import type { InstanceState } from '../../../src/instances/facts.ts';
 import type { RepairFacts } from '../../../src/repair/facts.ts';
 import type * as decide from '../../../src/repair/rules/decide.ts';
+import type * as table from '../../../src/repair/rules/decision-table.ts';
 import type * as diagnose from '../../../src/repair/rules/diagnose.ts';
-import type * as observed from '../../../src/repair/rules/observed.ts';
+import type * as observed from '../../../src/repair/rules/guest-diagnosis.ts';
 import type * as policy from '../../../src/repair/rules/policy.ts';
 import type * as retry from '../../../src/repair/rules/retry.ts';
-import type * as table from '../../../src/repair/rules/table.ts';
 import type * as tags from '../../../src/repair/tags.ts';
 import type { Broken } from '../../campaign/broken/replace.ts';
 import type { PROPERTIES } from './plan-properties.ts';
@@ -39,9 +39,9 @@ const GONE = { name: 'gone', group: 'east', state: 'dead', because: 'it is not l
 /** A variant that takes one state of an instance for another. */
 function mistake(kind: InstanceState['kind'], state: InstanceState, message: RegExp): Variant {
   return {
-    file: 'rules/observed.ts',
+    file: 'rules/guest-diagnosis.ts',
     replace: {
-      applyGuestState: (real) => (expected, instance, primary) => {
+      refineDiagnosisByGuestState: (real) => (expected, instance, primary) => {
         const isMistaken = instance.observed.state.kind === kind;
         const seen = isMistaken ? { ...instance, observed: { ...instance.observed, state } } : instance;
         return real(expected, seen, primary);
@@ -68,9 +68,9 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     /counts as repaired although it is down/,
   ),
   'an instance fails over although it still runs on its offline node': {
-    file: 'rules/observed.ts',
+    file: 'rules/guest-diagnosis.ts',
     replace: {
-      applyGuestState: (real) => (expected, instance, primary) => {
+      refineDiagnosisByGuestState: (real) => (expected, instance, primary) => {
         const isRunning = instance.observed.state.kind === 'running';
         return real(expected, instance, isRunning ? { ...primary, state: 'online' } : primary);
       },
@@ -78,17 +78,17 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [SAFE, /it is running on its offline primary/],
   },
   'an instance fails over to an old copy without consent': {
-    file: 'rules/observed.ts',
+    file: 'rules/guest-diagnosis.ts',
     replace: {
-      applyGuestState: (real) => (expected, instance, primary) =>
+      refineDiagnosisByGuestState: (real) => (expected, instance, primary) =>
         real(expected, { ...instance, mayUseOldCopy: true }, primary),
     },
     caughtBy: [SAFE, /failover to an old copy without consent/],
   },
   'a stopped instance moves from its good copy to an old one': {
-    file: 'rules/observed.ts',
+    file: 'rules/guest-diagnosis.ts',
     replace: {
-      applyGuestState: (real) => (expected, instance, primary) =>
+      refineDiagnosisByGuestState: (real) => (expected, instance, primary) =>
         real(
           expected,
           primary.state === 'dead'
@@ -100,16 +100,16 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [SAFE, /to an old copy beside a good one/],
   },
   'a drained secondary counts as lost, as in harep': {
-    file: 'rules/table.ts',
+    file: 'rules/decision-table.ts',
     replace: {
-      MIRRORED_DECISIONS: ({ dead, ...others }) => ({ ...others, dead: { ...dead, drained: dead.dead } }),
+      DRBD_REPAIR_DECISIONS: ({ dead, ...others }) => ({ ...others, dead: { ...dead, drained: dead.dead } }),
     },
     caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
   },
   'a plain instance is reinstalled because its node is drained, as in harep': {
-    file: 'rules/table.ts',
+    file: 'rules/decision-table.ts',
     replace: {
-      UNMIRRORED_DECISIONS: ({ local, ...others }) => ({
+      NON_DRBD_REPAIR_DECISIONS: ({ local, ...others }) => ({
         ...others,
         local: { ...local, drained: local.dead },
       }),
@@ -117,9 +117,9 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [SAFE, /reinstall destroys the last good copy, on (drained|not-vm-capable)/],
   },
   'the secondary is replaced although the primary has failed': {
-    file: 'rules/table.ts',
+    file: 'rules/decision-table.ts',
     replace: {
-      MIRRORED_DECISIONS: ({ dead, online, ...others }) => ({
+      DRBD_REPAIR_DECISIONS: ({ dead, online, ...others }) => ({
         ...others,
         online,
         dead: { ...dead, drained: online.drained },
@@ -128,13 +128,15 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
     caughtBy: [SAFE, /replace-secondary destroys the last good copy|may start nothing: dead/],
   },
   'a node that is marked offline counts as failed although it answers': {
-    file: 'rules/table.ts',
-    replace: { toTableState: (real) => (state) => (state === 'offline-running' ? 'dead' : real(state)) },
+    file: 'rules/decision-table.ts',
+    replace: {
+      toDecisionTableNodeState: (real) => (state) => (state === 'offline-running' ? 'dead' : real(state)),
+    },
     caughtBy: [SAFE, /starts it elsewhere although it may run on its primary, offline-running/],
   },
   'a node whose state is unknown counts as failed': {
-    file: 'rules/table.ts',
-    replace: { toTableState: (real) => (state) => (state === 'unknown' ? 'dead' : real(state)) },
+    file: 'rules/decision-table.ts',
+    replace: { toDecisionTableNodeState: (real) => (state) => (state === 'unknown' ? 'dead' : real(state)) },
     caughtBy: [SAFE, /starts it elsewhere although it may run on its primary, unknown/],
   },
   'a node that Ganeti does not list counts as failed': {
@@ -151,7 +153,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   },
   'a step starts while another job is running': {
     file: 'rules/decide.ts',
-    replace: { findRunningWork: () => () => undefined },
+    replace: { findUnfinishedJobWait: () => () => undefined },
     caughtBy: [SAFE, /a step starts while job \d+ has not ended/],
   },
   'a repair does more than is allowed': {
@@ -165,7 +167,8 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'repairs start while the cluster is paused': {
     file: 'rules/decide.ts',
     replace: {
-      decideInstance: (real) => (instanceCase, newId) => real({ ...instanceCase, stopped: undefined }, newId),
+      decideInstanceRepair: (real) => (instanceCase, newId) =>
+        real({ ...instanceCase, stopped: undefined }, newId),
     },
     caughtBy: [SAFE, /although repairs are stopped/],
   },
@@ -195,7 +198,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'a job removes a tag that does not exist, and fails completely': {
     file: 'rules/decide.ts',
     replace: {
-      endRepairs: (real) => (instanceCase, pendings, outcome) => {
+      planRepairResultTags: (real) => (instanceCase, pendings, outcome) => {
         const { set, remove } = real(instanceCase, pendings, outcome);
         return { set, remove: [...remove, ...pendings.map(({ id }) => `ocf:repair:start:${id}`)] };
       },
@@ -216,7 +219,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'all repairs start at once': {
     file: 'tags.ts',
     replace: {
-      RunningRepairs: (real) =>
+      RunningRepairCounter: (real) =>
         class extends real {
           override findExceededLimit(): undefined {}
         },
@@ -226,7 +229,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'repairs that are already running are not counted': {
     file: 'tags.ts',
     replace: {
-      RunningRepairs: (real) =>
+      RunningRepairCounter: (real) =>
         class extends real {
           #asked = false;
 
@@ -236,7 +239,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
 
           override findExceededLimit(
             nodes: readonly string[],
-          ): ReturnType<tags.RunningRepairs['findExceededLimit']> {
+          ): ReturnType<tags.RunningRepairCounter['findExceededLimit']> {
             this.#asked = true;
             return super.findExceededLimit(nodes);
           }
@@ -246,7 +249,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   },
   'the order of repairs depends on the order in which Ganeti lists the instances': {
     file: 'rules/policy.ts',
-    replace: { compareByImportance: () => (left, right) => right.priority - left.priority },
+    replace: { compareByRepairPriority: () => (left, right) => right.priority - left.priority },
     caughtBy: [ORDER, /deep-equal/],
   },
   'an unreadable tag of one instance blocks all repairs, as in harep': {
@@ -276,7 +279,7 @@ export const VARIANTS: Readonly<Record<string, Variant>> = {
   'the pending tag stays when the instance is healthy again': {
     file: 'rules/decide.ts',
     replace: {
-      decideHealthy:
+      decideForHealthyInstance:
         (real) =>
         (...given) => ({ ...real(...given), state: 'healthy', action: { kind: 'none' } }),
     },

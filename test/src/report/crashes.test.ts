@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { InstanceJob } from '../../../src/ganeti/instances.ts';
-import { decideMessages, NO_PROBLEM_TIMES } from '../../../src/notify/rules.ts';
-import type { CrashRecord, Logbook } from '../../../src/report/records.ts';
+import { decideDueNotifications, EMPTY_PROBLEM_TIMESTAMPS } from '../../../src/notify/rules.ts';
+import type { GuestCrashRecord, Logbook } from '../../../src/report/records.ts';
 import {
-  type Crash,
-  findCrash,
+  detectGuestCrash,
   findRepeatedCrashes,
+  type GuestCrash,
   updateCrashRecords,
 } from '../../../src/report/rules/crashes.ts';
 import { mergeLogbooks } from '../../../src/report/rules/logbook.ts';
@@ -20,10 +20,15 @@ const SEEN = { node: 'h3', pid: 1, seenMs: 1_000, ring: 4 };
 
 const EMPTY: Logbook = { failures: [], crashes: [], messages: [] };
 
-const crashOf = (name: string, atMs: number): Crash => ({ ...SEEN, instance: name, isReplaced: false, atMs });
+const crashOf = (name: string, atMs: number): GuestCrash => ({
+  ...SEEN,
+  instance: name,
+  isReplaced: false,
+  atMs,
+});
 
 /** The guest crashes, and runs again at once. */
-function crash(before: readonly CrashRecord[], name: string, atMs: number): CrashRecord[] {
+function crash(before: readonly GuestCrashRecord[], name: string, atMs: number): GuestCrashRecord[] {
   return updateCrashRecords(before, [crashOf(name, atMs)], new Map([[name, SEEN]]), atMs);
 }
 
@@ -45,7 +50,7 @@ describe('the end of a process', () => {
       noResources: false,
       ...given,
     };
-    return findCrash({ ...crashOf('web', 0), isReplaced }, [job], 3_000) !== undefined;
+    return detectGuestCrash({ ...crashOf('web', 0), isReplaced }, [job], 3_000) !== undefined;
   };
 
   it('is no crash after a shutdown, a reboot or a failed failover', () => {
@@ -68,7 +73,7 @@ describe('crashes are a problem', () => {
     adminState: 'up' | 'down' = 'up',
   ): boolean => {
     const web = instance('web', { adminState });
-    const records = hours.reduce<CrashRecord[]>(
+    const records = hours.reduce<GuestCrashRecord[]>(
       (before, hour) => crash(before, web.name, hour * HOUR_MS),
       [],
     );
@@ -106,7 +111,7 @@ describe('restarts are told', () => {
         health: undefined,
         isMaster: true,
       };
-      logbook = decideMessages({ ...logbook, crashes }, NO_PROBLEM_TIMES, facts).logbook;
+      logbook = decideDueNotifications({ ...logbook, crashes }, EMPTY_PROBLEM_TIMESTAMPS, facts).logbook;
     }
     return logbook.messages.map(({ subject }) => subject);
   }

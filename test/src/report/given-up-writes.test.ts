@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ObservedMirror } from '../../../src/instances/facts.ts';
 import type { FailureRecord } from '../../../src/report/records.ts';
-import { makeReport } from '../../../src/report/rules/report.ts';
+import { buildFailureReport } from '../../../src/report/rules/report.ts';
 import { updateFailureRecords } from '../../../src/report/rules/track-failures.ts';
 import { snapshotOf } from '../cluster/rules/small-snapshot.ts';
 import { clusterOf, INSTANCE_STATES, NO_OBSERVATION, planned } from '../repair/small-cluster.ts';
@@ -34,7 +34,7 @@ function follow(record: FailureRecord, givenUp?: ObservedMirror['givenUp']): Fai
 }
 
 const listNotes = (record: FailureRecord) =>
-  makeReport(record, undefined).notes.filter((note) => note.startsWith('web'));
+  buildFailureReport(record, undefined).notes.filter((note) => note.startsWith('web'));
 
 describe('the report of a failure', () => {
   const GIVEN_UP = { node: 'b', sinceMs: DIED_MS - 60_000 };

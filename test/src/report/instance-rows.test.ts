@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import type { InstanceHealth } from '../../../src/health/rules/instances.ts';
 import { renderFailureSection } from '../../../src/monitoring/page-failure.ts';
 import type { AffectedInstance } from '../../../src/report/records.ts';
-import { formatReport, makeReport } from '../../../src/report/rules/report.ts';
+import { buildFailureReport, formatFailureReport } from '../../../src/report/rules/report.ts';
 import { clusterView, lineOf } from '../monitoring/views.ts';
 import { DIED_MS, failureOf } from './records.ts';
 
@@ -35,7 +35,7 @@ function observe(
 }
 
 function listLines(...observed: Parameters<typeof observe>): readonly string[] {
-  const text = formatReport(makeReport(...observe(...observed)));
+  const text = formatFailureReport(buildFailureReport(...observe(...observed)));
   return /offline in Ganeti\n(.*?)\n\n/s.exec(text)?.[1]?.split('\n') ?? [];
 }
 
@@ -49,7 +49,10 @@ describe('the report of a failure', () => {
     assert.deepEqual(listLines(started(40, 2)), [
       '   69.0 s  40 instances run on 2 nodes; the first ran after 30.0 s',
     ]);
-    assert.match(formatReport(makeReport(...observe(started(40, 2)))), /run: gnt-ha report --all/);
+    assert.match(
+      formatFailureReport(buildFailureReport(...observe(started(40, 2)))),
+      /run: gnt-ha report --all/,
+    );
   });
 
   for (const nodes of [1, 31]) {

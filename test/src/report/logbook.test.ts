@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { LOGBOOK_FILE } from '../../../src/env/paths.ts';
-import { answerLogbookExchange, readLogbook } from '../../../src/report/logbook.ts';
+import { handleLogbookSyncRequest, readLogbook } from '../../../src/report/logbook.ts';
 import type { Logbook } from '../../../src/report/records.ts';
 import { mergeLogbooks } from '../../../src/report/rules/logbook.ts';
-import { formatReport, makeReport } from '../../../src/report/rules/report.ts';
+import { buildFailureReport, formatFailureReport } from '../../../src/report/rules/report.ts';
 import { MAX_INSTANCES_PER_FAILURE } from '../../../src/report/rules/track-failures.ts';
 import { makeDisk } from '../../simulator/world/disk.ts';
 import { clusterView, lineOf } from '../monitoring/views.ts';
@@ -71,7 +71,7 @@ describe('the hook of a candidate', () => {
     const failures = Array.from({ length: 20 }, (_, index) => failureOf({ id: `${index}`, instances }));
     const files = makeDisk(() => 0);
     files.put(LOGBOOK_FILE, JSON.stringify(logbookOf({ failures })));
-    assert.ok(answerLogbookExchange({ files, vars: {} }).length < 120_000);
+    assert.ok(handleLogbookSyncRequest({ files, vars: {} }).length < 120_000);
     assert.equal(readLogbook({ files }).failures.at(-1)?.instances?.length, MAX_INSTANCES_PER_FAILURE);
   });
 
@@ -79,7 +79,7 @@ describe('the hook of a candidate', () => {
     const files = makeDisk(() => 0);
     const logbook = logbookOf({ failures: [failureOf()] });
     files.put(LOGBOOK_FILE, JSON.stringify(logbook));
-    answerLogbookExchange({ files, vars: { GANETI_MAINTD_REQUEST: 'garbage' } });
+    handleLogbookSyncRequest({ files, vars: { GANETI_MAINTD_REQUEST: 'garbage' } });
     assert.deepEqual(readLogbook({ files }), logbook);
   });
 });
@@ -89,7 +89,7 @@ describe('a report', () => {
 
   it('counts all seconds from the death of the node', () => {
     assert.equal(
-      formatReport(makeReport(failureOf(), healthWith('a'))),
+      formatFailureReport(buildFailureReport(failureOf(), healthWith('a'))),
       `b failed at 2026-11-21 03:00:00 UTC. 1 instance ran again after 30.0 s.
 Pacemaker's reason to fence b: "peer is no longer part of the cluster".
 
@@ -107,7 +107,7 @@ action needed:
   });
 
   it('says that the reason for a fencing is not known, and has no time of death then', () => {
-    const text = formatReport(makeReport(fencingBy('pacemaker-controld.108'), undefined));
+    const text = formatFailureReport(buildFailureReport(fencingBy('pacemaker-controld.108'), undefined));
     assert.match(
       text,
       /^b was fenced at 2026-11-21 03:00:09 UTC\. 1 instance ran again 21\.0 s after the fencing\./,
@@ -118,12 +118,12 @@ action needed:
 
   it('is no rehearsal if another node has failed during one', () => {
     const rehearsal = fencingBy('(null).ganeti-ha-rehearsal.606');
-    const { kind, what } = makeReport(
+    const { kind, what } = buildFailureReport(
       { ...rehearsal, nodes: [...rehearsal.nodes, failedNodeOf({ node: 'c' })] },
       undefined,
     );
     assert.deepEqual(
-      [makeReport(rehearsal, undefined).kind, kind, what],
+      [buildFailureReport(rehearsal, undefined).kind, kind, what],
       ['rehearsal', 'failure', 'b was fenced and c failed'],
     );
   });
@@ -132,7 +132,9 @@ action needed:
     const instances = [{ instance: 'web', from: 'b', to: null, runningMs: null }];
     const lines = (['down', 'busy', 'running', 'unknown'] as const).map((state) => {
       const { health } = clusterView({}, { instances: [lineOf('web', { node: 'a', state })] });
-      return /- {2}(web .*)/.exec(formatReport(makeReport(failureOf({ instances }), health)))?.[1];
+      return /- {2}(web .*)/.exec(
+        formatFailureReport(buildFailureReport(failureOf({ instances }), health)),
+      )?.[1];
     });
     assert.deepEqual(lines, [
       'web is down',
@@ -143,13 +145,13 @@ action needed:
   });
 
   it('says where an instance runs now, if it has moved since', () => {
-    const text = formatReport(makeReport(failureOf(), healthWith('b')));
+    const text = formatFailureReport(buildFailureReport(failureOf(), healthWith('b')));
     assert.match(text, /web runs on a; now it is running on b\n\nNo action is needed\.\n$/);
   });
 
   it('does not say that nothing is left where the instances are not known', () => {
     assert.doesNotMatch(
-      formatReport(makeReport(failureOf(), clusterView({}, { instances: null }).health)),
+      formatFailureReport(buildFailureReport(failureOf(), clusterView({}, { instances: null }).health)),
       /No action/,
     );
   });

@@ -6,8 +6,8 @@ import { defineSetupCommand } from '../../../src/cli/setup-options.ts';
 import {
   BMC_PASSWORD_FILE,
   FENCE_OPTIONS_FILE,
+  LAST_APPLIED_SETUP_FILE,
   SETUP_FILE,
-  SETUP_RECORD_FILE,
 } from '../../../src/env/paths.ts';
 import { listNotificationTargets } from '../../../src/setup/settings.ts';
 import { FIRST_LINE, Site } from './sites.ts';
@@ -182,7 +182,7 @@ describe('a secret', () => {
     const { copies } = await site.setUp(
       `${FIRST_LINE} --set fencing.devices.0.options-file=/root/options --notify ${url}`,
     );
-    for (const path of [SETUP_FILE, SETUP_RECORD_FILE]) {
+    for (const path of [SETUP_FILE, LAST_APPLIED_SETUP_FILE]) {
       assert.doesNotMatch(site.read('h2', path) ?? '-secret', /-secret/);
     }
     assert.deepEqual(
@@ -299,7 +299,7 @@ it('a node that is no master candidate supplies no settings, whatever time it cl
   const { entries, record } = await site.setUp(FIRST_LINE);
   site.write('h3', SETUP_FILE, BY_HAND.replace('admin', 'intruder'));
   site.write('h3', BMC_PASSWORD_FILE, 'forged');
-  site.write('h3', SETUP_RECORD_FILE, JSON.stringify({ ...record, timeMs: 9_000 }));
+  site.write('h3', LAST_APPLIED_SETUP_FILE, JSON.stringify({ ...record, timeMs: 9_000 }));
   const again = await site.setUp();
   assert.deepEqual(again.entries, entries);
   assert.match(again.outline.join('\n'), /^replace newer settings .* on h3.lab.test$/m);
@@ -349,10 +349,11 @@ it('a node from another cluster gets our file, although its own is newer', async
   const site = new Site(t);
   const { entries, record } = await site.setUp(FIRST_LINE);
   site.write('h3', SETUP_FILE, BY_HAND);
-  site.write('h3', SETUP_RECORD_FILE, JSON.stringify({ ...record, cluster: 'other', timeMs: 9_000 }));
+  site.write('h3', LAST_APPLIED_SETUP_FILE, JSON.stringify({ ...record, cluster: 'other', timeMs: 9_000 }));
   assert.deepEqual((await site.setUp()).entries, entries);
-  for (const path of [SETUP_FILE, SETUP_RECORD_FILE])
+  for (const path of [SETUP_FILE, LAST_APPLIED_SETUP_FILE]) {
     assert.equal(site.read('h3', path), site.read('h1', path));
+  }
 });
 
 it('the plan says that an edit on another node is replaced', async (t) => {
@@ -370,8 +371,9 @@ describe('the setup of a hook', () => {
     site.down = [];
     site.write('h1', '/root/bmc', 'untried');
     await site.setUp('--nodes-only');
-    for (const path of [SETUP_FILE, SETUP_RECORD_FILE])
+    for (const path of [SETUP_FILE, LAST_APPLIED_SETUP_FILE]) {
       assert.equal(site.read('h3', path), site.read('h1', path));
+    }
     assert.equal(site.read('h3', BMC_PASSWORD_FILE), 'first-secret\n');
   });
 

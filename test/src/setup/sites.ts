@@ -6,10 +6,10 @@ import { mkdtempSync, rmSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { defineSetupCommand, toSettingEdits } from '../../../src/cli/setup-options.ts';
+import { defineSetupCommand, flagsToConfigFileEdits } from '../../../src/cli/setup-options.ts';
 import type { Command, CommandOutcome, Env, Files } from '../../../src/env/env.ts';
 import { createRealFiles } from '../../../src/env/real.ts';
-import { reportHost } from '../../../src/setup/observe.ts';
+import { collectLocalHostReport } from '../../../src/setup/observe.ts';
 import type { SetupFacts, SetupStep } from '../../../src/setup/rules/facts.ts';
 import { planFileDistribution } from '../../../src/setup/rules/shared-files.ts';
 import { loadSettings, type SetupSettings } from '../../../src/setup/settings.ts';
@@ -85,7 +85,9 @@ export class Site {
       .filter((host) => !this.removed.includes(host))
       .map(async (host) => [
         host,
-        this.down.includes(host) ? undefined : { ...(await reportHost(this.#envOf(host), '1')), members },
+        this.down.includes(host)
+          ? undefined
+          : { ...(await collectLocalHostReport(this.#envOf(host), '1')), members },
       ]);
     return {
       ...facts(Object.fromEntries(await Promise.all(reports))),
@@ -101,7 +103,7 @@ export class Site {
     return await loadSettings(
       env,
       await this.observe(),
-      toSettingEdits(env, command.opts()),
+      flagsToConfigFileEdits(env, command.opts()),
       line === '--nodes-only',
     );
   }

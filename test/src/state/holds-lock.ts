@@ -2,7 +2,7 @@
 
 import { appendFileSync } from 'node:fs';
 import { createRealEnv } from '../../../src/env/real.ts';
-import { withPassLock } from '../../../src/state/lock.ts';
+import { withNodePassLock } from '../../../src/state/lock.ts';
 
 /**
  * `holds-lock.ts TIMES HOLD_MS`: takes the pass lock several times. Writes to /diary when it gets the lock and before
@@ -13,7 +13,7 @@ const env = createRealEnv(process.env, () => {});
 const diary = `${process.env.GANETI_HA_ROOT}/diary`;
 
 for (let count = 0; count < Number(times); count++) {
-  await withPassLock(env, 30_000, async () => {
+  await withNodePassLock(env, 30_000, async () => {
     appendFileSync(diary, `${process.pid} in\n`);
     if (hold === 'for-ever') {
       process.stdout.write('held\n');

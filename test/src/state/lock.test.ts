@@ -7,7 +7,7 @@ import { utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { NODE_PASS_LOCK_FILE } from '../../../src/env/paths.ts';
 import { formatProcessIdentity } from '../../../src/env/process.ts';
-import { withLock, withPassLock } from '../../../src/state/lock.ts';
+import { withLock, withNodePassLock } from '../../../src/state/lock.ts';
 import type { Machine } from '../ganeti/machine.ts';
 import { onMachine } from '../ganeti/on-machine.ts';
 
@@ -31,31 +31,31 @@ async function killedHolder(machine: Machine): Promise<void> {
 }
 
 onMachine('the result is returned and the lock is removed, even if the work throws', async (machine) => {
-  assert.equal(await withPassLock(machine.env, 0, async () => 5), 5);
+  assert.equal(await withNodePassLock(machine.env, 0, async () => 5), 5);
   await assert.rejects(
-    withPassLock(machine.env, 0, () => Promise.reject(new RangeError('no'))),
+    withNodePassLock(machine.env, 0, () => Promise.reject(new RangeError('no'))),
     RangeError,
   );
   assert.equal(machine.read(NODE_PASS_LOCK_FILE), undefined);
 });
 
 onMachine('a second pass gives up after its timeout while the first one runs', async (machine) => {
-  await withPassLock(machine.env, 0, async () => {
+  await withNodePassLock(machine.env, 0, async () => {
     assert.match(machine.read(NODE_PASS_LOCK_FILE) ?? '', new RegExp(`^${process.pid} \\d+\n$`));
-    assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), undefined);
+    assert.equal(await withNodePassLock(machine.env, 0, async () => 'ran'), undefined);
     const started = performance.now();
-    assert.equal(await withPassLock(machine.env, 200, async () => 'ran'), undefined);
+    assert.equal(await withNodePassLock(machine.env, 200, async () => 'ran'), undefined);
     assert.ok(performance.now() - started >= 190);
   });
 });
 
 onMachine('a second pass waits for the first', async (machine) => {
-  const first = withPassLock(
+  const first = withNodePassLock(
     machine.env,
     0,
     () => new Promise((resolve) => setTimeout(resolve, 200, 'first')),
   );
-  assert.equal(await withPassLock(machine.env, 10_000, async () => 'second'), 'second');
+  assert.equal(await withNodePassLock(machine.env, 10_000, async () => 'second'), 'second');
   assert.equal(await first, 'first');
 });
 
@@ -73,7 +73,7 @@ onMachine('three processes never have the lock at the same time', async (machine
 onMachine('the lock of a killed process is taken over at once', async (machine) => {
   await killedHolder(machine);
   assert.notEqual(machine.read(NODE_PASS_LOCK_FILE), undefined);
-  assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), 'ran');
+  assert.equal(await withNodePassLock(machine.env, 0, async () => 'ran'), 'ran');
   assert.equal(machine.read(NODE_PASS_LOCK_FILE), undefined);
 });
 
@@ -99,12 +99,13 @@ onMachine('a process does not remove a new lock that has replaced an abandoned o
     ...machine.env.files,
     read: (path: string) => {
       const seen = machine.env.files.read(path);
-      if (path === NODE_PASS_LOCK_FILE && ++reads === 1)
+      if (path === NODE_PASS_LOCK_FILE && ++reads === 1) {
         machine.put(NODE_PASS_LOCK_FILE, formatProcessIdentity(machine.env));
+      }
       return seen;
     },
   };
-  assert.equal(await withPassLock({ ...machine.env, files }, 0, async () => 'ran'), undefined);
+  assert.equal(await withNodePassLock({ ...machine.env, files }, 0, async () => 'ran'), undefined);
   assert.equal(machine.read(NODE_PASS_LOCK_FILE), formatProcessIdentity(machine.env));
 });
 
@@ -112,16 +113,16 @@ onMachine('a process does not remove a new lock that has replaced an abandoned o
 for (const text of ['', 'garbage', '0 0', '-1 0', '1.5 0', `${process.pid}`, `${process.pid} 1`]) {
   onMachine(`a lock file with the text “${text}” has no owner`, async (machine) => {
     machine.put(NODE_PASS_LOCK_FILE, `${text}\n`);
-    assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), 'ran');
+    assert.equal(await withNodePassLock(machine.env, 0, async () => 'ran'), 'ran');
   });
 }
 
 onMachine('a lock stays valid while its process runs, even if the clock is changed', async (machine) => {
-  await withPassLock(machine.env, 0, async () => {
+  await withNodePassLock(machine.env, 0, async () => {
     for (const hours of [-24, 24]) {
       const time = Date.now() / 1000 + hours * 3600;
       utimesSync(machine.root + NODE_PASS_LOCK_FILE, time, time);
-      assert.equal(await withPassLock(machine.env, 0, async () => 'ran'), undefined);
+      assert.equal(await withNodePassLock(machine.env, 0, async () => 'ran'), undefined);
     }
   });
 });
@@ -129,7 +130,7 @@ onMachine('a lock stays valid while its process runs, even if the clock is chang
 onMachine('a guard file that a crash has left only delays the next pass', async (machine) => {
   machine.put(NODE_PASS_LOCK_FILE, '999999999 1\n');
   machine.put(`${NODE_PASS_LOCK_FILE}.guard`, '999999999 1\n');
-  assert.equal(await withPassLock(machine.env, 2_000, async () => 'ran'), 'ran');
+  assert.equal(await withNodePassLock(machine.env, 2_000, async () => 'ran'), 'ran');
 });
 
 onMachine(
@@ -138,7 +139,7 @@ onMachine(
     machine.put('/run/ganeti-ha', 'in the way');
     const logged: string[] = [];
     const env = { ...machine.env, log: (_: string, message: string) => logged.push(message) };
-    assert.equal(await withPassLock(env, 0, async () => 'ran'), 'ran');
+    assert.equal(await withNodePassLock(env, 0, async () => 'ran'), 'ran');
     assert.match(logged.join('\n'), /pass lock not taken/);
     assert.equal(await withLock(env, NODE_PASS_LOCK_FILE, 0, async () => 'ran', true), undefined);
     assert.match(logged.at(-1) ?? '', /pass lock not taken .*; nothing is done/);

@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { acceptOldConfiguration, isOldConfigurationAccepted } from '../../../src/state/run-state.ts';
+import { allowMasterWithOutdatedConfig, isOutdatedConfigAllowed } from '../../../src/state/run-state.ts';
 import { scopedMachine } from '../ganeti/on-machine.ts';
 
 const { env } = scopedMachine();
 
 it('an old configuration is accepted only after the command, and only for ten minutes', () => {
   const isAcceptedAfter = (minutes: number): boolean =>
-    isOldConfigurationAccepted({ ...env, clock: { ...env.clock, now: () => Date.now() + minutes * 60_000 } });
+    isOutdatedConfigAllowed({ ...env, clock: { ...env.clock, now: () => Date.now() + minutes * 60_000 } });
   assert.equal(isAcceptedAfter(0), false);
-  acceptOldConfiguration(env);
+  allowMasterWithOutdatedConfig(env);
   assert.deepEqual([0, 9, 11].map(isAcceptedAfter), [true, true, false]);
 });

@@ -8,7 +8,7 @@ import * as paths from '../../../src/env/paths.ts';
 import { FaultReportStore } from '../../../src/incidents/report-store.ts';
 import { deleteDrainRecord, writeDrainRecord } from '../../../src/master/queue-drain.ts';
 import { LocalLogbook, removeLogbook } from '../../../src/report/logbook.ts';
-import { reportSetupRecord } from '../../../src/setup/observe.ts';
+import { backUpAndReadSetupRecord } from '../../../src/setup/observe.ts';
 import { readEntriesSince } from '../../../src/state/event-log.ts';
 import { describeLogEntry } from '../../../src/state/event-texts.ts';
 import { readPublishedProblems } from '../../../src/state/problems.ts';
@@ -52,24 +52,24 @@ const WRITERS: Readonly<Record<string, Writer>> = {
     remove: deleteDrainRecord,
   },
   // Setup asks each node for its report, and then copies the new record there.
-  [paths.SETUP_RECORD_FILE]: {
+  [paths.LAST_APPLIED_SETUP_FILE]: {
     write: (env, timeMs) => {
-      reportSetupRecord(env);
+      backUpAndReadSetupRecord(env);
       const copies = { [paths.SETUP_FILE]: { source: paths.SETUP_FILE, hash: 'a' } };
       const record: SetupRecord = { cluster: 'gnt', timeMs, copies, optionNames: [], tags: [] };
-      env.files.write(paths.SETUP_RECORD_FILE, JSON.stringify(record));
+      env.files.write(paths.LAST_APPLIED_SETUP_FILE, JSON.stringify(record));
     },
   },
   [paths.DRBD_STATE_FILE]: {
     write: (env, number) => updateLocalDrbdState(env, { duty: { kind: 'all', except: [`${number}`] } }),
   },
-  [paths.KNOWN_OFFLINE_FILE]: { write: markConfigOutdated, remove: clearConfigOutdated },
+  [paths.OWN_NODE_MARKED_OFFLINE_FILE]: { write: markConfigOutdated, remove: clearConfigOutdated },
 };
 
 /** Lines are only added to the logs. The record of a repair command is never replaced. The probe holds nothing. */
 const NEVER_REPLACED: readonly string[] = [
   paths.EVENT_LOG_FILE,
-  paths.OLD_EVENT_LOG_FILE,
+  paths.ROTATED_EVENT_LOG_FILE,
   paths.REHEARSAL_LOG_FILE,
   paths.NODE_REPAIRS_DIR,
 ];

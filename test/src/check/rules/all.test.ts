@@ -2,27 +2,27 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { ReadinessReport } from '../../../../src/check/node-hook.ts';
+import type { FailoverReadinessReport } from '../../../../src/check/node-hook.ts';
 import type { PacemakerSetup } from '../../../../src/check/read-cib.ts';
 import {
   ALL_CHECKS,
   evaluateChecks,
   groupResultsByCause,
-  toVerdict,
+  summarizeCheckForHealth,
 } from '../../../../src/check/rules/all.ts';
 import { assessDrbd } from '../../../../src/check/rules/drbd.ts';
-import type { Answer, CheckFacts, MasterOnlyFacts } from '../../../../src/check/rules/facts.ts';
+import type { CheckFacts, MasterOnlyFacts, ValueOrUnknown } from '../../../../src/check/rules/facts.ts';
 import type { CheckStatus } from '../../../../src/check/rules/finding.ts';
-import { assessLinks } from '../../../../src/check/rules/links.ts';
-import { predictFailure, predictRecovery } from '../../../../src/check/rules/prediction.ts';
-import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
+import { assessCorosyncLinks } from '../../../../src/check/rules/links.ts';
+import { predictNodeFailureHandling, predictRecovery } from '../../../../src/check/rules/prediction.ts';
+import { EMPTY_DRBD_CIB_STATE } from '../../../../src/drbd/rules/ahead-records.ts';
 import { DRBD_HELPER_PATH } from '../../../../src/env/paths.ts';
 import type { ConfiguredDevice } from '../../../../src/fencing/devices.ts';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import { RESTORE_HOOKS_REMEDY } from '../../../../src/ganeti/hooks.ts';
-import type { VerifyReport } from '../../../../src/ganeti/noded.ts';
-import type { NodeRequirements, RequirementsReport } from '../../../../src/ganeti/requirements.ts';
-import type { AgentInstance } from '../../../../src/pacemaker/cib.ts';
+import type { NodeRequirements, UnmetRequirementsReport } from '../../../../src/ganeti/node-requirements.ts';
+import type { NodeVerifyReport } from '../../../../src/ganeti/noded.ts';
+import type { ResourceAgentInstance } from '../../../../src/pacemaker/cib.ts';
 import { withGanetiAddressesComment } from '../../../../src/pacemaker/corosync-conf.ts';
 import { setting } from '../../../../src/pacemaker/corosync-syntax.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
@@ -49,7 +49,7 @@ function pacemakerNode(name: string): PacemakerNode {
   return { ...goneNode(name), id: name, online: true, expectedUp: true, attributes: {} };
 }
 
-function instance(type: string, nodes: readonly string[]): AgentInstance {
+function instance(type: string, nodes: readonly string[]): ResourceAgentInstance {
   return { id: type, type, role: 'Started', disabled: false, containers: [], nodes };
 }
 
@@ -60,12 +60,12 @@ function agent(type: string, changes: Partial<AgentSetup> = {}): AgentSetup {
   return { id: type, primitive: type, type, cloned, notify: cloned, short: [], monitored: true, ...changes };
 }
 
-function known<T>(value: T): Answer<T> {
+function known<T>(value: T): ValueOrUnknown<T> {
   return { kind: 'ok', value };
 }
 
 function reports(
-  b: Partial<VerifyReport & { programSize: number | 'missing' }> = {},
+  b: Partial<NodeVerifyReport & { programSize: number | 'missing' }> = {},
 ): MasterOnlyFacts['nodes'] {
   const good = { clockMs: 20, release: '3.0.2', certificate: undefined, programSize: 100 };
   return new Map(NODES.map((node) => [node, known({ ...good, ...(node === 'b' ? b : {}) })]));
@@ -101,7 +101,7 @@ const REPORT = {
   featureSets: new Map(NODES.map((node) => [node, '3.16.1'])),
 };
 
-type Trial = ReadinessReport['trials'][number]['result'];
+type Trial = FailoverReadinessReport['trials'][number]['result'];
 
 const ON: Trial = { kind: 'on', durationMs: 500 };
 
@@ -110,7 +110,7 @@ function readinessOf(
   me: string,
   ofB: readonly string[] = ['fence-b'],
   result = ON,
-): ReadinessReport & RequirementsReport {
+): FailoverReadinessReport & UnmetRequirementsReport {
   const usable = NODES.filter((node) => node !== me).map(
     (node) => [node, node === 'b' ? [...ofB] : [`fence-${node}`]] as const,
   );
@@ -134,7 +134,7 @@ function readinessOf(
 }
 
 function answersOf(
-  answer: (node: string) => ReadinessReport & RequirementsReport,
+  answer: (node: string) => FailoverReadinessReport & UnmetRequirementsReport,
 ): MasterOnlyFacts['readiness'] {
   return new Map(NODES.map((node) => [node, known(answer(node))]));
 }
@@ -166,7 +166,7 @@ const MASTER: MasterOnlyFacts = {
   queue: known({ kind: 'flowing' }),
   filter: known(undefined),
   drbd: { isEnabled: false, helper: undefined, diskOptions: [] },
-  drbdRecords: NO_RECORDS,
+  drbdRecords: EMPTY_DRBD_CIB_STATE,
 };
 
 const PLACEMENT = {
@@ -291,7 +291,10 @@ function deviceOfB(changes: Partial<ConfiguredDevice>): Changes {
   });
 }
 
-function answering(nodes: string, changes: Partial<ReadinessReport & RequirementsReport>): Changes {
+function answering(
+  nodes: string,
+  changes: Partial<FailoverReadinessReport & UnmetRequirementsReport>,
+): Changes {
   return master({
     readiness: answersOf((node) => ({ ...readinessOf(node), ...(nodes.includes(node) && changes) })),
   });
@@ -666,8 +669,8 @@ const CASES: readonly [string, Changes, CheckStatus, string?][] = [
   ['a configuration of Ganeti that cannot be read', master({ drbd: undefined }), 'unknown', 'drbd'],
 ];
 
-function verdictOf(facts: CheckFacts): ReturnType<typeof toVerdict> {
-  return toVerdict({ ...facts, master: facts.master ?? MASTER }, evaluateChecks(facts));
+function verdictOf(facts: CheckFacts): ReturnType<typeof summarizeCheckForHealth> {
+  return summarizeCheckForHealth({ ...facts, master: facts.master ?? MASTER }, evaluateChecks(facts));
 }
 
 function recoveryWith(changes: Partial<MasterOnlyFacts>, failure: CheckFacts['schedules'][number]) {
@@ -730,7 +733,7 @@ describe('an instance that the planner would fail over', () => {
 });
 
 describe('the line drbd', () => {
-  type Report = NonNullable<ReadinessReport['drbd']>;
+  type Report = NonNullable<FailoverReadinessReport['drbd']>;
 
   interface Given extends Partial<Report> {
     /** Of the one device of `b`. */
@@ -765,7 +768,7 @@ describe('the line drbd', () => {
     const facts = { ...HEALTHY, snapshot: { ...HEALTHY.snapshot, ssconf } };
     const guarded = [...readiness.keys()].filter((node) => isGuarded || node !== 'b');
     const guards = new Map(guarded.map((node) => [node, 'guarded'] as const));
-    const drbdRecords = { ...NO_RECORDS, guards, exempt };
+    const drbdRecords = { ...EMPTY_DRBD_CIB_STATE, guards, exempt };
     const { status, text } = assessDrbd({ ...facts, master: { ...MASTER, readiness, drbd, drbdRecords } });
     return `${status}: ${text}`;
   }
@@ -850,7 +853,7 @@ describe('the line links', () => {
     const { snapshot } = { ...HEALTHY, ...changes };
     const addresses = { primaryIps: new Map([['b', PRIMARY]]), secondaryIps: new Map([['b', secondary]]) };
     const ssconf = { ...snapshot.ssconf, ...addresses };
-    return assessLinks({ ...HEALTHY, ...changes, corosyncNodes, snapshot: { ...snapshot, ssconf } });
+    return assessCorosyncLinks({ ...HEALTHY, ...changes, corosyncNodes, snapshot: { ...snapshot, ssconf } });
   }
 
   it('names a copied address that Ganeti has changed, although its link still works', () => {
@@ -919,7 +922,7 @@ describe('the check of a cluster', () => {
       const isOfMaster = facts.schedules.some(
         (failure) =>
           failure.failed[0] !== 'b' &&
-          predictFailure({ ...facts, master: facts.master ?? MASTER }, failure).risk,
+          predictNodeFailureHandling({ ...facts, master: facts.master ?? MASTER }, failure).risk,
       );
       if (!isOfMaster) assert.notEqual(protectionWith(changes), 'protected');
     });

@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { hasRebootedEmpty, isDead } from '../../../../src/cluster/rules/dead.ts';
+import { hasRebootedWithoutGuests, isDead } from '../../../../src/cluster/rules/dead.ts';
 import {
   countTolerableFailures,
   keepsQuorumWithout,
   listNodesThatMayBeOff,
 } from '../../../../src/cluster/rules/quorum.ts';
 import type { QuorumVotes } from '../../../../src/pacemaker/quorum.ts';
-import { findMode, OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
+import { findOperatingMode, OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
 import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
 import { clusterOf, pacemakerNode, snapshotOf, stateOf } from './small-snapshot.ts';
 
@@ -53,11 +53,14 @@ describe('a silent node', () => {
 
 it('only a new boot ID without a guest shows that a power cycle has ended the guests', () => {
   const empty = { kind: 'ok', value: { bootId: 'new', guests: [] } } as const;
-  assert.equal(hasRebootedEmpty('old', empty), true);
-  assert.equal(hasRebootedEmpty('new', empty), false);
-  assert.equal(hasRebootedEmpty(undefined, empty), false);
-  assert.equal(hasRebootedEmpty('old', { ...empty, value: { bootId: 'new', guests: ['web'] } }), false);
-  assert.equal(hasRebootedEmpty('old', { kind: 'failed', message: 'timed out' }), false);
+  assert.equal(hasRebootedWithoutGuests('old', empty), true);
+  assert.equal(hasRebootedWithoutGuests('new', empty), false);
+  assert.equal(hasRebootedWithoutGuests(undefined, empty), false);
+  assert.equal(
+    hasRebootedWithoutGuests('old', { ...empty, value: { bootId: 'new', guests: ['web'] } }),
+    false,
+  );
+  assert.equal(hasRebootedWithoutGuests('old', { kind: 'failed', message: 'timed out' }), false);
 });
 
 const STATES = [
@@ -70,10 +73,10 @@ const OBSERVING = { clusterTags: [OBSERVE_ONLY_TAG] };
 
 it('the mode follows from the tag, and otherwise from what Pacemaker says about fencing', () => {
   const modes = [{}, { stonithEnabled: false }, 'silent' as const].map((given) =>
-    findMode({ ssconf: ARMED, cluster: clusterOf(STATES, given) }),
+    findOperatingMode({ ssconf: ARMED, cluster: clusterOf(STATES, given) }),
   );
   assert.deepEqual(modes, ['armed', 'no-fencing', 'armed']);
-  assert.equal(findMode({ ssconf: OBSERVING, cluster: clusterOf(STATES) }), 'observe');
+  assert.equal(findOperatingMode({ ssconf: OBSERVING, cluster: clusterOf(STATES) }), 'observe');
 });
 
 describe('the quorum', () => {

@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  addObservation,
   type FencingEvidence,
   type FencingObservations,
   type FencingSnapshot,
   findFencingEvidence,
-  markAnsweredAfterFencing,
+  markNodesAliveAfterFencing,
   type RememberedFencing,
+  updateFencingObservations,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
-import { parseObservations } from '../../../../src/cluster/rules/parse-observations.ts';
+import { parseFencingObservations } from '../../../../src/cluster/rules/parse-observations.ts';
 
 const T0 = Date.parse('2026-05-01T10:00:00Z');
 
@@ -49,13 +49,13 @@ function snapshotOf([, ring, x, events = [], changes]: Seen): FencingSnapshot {
 }
 
 function observe(previous: FencingObservations | undefined, seen: Seen): FencingObservations {
-  return addObservation(previous, snapshotOf(seen), T0 + seen[0] * 1000);
+  return updateFencingObservations(previous, snapshotOf(seen), T0 + seen[0] * 1000);
 }
 
 function evidenceAfter(...history: readonly Seen[]): FencingEvidence {
   let saved: FencingObservations | undefined;
   // Between two calls of an agent, the observations are stored as JSON.
-  for (const seen of history) saved = parseObservations(JSON.stringify(observe(saved, seen)));
+  for (const seen of history) saved = parseFencingObservations(JSON.stringify(observe(saved, seen)));
   return findFencingEvidence(saved, 'x');
 }
 
@@ -231,7 +231,9 @@ describe('the saved observations', () => {
   });
 
   it('can be read after a first observation without the fencing history', () =>
-    assert.ok(parseObservations(JSON.stringify(observe(undefined, [0, 9, 'online', [], NO_HISTORY])))));
+    assert.ok(
+      parseFencingObservations(JSON.stringify(observe(undefined, [0, 9, 'online', [], NO_HISTORY]))),
+    ));
 
   it('keep the time of a fencing after which the node has rejoined', () => {
     const history: Seen[] = [MEMBER, FENCED, [90, 18, 'online', [18]], [99, 18, 'online', [18]]];
@@ -271,7 +273,7 @@ describe('the saved observations', () => {
     '{"version":1,"atMs":1,"nodes":{"x":{"member":true,"olderEvents":[],"events":[{"id":"e"}]}}}',
   ]) {
     it(`are not read from ${text === '' ? 'an empty file' : text}`, () => {
-      assert.equal(parseObservations(text), undefined);
+      assert.equal(parseFencingObservations(text), undefined);
     });
   }
 });
@@ -303,7 +305,7 @@ const memory = (...events: readonly RememberedFencing[]): FencingObservations =>
 
 describe('a fenced node that answers over the network', () => {
   it('contradicts the fencings that were known by then', () => {
-    const marked = markAnsweredAfterFencing(
+    const marked = markNodesAliveAfterFencing(
       memory(off('a', 80), { ...off('b', 85), wasObserved: false }),
       ['h3'],
       80,
@@ -313,21 +315,21 @@ describe('a fenced node that answers over the network', () => {
 
   it('does not change the fencing proof of another node', () => {
     assert.equal(
-      findFencingEvidence(markAnsweredAfterFencing(memory(off('a', 10)), ['h3'], 80), 'h2').kind,
+      findFencingEvidence(markNodesAliveAfterFencing(memory(off('a', 10)), ['h3'], 80), 'h2').kind,
       'proof',
     );
   });
 
   it('is proven fenced again by a newer fencing, and only that one is listed', () => {
-    const marked = markAnsweredAfterFencing(memory(off('a', 10), off('b', 85)), ['h3'], 80);
+    const marked = markNodesAliveAfterFencing(memory(off('a', 10), off('b', 85)), ['h3'], 80);
     const evidence = findFencingEvidence(marked, 'h3');
     assert.equal(evidence.kind, 'proof');
     assert.deepEqual(evidence.kind === 'proof' && evidence.events.map(({ id }) => id), ['b']);
   });
 
   it('keeps the time of its first answer', () => {
-    const marked = markAnsweredAfterFencing(memory(off('a', 10)), ['h3'], 80);
-    assert.equal(markAnsweredAfterFencing(marked, ['h3'], 99), marked);
+    const marked = markNodesAliveAfterFencing(memory(off('a', 10)), ['h3'], 80);
+    assert.equal(markNodesAliveAfterFencing(marked, ['h3'], 99), marked);
   });
 });
 

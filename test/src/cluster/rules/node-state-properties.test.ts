@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  addObservation,
   type FencingObservations,
   type RememberedFencing,
+  updateFencingObservations,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
 import { type CrmMonNode, determineNodeStates } from '../../../../src/cluster/rules/node-state.ts';
 import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
@@ -121,7 +121,7 @@ function hasQuorum(world: World): boolean {
   return members(world).length * 2 > world.nodes.length;
 }
 
-type Observe = typeof addObservation;
+type Observe = typeof updateFencingObservations;
 
 /** What a host does differently from a correct one when it observes the cluster. */
 interface Observer {
@@ -146,7 +146,7 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
 const anyHistory = fc.array(fc.record({ step: anyStep, isObserved: fc.boolean() }), { maxLength: 25 });
 
 /** Returns a host that keeps its observations. Each call observes the world, and returns each node's state. */
-function hostIn(world: World, { observe = addObservation, membersOf = members }: Observer) {
+function hostIn(world: World, { observe = updateFencingObservations, membersOf = members }: Observer) {
   let observations: FencingObservations | undefined;
   return () => {
     const nodes = crmMonNodes(world);
@@ -231,7 +231,8 @@ describe('after any history of a cluster', () => {
   });
 
   it('a node is called fenced only if it was fenced, even if the ring number is unknown', () => {
-    const observe: Observe = (old, seen, nowMs) => addObservation(old, { ...seen, ring: undefined }, nowMs);
+    const observe: Observe = (old, seen, nowMs) =>
+      updateFencingObservations(old, { ...seen, ring: undefined }, nowMs);
     holds(neverFalselyFenced({ observe }));
   });
 
@@ -242,13 +243,14 @@ describe('after any history of a cluster', () => {
 
 describe('these properties fail for a host', () => {
   it('that accepts every successful fencing in the history as proof', () => {
-    const observe: Observe = (_old, seen, nowMs) => wasObserved(addObservation(undefined, seen, nowMs));
+    const observe: Observe = (_old, seen, nowMs) =>
+      wasObserved(updateFencingObservations(undefined, seen, nowMs));
     assert.ok(neverFalselyFenced({ observe }).failed);
   });
 
   it('that ignores unobserved intervals', () => {
     const observe: Observe = (old, seen, nowMs) => {
-      const next = addObservation(old, seen, nowMs);
+      const next = updateFencingObservations(old, seen, nowMs);
       return old === undefined ? next : wasObserved(next);
     };
     assert.ok(neverFalselyFenced({ observe }).failed);
@@ -257,7 +259,7 @@ describe('these properties fail for a host', () => {
   it('that forgets a proof when the fencing history is cleared', () => {
     const observe: Observe = (old, seen, nowMs) => {
       const isListed = ({ id }: RememberedFencing) => seen.fenceEvents.some((event) => event.id === id);
-      return withEvents(addObservation(old, seen, nowMs), (events) => events.filter(isListed));
+      return withEvents(updateFencingObservations(old, seen, nowMs), (events) => events.filter(isListed));
     };
     assert.ok(alwaysRecognised({ observe }).failed);
   });

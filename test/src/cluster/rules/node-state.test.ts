@@ -2,24 +2,24 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { collectEvidence } from '../../../../src/cluster/rules/evidence.ts';
-import { addObservation } from '../../../../src/cluster/rules/fencing-proof.ts';
+import { collectNodeStateEvidence } from '../../../../src/cluster/rules/evidence.ts';
+import { updateFencingObservations } from '../../../../src/cluster/rules/fencing-proof.ts';
 import {
-  applyNetworkAnswers,
   type ClusterFacts,
   collectNodeFacts,
   determineNodeState,
   determineNodeStates,
   type FenceHistoryEntry,
-  hasVanished,
-  hasVanishedWithoutProof,
+  isGoneWithoutFencingProof,
+  isLostOrFenced,
+  markAnsweringNodesUnknown,
   type NodeFacts,
   type NodeStateInput,
   type ObservedNodeState,
 } from '../../../../src/cluster/rules/node-state.ts';
 import { mapGanetiToPacemakerNames } from '../../../../src/ganeti/names.ts';
-import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
-import { HOLD_REASON_TEXTS } from '../../../../src/pacemaker/holds.ts';
+import { SHUTTING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import { FENCING_DELAY_REASON_TEXTS } from '../../../../src/pacemaker/fencing-delays.ts';
 import { parseNodeList } from '../../../../src/pacemaker/membership.ts';
 import { capture, recordedState } from '../../pacemaker/fixtures.ts';
 import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
@@ -55,15 +55,19 @@ async function inputFrom(recording: string, scene: Scene = {}): Promise<NodeStat
   };
   const before =
     fencing === 'unobserved'
-      ? addObservation(undefined, snapshot, nowMs)
-      : addObservation(addObservation(undefined, healthy, nowMs - 120_000), healthy, nowMs - 10_000);
+      ? updateFencingObservations(undefined, snapshot, nowMs)
+      : updateFencingObservations(
+          updateFencingObservations(undefined, healthy, nowMs - 120_000),
+          healthy,
+          nowMs - 10_000,
+        );
   return {
     nowMs: nowMs + 1_000,
     ganetiNodes: GANETI,
     names: mapGanetiToPacemakerNames(state.nodes, GANETI).byGaneti,
     cluster: { kind: 'ok', value: state },
     corosyncMembers,
-    observations: addObservation(before, { ...snapshot, notifiedFenced }, nowMs),
+    observations: updateFencingObservations(before, { ...snapshot, notifiedFenced }, nowMs),
     notifiedFenced,
     simulatedUnproven,
   };
@@ -230,14 +234,14 @@ it('a node has a further reason for each of its flags, and for no other', () => 
   assert.equal(rulesOf({ online: true }), 'online');
   assert.equal(rulesOf({ pending: true, standby: true }), 'pending');
   assert.equal(
-    rulesOf({ online: true, shutdown: true, attributes: { [GOING_DOWN_ATTRIBUTE]: '' } }),
+    rulesOf({ online: true, shutdown: true, attributes: { [SHUTTING_DOWN_ATTRIBUTE]: '' } }),
     'online shutting-down going-down',
   );
 });
 
 it('a node in maintenance mode is unproven only if it is gone', () =>
   assert.deepEqual(
-    [stateOf('x', 'member maintenance'), stateOf('x', 'unknown maintenance')].map(hasVanishedWithoutProof),
+    [stateOf('x', 'member maintenance'), stateOf('x', 'unknown maintenance')].map(isGoneWithoutFencingProof),
     [false, true],
   ));
 
@@ -297,7 +301,7 @@ describe('the facts about a node', () => {
       events.map((own) => ({ id: '', target: 'x', action: 'off', ...own })),
     );
     assert.equal(openFencing?.kind, 'first-try');
-    assert.ok(openFencing.text.endsWith(HOLD_REASON_TEXTS.pause), openFencing.text);
+    assert.ok(openFencing.text.endsWith(FENCING_DELAY_REASON_TEXTS.pause), openFencing.text);
   });
 });
 
@@ -305,7 +309,9 @@ describe('the facts about a node', () => {
 describe('the evidence for a node', () => {
   /** Returns the evidence for h3, as lines of `SOURCE: TEXT`. */
   async function evidenceIn(recording: string, scene: Scene, change: Partial<NodeStateInput> = {}) {
-    const chain = collectEvidence({ ...(await inputFrom(recording, scene)), ...change }).get('h3.lab.test');
+    const chain = collectNodeStateEvidence({ ...(await inputFrom(recording, scene)), ...change }).get(
+      'h3.lab.test',
+    );
     return (chain ?? []).map(({ source, what }) => `${source}: ${what}`).join('\n');
   }
 
@@ -347,14 +353,14 @@ describe('an answer over the network', () => {
   ] as const) {
     it(`from a ${kind} node gives ${expected}, or ${besideStranger} if it is not authenticated`, () => {
       const after = (answers: true | 'stranger'): ObservedNodeState['state'] | undefined =>
-        applyNetworkAnswers([state(kind)], [{ node: 'h3', answers }])[0]?.state;
+        markAnsweringNodesUnknown([state(kind)], [{ node: 'h3', answers }])[0]?.state;
       assert.deepEqual([after(true), after('stranger')], [expected, besideStranger]);
     });
   }
 
   it('replaces the first reason, and says what it contradicts', () => {
     const textsAfter = (kind: ObservedNodeState['state'], answers: true | 'shunned') =>
-      applyNetworkAnswers(
+      markAnsweringNodesUnknown(
         [stateOf('h3', `${kind} gone-unfenced standby`)],
         [{ node: 'h3', answers }],
       )[0]?.reasons.map(({ text }) => text);
@@ -370,25 +376,25 @@ describe('an answer over the network', () => {
 
   it('does not contradict a power cycle if the node has rebooted, and runs no guest', () => {
     const cycled = [stateOf('h3', 'fenced power-cycled')];
-    assert.deepEqual(applyNetworkAnswers(cycled, [{ node: 'h3', answers: 'rebooted' }]), cycled);
+    assert.deepEqual(markAnsweringNodesUnknown(cycled, [{ node: 'h3', answers: 'rebooted' }]), cycled);
   });
 
   it('does not change other nodes', () => {
-    const states = applyNetworkAnswers([state('fenced')], [{ node: 'h2', answers: true }]);
+    const states = markAnsweringNodesUnknown([state('fenced')], [{ node: 'h2', answers: true }]);
     assert.deepEqual(states, [state('fenced')]);
   });
 });
 
 it('only a fenced or a lost node has vanished', () => {
   const states = ['member', 'left', 'fenced', 'lost', 'unknown', undefined] as const;
-  assert.deepEqual(states.filter(hasVanished), ['fenced', 'lost']);
+  assert.deepEqual(states.filter(isLostOrFenced), ['fenced', 'lost']);
 });
 
 it('a doubtful fencing leaves a node unproven only if its watchdog is known not to work', async () => {
   const input = await inputFrom('fenced', { fencing: 'unobserved' });
   const listUnproven = (broken: string): readonly string[] =>
     determineNodeStates({ ...input, brokenWatchdogs: [broken] })
-      .filter(hasVanishedWithoutProof)
+      .filter(isGoneWithoutFencingProof)
       .map(({ node }) => node);
 
   assert.deepEqual(listUnproven('h3'), ['h3.lab.test']);

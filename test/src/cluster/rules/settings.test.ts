@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
 import {
-  isFullMode,
+  isDaemonMonitoringEnabled,
   type NodePassSettings,
   readShutdownFencingDelayMs,
   readShutdownMigrationTimeoutMs,
-  resolveSettings,
+  resolveNodePassSettings,
 } from '../../../../src/cluster/rules/pass-settings.ts';
 import type { SettingValue } from '../../../../src/cluster/rules/setting-tags.ts';
 import {
@@ -35,7 +35,7 @@ const THIRD = { kind: 'fraction', numerator: 1, denominator: 3 } as const;
 const tagOf = (text: string): string => `ocf:node-offline:${text}`;
 
 function resolve(tags: readonly string[], nodeCount = 5): NodePassSettings {
-  return resolveSettings(tags, nodeCount);
+  return resolveNodePassSettings(tags, nodeCount);
 }
 
 const KEYS = Object.keys(SETTINGS) as SettingKey[];
@@ -84,7 +84,10 @@ for (const [tag, set, unused = []] of TAGS) {
 }
 
 it('each agent has a tag for its mode, and partial wins over full', () => {
-  const modesWith = (...tags: string[]) => [isFullMode(tags, 'master'), isFullMode(tags, 'node')];
+  const modesWith = (...tags: string[]) => [
+    isDaemonMonitoringEnabled(tags, 'master'),
+    isDaemonMonitoringEnabled(tags, 'node'),
+  ];
   assert.deepEqual(modesWith('ocf:ganeti-master:mode:full'), [true, false]);
   assert.deepEqual(modesWith('ocf:ganeti-node:mode:full'), [false, true]);
   assert.deepEqual(modesWith('ocf:ganeti-node:mode:full', 'ocf:observe-only'), [false, false]);

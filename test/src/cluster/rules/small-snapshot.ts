@@ -6,17 +6,20 @@ import type {
   NodeStateReasonName,
   ObservedNodeState,
 } from '../../../../src/cluster/rules/node-state.ts';
-import { type NodePassSettings, resolveSettings } from '../../../../src/cluster/rules/pass-settings.ts';
+import {
+  type NodePassSettings,
+  resolveNodePassSettings,
+} from '../../../../src/cluster/rules/pass-settings.ts';
 import type { ClusterSnapshot, NodesSnapshot } from '../../../../src/cluster/rules/snapshot.ts';
 import { mapGanetiToPacemakerNames } from '../../../../src/ganeti/names.ts';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
-import { GOING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import { SHUTTING_DOWN_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { ClusterState, ClusterStateAnswer, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
-import type { Overrides } from '../../../../src/permissions/rules/overrides.ts';
-import type { Evidence } from '../../../../src/state/event-log.ts';
+import type { AdminOverrides } from '../../../../src/permissions/rules/overrides.ts';
+import type { NodeStateEvidence } from '../../../../src/state/event-log.ts';
 import { goneNode, HEALTHY_CLUSTER } from './offline-node.ts';
 
-export const NO_OVERRIDES: Overrides = { kind: 'ok', value: { pauses: [], liftedLimits: [] } };
+export const NO_OVERRIDES: AdminOverrides = { kind: 'ok', value: { pauses: [], liftedLimits: [] } };
 
 export const NOW = 1_800_000_000_000;
 
@@ -39,7 +42,7 @@ export interface SnapshotChanges extends Partial<NodesSnapshot> {
   readonly areOfflineJobs?: boolean;
   /** Since when `b` has been healthy or stopped. */
   readonly since?: number;
-  readonly evidence?: readonly Evidence[];
+  readonly evidence?: readonly NodeStateEvidence[];
 }
 
 const WITHOUT_ENTRY = ['no-cluster-state', 'not-mapped', 'ambiguous-name', 'not-in-pacemaker'];
@@ -55,7 +58,7 @@ export function stateOf(node: string, text: StateText): ClusterNode {
     maintenance: rules.includes('maintenance'),
     shutdown: rules.includes('shutting-down'),
     unclean: rules.includes('unclean-online'),
-    attributes: rules.includes('going-down') ? { [GOING_DOWN_ATTRIBUTE]: '1' } : {},
+    attributes: rules.includes('going-down') ? { [SHUTTING_DOWN_ATTRIBUTE]: '1' } : {},
   });
   const pacemaker = rules.some((rule) => WITHOUT_ENTRY.includes(rule)) ? undefined : entry;
   const reasons = rules.map((rule) => ({ rule, text: `${node}: ${rule}` }));
@@ -107,7 +110,7 @@ export function snapshotOf(changes: SnapshotChanges = {}): NodesSnapshot {
       secondaryIps: new Map(),
       sshPorts: new Map(),
     },
-    settings: { ...resolveSettings([], 3), ...set },
+    settings: { ...resolveNodePassSettings([], 3), ...set },
     cluster: {
       observedMs: 0,
       ring: 8,

@@ -9,39 +9,42 @@ import {
   describeVotesForOtherMaster,
   explainSilentConfd,
   findNewerConfigurations,
-  isDeposed,
+  isMasterPossiblyReplaced,
+  isOfflineInNewerConfig,
   listOtherOnlineCandidates,
   listReportedMasters,
-  mayMasterBeReplaced,
   type PeerAgreement,
   type PeerAgreementInput,
-  type PeerAnswer,
+  type PeerConfdAnswer,
 } from '../../../../src/cluster/rules/votes.ts';
-import type { CandidateReport } from '../../../../src/ganeti/confd.ts';
+import type { ConfdMasterAnswer } from '../../../../src/ganeti/confd.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 
 const ME = 'h1';
 const NO_ROLE = { kind: 'unknown', reason: 'no answer' } as const;
-const listRivals = (answers: readonly PeerAnswer[]) =>
+const listRivals = (answers: readonly PeerConfdAnswer[]) =>
   listReportedMasters(answers).filter(({ master }) => master !== ME);
 
-function vote(peer: string, master: string, serial: number): PeerAnswer {
+function vote(peer: string, master: string, serial: number): PeerConfdAnswer {
   return { peer, report: { kind: 'answered', master, serial } };
 }
 
-function noReply(peer: string): PeerAnswer {
+function noReply(peer: string): PeerConfdAnswer {
   return { peer, report: { kind: 'no-reply', reason: 'no answer' } };
 }
 
 /** Returns the result for h1. By default its ssconf names h1 as master, and its configuration has serial 10. */
-function state(peerAnswers: readonly PeerAnswer[], changes: Partial<PeerAgreementInput> = {}): PeerAgreement {
+function state(
+  peerAnswers: readonly PeerConfdAnswer[],
+  changes: Partial<PeerAgreementInput> = {},
+): PeerAgreement {
   return checkPeerAgreement({ me: ME, ssconfMaster: ME, mySerial: 10, peerAnswers, ...changes });
 }
 
 describe('the master that ssconf names', () => {
   const NO_SERIAL = { mySerial: undefined };
-  const cases: readonly [PeerAgreement['kind'], string, PeerAnswer[], Partial<PeerAgreementInput>?][] = [
+  const cases: readonly [PeerAgreement['kind'], string, PeerConfdAnswer[], Partial<PeerAgreementInput>?][] = [
     ['confirmed', 'all candidates name it', [vote('h2', ME, 10), vote('h3', ME, 10)]],
     ['contradicted', 'one serial is newer', [vote('h2', 'h2', 11), vote('h3', ME, 10), vote('h4', ME, 10)]],
     ['undecided', 'a majority with older serials disagrees', [vote('h2', 'h3', 9), vote('h3', 'h3', 9)]],
@@ -102,7 +105,7 @@ describe('the answers of the other candidates', () => {
 
 describe('a master with serial 10', () => {
   const AGREES = vote('h4', ME, 10);
-  const cases: readonly [string, PeerAnswer[], refusesStarts: boolean, submitsNoJobs: boolean][] = [
+  const cases: readonly [string, PeerConfdAnswer[], refusesStarts: boolean, submitsNoJobs: boolean][] = [
     ['works if no candidate objects', [noReply('h2'), vote('h3', ME, 11)], false, false],
     ['works if an older configuration objects', [vote('h2', 'h2', 9)], false, false],
     ['only refuses starts if an equal one objects', [vote('h2', 'h2', 10)], true, false],
@@ -119,7 +122,7 @@ describe('a master with serial 10', () => {
   for (const [title, peerAnswers, ...expected] of cases) {
     it(title, () => {
       assert.deepEqual(
-        [mayMasterBeReplaced(listRivals(peerAnswers), NO_ROLE, 10), state(peerAnswers).isReplaced],
+        [isMasterPossiblyReplaced(listRivals(peerAnswers), NO_ROLE, 10), state(peerAnswers).isReplaced],
         expected,
       );
     });
@@ -127,38 +130,47 @@ describe('a master with serial 10', () => {
 
   it('yields to any objection if it cannot read that serial', () => {
     const given = { peerAnswers: [vote('h2', 'h2', 1), AGREES], mySerial: undefined };
-    assert.ok(mayMasterBeReplaced(listRivals(given.peerAnswers), NO_ROLE) && state([], given).isReplaced);
+    assert.ok(
+      isMasterPossiblyReplaced(listRivals(given.peerAnswers), NO_ROLE) && state([], given).isReplaced,
+    );
   });
 
   it('refuses starts if a rival with a lower serial has marked it offline', () => {
     const by = (role: 'offline' | 'candidate') =>
-      mayMasterBeReplaced(listRivals([vote('h2', 'h2', 9)]), { kind: 'ok', value: { role, serial: 9 } }, 10);
+      isMasterPossiblyReplaced(
+        listRivals([vote('h2', 'h2', 9)]),
+        { kind: 'ok', value: { role, serial: 9 } },
+        10,
+      );
     assert.deepEqual([by('offline'), by('candidate')], [true, false]);
   });
 
   it('is deposed only if it is offline in a newer configuration', () => {
     const by = (role: 'offline' | 'candidate', serial: number) =>
-      isDeposed({ role: { kind: 'ok', value: { role, serial } }, mySerial: 10 });
+      isOfflineInNewerConfig({ role: { kind: 'ok', value: { role, serial } }, mySerial: 10 });
     assert.deepEqual([by('offline', 11), by('offline', 10), by('candidate', 11)], [true, false, false]);
   });
 });
 
 const SERIAL = fc.integer({ min: 0, max: 5 });
-const REPORT: fc.Arbitrary<CandidateReport> = fc.oneof(
+const REPORT: fc.Arbitrary<ConfdMasterAnswer> = fc.oneof(
   fc.record({
     kind: fc.constant('answered' as const),
     master: fc.constantFrom('h1', 'h2', 'h3'),
     serial: SERIAL,
   }),
-  fc.constant<CandidateReport>({ kind: 'no-config' }),
-  fc.constant<CandidateReport>({ kind: 'no-reply', reason: 'no answer' }),
+  fc.constant<ConfdMasterAnswer>({ kind: 'no-config' }),
+  fc.constant<ConfdMasterAnswer>({ kind: 'no-reply', reason: 'no answer' }),
 );
 const VOTES = fc
   .array(REPORT, { maxLength: 7 })
-  .map((all) => all.map((report, index): PeerAnswer => ({ peer: `h${index + 2}`, report })));
+  .map((all) => all.map((report, index): PeerConfdAnswer => ({ peer: `h${index + 2}`, report })));
 
 /** Defines a test with random answers and two random serials. */
-function always(title: string, check: (votes: PeerAnswer[], first: number, second: number) => void): void {
+function always(
+  title: string,
+  check: (votes: PeerConfdAnswer[], first: number, second: number) => void,
+): void {
   it(title, () => fc.assert(fc.property(VOTES, SERIAL, SERIAL, check)));
 }
 
@@ -231,8 +243,9 @@ it("Ganeti's own vote can be won only by more than half of all nodes", () => {
 });
 
 describe('a candidate that has not followed this master since its role started', () => {
-  const returning = (answer: PeerAnswer): PeerAnswer => ({ ...answer, isReturning: true });
-  const listOutdated = (answers: readonly PeerAnswer[]) => state(answers).outdated.map(({ peer }) => peer);
+  const returning = (answer: PeerConfdAnswer): PeerConfdAnswer => ({ ...answer, isReturning: true });
+  const listOutdated = (answers: readonly PeerConfdAnswer[]) =>
+    state(answers).outdated.map(({ peer }) => peer);
 
   it('does not replace the master, whatever its serial is', () => {
     const rivals = [vote('h2', 'h2', 99), vote('h3', 'h2', 99)];
@@ -242,7 +255,7 @@ describe('a candidate that has not followed this master since its role started',
   });
 
   it('needs the configuration after it has given up its own', () => {
-    const empty: PeerAnswer = { peer: 'h2', report: { kind: 'no-config' } };
+    const empty: PeerConfdAnswer = { peer: 'h2', report: { kind: 'no-config' } };
     assert.deepEqual(listOutdated([returning(empty), returning(noReply('h3'))]), ['h2']);
     assert.deepEqual(listOutdated([empty]), []);
   });

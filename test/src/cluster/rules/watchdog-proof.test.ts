@@ -3,17 +3,17 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  addObservation,
   type FencingObservations,
   findFencingEvidence,
+  updateFencingObservations,
 } from '../../../../src/cluster/rules/fencing-proof.ts';
-import { parseObservations } from '../../../../src/cluster/rules/parse-observations.ts';
+import { parseFencingObservations } from '../../../../src/cluster/rules/parse-observations.ts';
 import {
-  distrustWatchdogUnlessJustLeft,
-  findWatchdogDoubt,
-  isWatchdogMemory,
-  rememberWatchdog,
-  WATCHDOG_DOUBT,
+  assessWatchdogOfAbsentNode,
+  explainUnprovenWatchdogFencing,
+  isLastKnownWatchdogState,
+  UNPROVEN_WATCHDOG_FENCING_TEXT,
+  updateKnownWatchdogState,
 } from '../../../../src/cluster/rules/watchdog-proof.ts';
 
 /** The node is gone. Its fencing is asked for after 1 s, and succeeds at `endMs`. */
@@ -35,8 +35,10 @@ function evidenceAfter(
     const snapshot = { nodes, fenceEvents, fenceHistoryKnown: true, ring: 8, watchdogSeconds: 30 };
     const notifiedFenced = isNotified && nowMs === endMs ? ['b'] : [];
     const brokenWatchdogs = [node.isWatchdogBroken ? 'b' : 'a'];
-    memory = parseObservations(
-      JSON.stringify(addObservation(memory, { ...snapshot, notifiedFenced, brokenWatchdogs }, nowMs)),
+    memory = parseFencingObservations(
+      JSON.stringify(
+        updateFencingObservations(memory, { ...snapshot, notifiedFenced, brokenWatchdogs }, nowMs),
+      ),
     );
   }
   return findFencingEvidence(memory, 'b').kind;
@@ -67,11 +69,15 @@ describe('with a watchdog, a fencing', () => {
     const evidenceAt = (ringAgeMs: number): string => {
       const common = { fenceHistoryKnown: true, watchdogSeconds: 30 };
       const node = { name: 'b', online: true, pending: false, expectedUp: true };
-      const before = addObservation(undefined, { ...common, nodes: [node], fenceEvents: [], ring: 8 }, 0);
+      const before = updateFencingObservations(
+        undefined,
+        { ...common, nodes: [node], fenceEvents: [], ring: 8 },
+        0,
+      );
       const event = { id: '1', target: 'b', action: 'off', status: 'success', completedMs: 600_000 };
       const gone = { nodes: [{ ...node, online: false, expectedUp: false }], corosyncMembers: ['a'] };
       const fenced = { ...common, ...gone, fenceEvents: [event], notifiedFenced: ['b'], ring: 12, ringAgeMs };
-      return findFencingEvidence(addObservation(before, fenced, 600_000), 'b').kind;
+      return findFencingEvidence(updateFencingObservations(before, fenced, 600_000), 'b').kind;
     };
     assert.deepEqual([3_000, 31_000].map(evidenceAt), ['proof', 'not-observed']);
   });
@@ -87,7 +93,7 @@ describe('what is remembered about the watchdog of a node', () => {
   const BEFORE = { isArmed: true, idleMs: 1 };
   const remember = (before: typeof BEFORE | undefined, ...events: readonly (readonly [string, string])[]) => {
     const fenceEvents = events.map(([target, status]) => ({ target, status }));
-    return rememberWatchdog('b', before, { nodes, fenceEvents, watchdogSeconds: 30 }, 9);
+    return updateKnownWatchdogState('b', before, { nodes, fenceEvents, watchdogSeconds: 30 }, 9);
   };
 
   it('has the last time without a pending fencing of that node', () => {
@@ -98,13 +104,13 @@ describe('what is remembered about the watchdog of a node', () => {
 
   it('begins with a watchdog, and is kept up to date after its removal', () => {
     const without = { nodes: [], fenceEvents: [] };
-    assert.equal(rememberWatchdog('b', undefined, without, 9), undefined);
-    assert.deepEqual(rememberWatchdog('b', BEFORE, without, 9), { isArmed: false, idleMs: 9 });
+    assert.equal(updateKnownWatchdogState('b', undefined, without, 9), undefined);
+    assert.deepEqual(updateKnownWatchdogState('b', BEFORE, without, 9), { isArmed: false, idleMs: 9 });
   });
 
   it('holds after an unseen leave only for as long as the wait, or a monitor, takes', () => {
     const after = (watchdogSeconds: number, ringAgeMs: number) =>
-      distrustWatchdogUnlessJustLeft(BEFORE, { nodes, fenceEvents: [], watchdogSeconds, ringAgeMs });
+      assessWatchdogOfAbsentNode(BEFORE, { nodes, fenceEvents: [], watchdogSeconds, ringAgeMs });
     assert.deepEqual(
       [after(30, 29_999), after(10, 24_999), after(30, 30_000)],
       [BEFORE, BEFORE, { ...BEFORE, isArmed: false }],
@@ -112,13 +118,14 @@ describe('what is remembered about the watchdog of a node', () => {
   });
 
   it('proves a device only if the fencing was ten seconds quicker than the wait', () => {
-    const doubtAt = (nowMs: number) => findWatchdogDoubt({}, { isArmed: false, idleMs: 50_000 }, 30, nowMs);
-    assert.deepEqual([doubtAt(69_999), doubtAt(70_000)], [undefined, WATCHDOG_DOUBT]);
-    assert.match(findWatchdogDoubt({}, undefined, 30, 0) ?? '', /has not observed it/);
+    const doubtAt = (nowMs: number) =>
+      explainUnprovenWatchdogFencing({}, { isArmed: false, idleMs: 50_000 }, 30, nowMs);
+    assert.deepEqual([doubtAt(69_999), doubtAt(70_000)], [undefined, UNPROVEN_WATCHDOG_FENCING_TEXT]);
+    assert.match(explainUnprovenWatchdogFencing({}, undefined, 30, 0) ?? '', /has not observed it/);
   });
 
   it('is not read from a damaged file', () =>
-    assert.deepEqual([BEFORE, { isArmed: 1 }, { ...BEFORE, idleMs: 'now' }].map(isWatchdogMemory), [
+    assert.deepEqual([BEFORE, { isArmed: 1 }, { ...BEFORE, idleMs: 'now' }].map(isLastKnownWatchdogState), [
       true,
       false,
       false,

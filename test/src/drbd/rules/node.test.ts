@@ -2,20 +2,20 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { AheadRecord } from '../../../../src/drbd/rules/ahead-records.ts';
 import {
   type DrbdNodeFacts,
   decideFencePeerVerdict,
-  findGuardScope,
-  type GuardScope,
-  isAwaitingVerdict,
+  findWriteGuardedVolumes,
+  isAwaitingFencePeerVerdict,
   type LocalDevice,
-  listBlockingPeerRecords,
-  listDueRecords,
-  listObsoleteRecords,
-  listOwnRecords,
+  listAheadRecordsToStore,
+  listObsoleteAheadRecords,
+  listOwnAheadRecords,
+  listRecordsBlockingPromotion,
   listUnrecordedWrites,
+  type WriteGuardedVolumes,
 } from '../../../../src/drbd/rules/node.ts';
-import type { AheadRecord } from '../../../../src/drbd/rules/records.ts';
 import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from '../devices.ts';
 
 const EARLIER_MS = SINCE_MS + 1_000;
@@ -50,13 +50,13 @@ describe('a device', () => {
     ['does not wait for us if it is suspended without the policy', 'suspended', { hasPolicy: false }, false],
     ['does not wait as a suspended secondary', 'waiting', { isSuspended: true }, false],
   ] as const) {
-    it(title, () => assert.equal(isAwaitingVerdict(ownDevice(state, given)), expected));
+    it(title, () => assert.equal(isAwaitingFencePeerVerdict(ownDevice(state, given)), expected));
   }
 });
 
 describe('a device without its peer', () => {
-  const ALL: GuardScope = { kind: 'all', except: [] };
-  const NONE: GuardScope = { kind: 'none' };
+  const ALL: WriteGuardedVolumes = { kind: 'all', except: [] };
+  const NONE: WriteGuardedVolumes = { kind: 'none' };
   const FAILURE = 'this node has no quorum';
 
   for (const [title, state, ahead, guardScope, failure, expected] of [
@@ -146,7 +146,7 @@ describe('the guardScope of a node', () => {
     ['ends when the promise is gone', { guards: new Map() }, { kind: 'none' }],
     ['ends when setup has removed the handler', { siteHelper: undefined }, { kind: 'none' }],
   ] as const) {
-    it(title, () => assert.deepEqual(findGuardScope({ ...armedWith(), ...given }, 'a'), expected));
+    it(title, () => assert.deepEqual(findWriteGuardedVolumes({ ...armedWith(), ...given }, 'a'), expected));
   }
 });
 
@@ -196,7 +196,7 @@ describe('the record that is due', () => {
   ] as const) {
     it(title, () => {
       const facts = factsOf('suspended', ahead, unrecordedMs);
-      assert.deepEqual(listDueRecords(facts, facts.devices), [{ ...aheadOn('a'), sinceMs }]);
+      assert.deepEqual(listAheadRecordsToStore(facts, facts.devices), [{ ...aheadOn('a'), sinceMs }]);
     });
   }
 });
@@ -225,7 +225,7 @@ describe('a record', () => {
     ['stays if only another volume is in sync', 'primary', aheadOn('a', false, 'other'), false],
   ] as const) {
     it(title, () =>
-      assert.deepEqual(listObsoleteRecords(factsOf(state, [record])), isObsolete ? [record] : []),
+      assert.deepEqual(listObsoleteAheadRecords(factsOf(state, [record])), isObsolete ? [record] : []),
     );
   }
 });
@@ -248,10 +248,10 @@ describe('while Pacemaker is stopped, a node', () => {
   ] as const) {
     it(title, () => {
       assert.deepEqual(
-        listOwnRecords({ ...factsOf('gone', RECORDS), devices }),
+        listOwnAheadRecords({ ...factsOf('gone', RECORDS), devices }),
         hasOwn ? { [VOLUME]: SINCE_MS } : {},
       );
-      assert.deepEqual(listBlockingPeerRecords('a', devices, RECORDS), hasRival ? [RIVAL] : []);
+      assert.deepEqual(listRecordsBlockingPromotion('a', devices, RECORDS), hasRival ? [RIVAL] : []);
     });
   }
 });

@@ -7,7 +7,7 @@ import { formatProblem, type Problem } from '../../../../src/problems/problem.ts
 import { advise } from '../../../../src/problems/remedy.ts';
 import { MAINTENANCE_TAG } from '../../../../src/state/maintenance-tags.ts';
 import type { PublishedProblems } from '../../../../src/state/problems.ts';
-import { NO_REPAIRS, type RepairState } from '../../../../src/state/repair-state.ts';
+import { IDLE_REPAIR_STATE, type RepairState } from '../../../../src/state/repair-state.ts';
 import { NOW, type SnapshotChanges } from '../../cluster/rules/small-snapshot.ts';
 import { clusterView, type Given, lineOf } from '../../monitoring/views.ts';
 
@@ -18,7 +18,11 @@ function assess(given: Given, changes: SnapshotChanges = {}) {
 
 const isActing = (given: Given, changes: SnapshotChanges = {}) => clusterView(changes, given).health.isActing;
 
-const repairsOf = (given: Partial<RepairState>): RepairState => ({ ...NO_REPAIRS, atMs: NOW, ...given });
+const repairsOf = (given: Partial<RepairState>): RepairState => ({
+  ...IDLE_REPAIR_STATE,
+  atMs: NOW,
+  ...given,
+});
 
 function said(source: string, ...problems: readonly Problem[]): PublishedProblems {
   return { source, untilMs: 0, problems };

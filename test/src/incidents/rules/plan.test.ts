@@ -9,7 +9,7 @@ import {
   type IncidentFacts,
   type RepairCommandState,
 } from '../../../../src/incidents/rules/plan.ts';
-import type { NodeAnswer } from '../../../../src/instances/facts.ts';
+import type { NodeGuestsReport } from '../../../../src/instances/facts.ts';
 import type { RepairFacts, RepairInstance, RepairNodeState } from '../../../../src/repair/facts.ts';
 import {
   type FaultReport,
@@ -36,7 +36,7 @@ const report = (action: IncidentAction, given: Partial<FaultReport> = {}): Fault
   ...given,
 });
 
-function listing(...names: readonly string[]): NodeAnswer {
+function listing(...names: readonly string[]): NodeGuestsReport {
   const guest = { node: 'h2.lab.test', activity: 'listed', detail: 'listed' } as const;
   return {
     kind: 'answered',
@@ -57,7 +57,7 @@ interface Given {
   readonly tagging?: readonly string[];
   readonly problems?: readonly string[];
   /** What the node says about its guests. */
-  readonly answer?: NodeAnswer;
+  readonly answer?: NodeGuestsReport;
 }
 
 /** Decides about h2, which is drained and empty by default. */

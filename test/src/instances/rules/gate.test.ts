@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BadCopy, Guest, GuestActivity } from '../../../../src/instances/facts.ts';
+import type { Guest, GuestActivity, UnusableDrbdCopy } from '../../../../src/instances/facts.ts';
 import {
-  findDanger,
-  findDangerWithoutPacemaker,
-  type GateFacts,
-  needsGateCheck,
-  readOperation,
+  findGuestOperationRisk,
+  findOperationRiskWithoutPacemaker,
+  type GuestOperationFacts,
+  mayBeUnsafeToStartOrMove,
+  toGuestOperation,
 } from '../../../../src/instances/rules/gate.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 
-const START: GateFacts = {
+const START: GuestOperationFacts = {
   operation: 'start',
   instance: { name: 'web', primary: 'h1', secondaries: ['h2'] },
   guests: [],
@@ -23,10 +23,10 @@ const START: GateFacts = {
 
 const on = (node: string, activity: GuestActivity): Guest => ({ node, activity, detail: activity });
 
-const badOn = (node: string, kind: BadCopy['kind'] = 'outdated') =>
+const badOn = (node: string, kind: UnusableDrbdCopy['kind'] = 'outdated') =>
   ({ mirror: 'behind', badCopies: [{ node, kind, sinceMs: 0 }] }) as const;
 
-const REFUSED: Readonly<Record<string, Partial<GateFacts>>> = {
+const REFUSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
   'a start while the guest runs on another node': { guests: [on('h2', 'running')] },
   'a start while the target of its migration is silent': { unseenOn: ['h2'] },
   'a start beside a QEMU that Ganeti does not list': {
@@ -75,7 +75,7 @@ const REFUSED: Readonly<Record<string, Partial<GateFacts>>> = {
   },
 };
 
-const PASSED: Readonly<Record<string, Partial<GateFacts>>> = {
+const PASSED: Readonly<Record<string, Partial<GuestOperationFacts>>> = {
   'a start on the newer copy': badOn('h2'),
   'a start on a copy that DRBD is updating': { ...badOn('h1'), mirror: 'syncing' },
   'a start on an incomplete copy, which DRBD refuses by itself': badOn('h1', 'incomplete'),
@@ -103,16 +103,19 @@ const PASSED: Readonly<Record<string, Partial<GateFacts>>> = {
 };
 
 for (const [what, facts] of Object.entries(REFUSED)) {
-  test(`the gate refuses ${what}`, () => assert.ok(findDanger({ ...START, ...facts })?.because));
+  test(`the gate refuses ${what}`, () => assert.ok(findGuestOperationRisk({ ...START, ...facts })?.because));
 }
 
 for (const [what, facts] of Object.entries(PASSED)) {
-  test(`the gate allows ${what}`, () => assert.equal(findDanger({ ...START, ...facts }), undefined));
+  test(`the gate allows ${what}`, () =>
+    assert.equal(findGuestOperationRisk({ ...START, ...facts }), undefined));
 }
 
 test('the gate offers to give up writes only for a copy that is whole', () => {
-  const remedyFor = (kind: BadCopy['kind']): string =>
-    formatRemedy(findDanger({ ...START, operation: 'failover', ...badOn('h2', kind) })?.remedy ?? []);
+  const remedyFor = (kind: UnusableDrbdCopy['kind']): string =>
+    formatRemedy(
+      findGuestOperationRisk({ ...START, operation: 'failover', ...badOn('h2', kind) })?.remedy ?? [],
+    );
   assert.match(remedyFor('outdated'), /activate-disks web # .*gnt-ha repair --accept-old-copy web$/);
   assert.match(remedyFor('incomplete'), /activate-disks web$/);
 });
@@ -131,11 +134,11 @@ test('the gate looks at each opcode that starts or moves a guest', () => {
     ['INSTANCE_MIGRATE', { cleanup: true }, 'cleanup'],
     ['INSTANCE_SHUTDOWN', {}, undefined],
   ] as const) {
-    assert.equal(readOperation({ OP_ID: `OP_${name}`, ...rest }), expected, name);
+    assert.equal(toGuestOperation({ OP_ID: `OP_${name}`, ...rest }), expected, name);
   }
 });
 
-const DOUBTS: readonly (readonly [string, Partial<GateFacts>, boolean])[] = [
+const DOUBTS: readonly (readonly [string, Partial<GuestOperationFacts>, boolean])[] = [
   ['is stopped', {}, false],
   ['runs on its node', { guests: [on('h1', 'running')], mirror: 'unknown' }, false],
   ['is paused there', { guests: [on('h1', 'paused')] }, false],
@@ -150,24 +153,24 @@ const DOUBTS: readonly (readonly [string, Partial<GateFacts>, boolean])[] = [
 
 for (const [what, facts, expected] of DOUBTS) {
   test(`the hook ${expected ? 'asks' : 'need not ask'} the gate about a guest that ${what}`, () =>
-    assert.equal(needsGateCheck({ ...START, state: { kind: 'down' }, ...facts }, 'h1'), expected));
+    assert.equal(mayBeUnsafeToStartOrMove({ ...START, state: { kind: 'down' }, ...facts }, 'h1'), expected));
 }
 
 test('without Pacemaker the gate refuses for a process elsewhere, and for a silent target that is online', () => {
   assert.match(
-    findDangerWithoutPacemaker({ ...START, guests: [on('h2', 'running')] }, [])?.because ?? '',
+    findOperationRiskWithoutPacemaker({ ...START, guests: [on('h2', 'running')] }, [])?.because ?? '',
     /process on h2/,
   );
-  assert.equal(findDangerWithoutPacemaker({ ...START, unseenOn: ['h2'] }, [])?.unproven, 'h2');
+  assert.equal(findOperationRiskWithoutPacemaker({ ...START, unseenOn: ['h2'] }, [])?.unproven, 'h2');
 });
 
 test('without Pacemaker an administrator can still recover from a dead node', () => {
   const failover = { ...START, operation: 'failover', unseenOn: ['h1'], skipsPrimary: true } as const;
 
-  assert.equal(findDangerWithoutPacemaker(failover, []), undefined);
-  assert.equal(findDangerWithoutPacemaker({ ...START, unseenOn: ['h2'] }, ['h2']), undefined);
+  assert.equal(findOperationRiskWithoutPacemaker(failover, []), undefined);
+  assert.equal(findOperationRiskWithoutPacemaker({ ...START, unseenOn: ['h2'] }, ['h2']), undefined);
   assert.equal(
-    findDangerWithoutPacemaker({ ...START, operation: 'cleanup', unseenOn: ['h2'] }, []),
+    findOperationRiskWithoutPacemaker({ ...START, operation: 'cleanup', unseenOn: ['h2'] }, []),
     undefined,
   );
 });

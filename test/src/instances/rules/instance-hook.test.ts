@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { startIfUp } from '../../../../src/ganeti/conditions.ts';
+import { startInstanceIfAdminUp } from '../../../../src/ganeti/job-preconditions.ts';
 import {
-  decideHook,
+  decideIfOpcodeNeedsCheck,
   type InstanceHookDecision,
   type InstanceHookFacts,
 } from '../../../../src/instances/rules/instance-hook.ts';
@@ -18,7 +18,7 @@ const FAILOVER = { OP_ID: 'OP_INSTANCE_FAILOVER' };
 const MODIFY = { OP_ID: 'OP_INSTANCE_SET_PARAMS' };
 
 const FACTS: InstanceHookFacts = {
-  op: startIfUp('web', { source: 'gnt-ha', text: '', nowMs: 0 }),
+  op: startInstanceIfAdminUp('web', { source: 'gnt-ha', text: '', nowMs: 0 }),
   instance: INSTANCE,
   isTargetGoingDown: false,
   masterRole: 'held',
@@ -60,7 +60,7 @@ describe('the instance hook', () => {
   for (const [decision, cases] of Object.entries(CASES)) {
     for (const [title, facts] of Object.entries(cases)) {
       it(`decides "${decision}" for ${title}`, () => {
-        assert.equal(decideHook({ ...FACTS, ...facts }), decision);
+        assert.equal(decideIfOpcodeNeedsCheck({ ...FACTS, ...facts }), decision);
       });
     }
   }

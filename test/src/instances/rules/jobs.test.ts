@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { MAINTD_JOB_MARK } from '../../../../src/ganeti/conditions.ts';
+import { MAINTD_REASON_TRAIL_TEXT } from '../../../../src/ganeti/job-preconditions.ts';
 import type { GuestActivity } from '../../../../src/instances/facts.ts';
 import {
-  findJobBehindPause,
+  findJobThatLeftGuestPaused,
   isRunningOnlyOnPrimary,
-  listJobsSince,
+  listJobsSinceGuestLastSeen,
 } from '../../../../src/instances/rules/jobs.ts';
 import { instanceJob } from '../sightings.ts';
 
@@ -22,7 +22,10 @@ for (const [title, job, counts] of [
   ['a shutdown that the guest has outlived no longer counts', { isForgottenStop: true, endedMs: 0 }, false],
 ] as const) {
   it(title, () => {
-    assert.equal(listJobsSince(SEEN, [instanceJob({ status: 'failed', ...job })]).length > 0, counts);
+    assert.equal(
+      listJobsSinceGuestLastSeen(SEEN, [instanceJob({ status: 'failed', ...job })]).length > 0,
+      counts,
+    );
   });
 }
 
@@ -54,7 +57,7 @@ for (const [title, jobs, expected] of [
   ["a person's migration explains no pause", [{ ...MIGRATED, ...BY_HAND }], undefined],
   [
     'our balancing explains a pause',
-    [{ ...MIGRATED, source: 'hbal', reasons: [MAINTD_JOB_MARK] }],
+    [{ ...MIGRATED, source: 'hbal', reasons: [MAINTD_REASON_TRAIL_TEXT] }],
     'migration',
   ],
   ["a person's balancing explains no pause", [{ ...MIGRATED, source: 'hbal' }], undefined],
@@ -74,5 +77,5 @@ for (const [title, jobs, expected] of [
     undefined,
   ],
 ] as const) {
-  it(title, () => assert.equal(findJobBehindPause(jobs.map(instanceJob), 1_000_000)?.kind, expected));
+  it(title, () => assert.equal(findJobThatLeftGuestPaused(jobs.map(instanceJob), 1_000_000)?.kind, expected));
 }

@@ -2,15 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { EMPTY_DRBD_CIB_STATE } from '../../../../src/drbd/rules/ahead-records.ts';
 import {
   markConnectionsLost,
   updateConnectionHistories,
 } from '../../../../src/drbd/rules/connection-history.ts';
-import { NO_RECORDS } from '../../../../src/drbd/rules/records.ts';
-import type { DrbdEnd, NodeAnswer, ObservedMirror } from '../../../../src/instances/facts.ts';
+import type {
+  DrbdDiskStateOnNode,
+  NodeGuestsReport,
+  ObservedMirror,
+} from '../../../../src/instances/facts.ts';
 import {
-  describeBadCopy,
-  judgeCopy,
+  assessDrbdCopy,
+  describeUnusableDrbdCopy,
   type MirrorFacts,
   summarizeMirror,
 } from '../../../../src/instances/rules/mirror.ts';
@@ -20,7 +24,7 @@ import { aheadOn, armedWith, type DeviceState, deviceOf, SINCE_MS, VOLUME } from
 type Said = DeviceState | 'no device' | 'silent' | 'dead' | 'no-reply';
 
 /** `witness` and `storedDisk` are those of `b`. */
-interface Given extends Partial<MirrorFacts>, Partial<Omit<DrbdEnd, 'device'>> {
+interface Given extends Partial<MirrorFacts>, Partial<Omit<DrbdDiskStateOnNode, 'device'>> {
   readonly a: Said;
   /** Since when `a` has writes without a record. */
   readonly unrecordedMs?: number;
@@ -29,10 +33,13 @@ interface Given extends Partial<MirrorFacts>, Partial<Omit<DrbdEnd, 'device'>> {
 
 const CONNECTED_MS = SINCE_MS - 5_000;
 
-function answerOf(said: Said, rest: Omit<DrbdEnd, 'device'> & Partial<DrbdEnd>): NodeAnswer {
+function answerOf(
+  said: Said,
+  rest: Omit<DrbdDiskStateOnNode, 'device'> & Partial<DrbdDiskStateOnNode>,
+): NodeGuestsReport {
   if (said === 'dead') return { kind: 'dead' };
   if (said === 'no-reply') return { kind: 'no-reply', message: 'timed out' };
-  const drbd = new Map<string, DrbdEnd>();
+  const drbd = new Map<string, DrbdDiskStateOnNode>();
   if (said !== 'silent') {
     drbd.set(VOLUME, { device: said === 'no device' ? undefined : deviceOf(said), ...rest });
   }
@@ -55,12 +62,12 @@ const FENCED = { history: { connectedMs: CONNECTED_MS, end: 'fenced' } } as cons
 const LOST = { history: { connectedMs: CONNECTED_MS, end: 'lost' } } as const;
 const DEAD = { a: 'dead', b: 'waiting', ...LOST } as const;
 
-type Case = readonly [title: string, given: Given, kind: ReturnType<typeof judgeCopy>['kind']];
+type Case = readonly [title: string, given: Given, kind: ReturnType<typeof assessDrbdCopy>['kind']];
 
 function judgeAll(node: string, cases: readonly Case[], common: Partial<Given> = {}): void {
   for (const [title, given, kind] of cases) {
     it(`is ${kind} ${title}`, () =>
-      assert.equal(judgeCopy(factsOf({ ...common, ...given }), node).kind, kind));
+      assert.equal(assessDrbdCopy(factsOf({ ...common, ...given }), node).kind, kind));
   }
 }
 
@@ -68,7 +75,7 @@ describe('a copy with several outdated disks', () => {
   const early = { ...aheadOn('a', false, 'early'), sinceMs: SINCE_MS - 60_000 };
   const records = armedWith(early, aheadOn('a', false, 'late'));
   const since = (...volumes: string[]) =>
-    judgeCopy(factsOf({ a: 'dead', b: 'outdated', records, volumes }), 'b').sinceMs;
+    assessDrbdCopy(factsOf({ a: 'dead', b: 'outdated', records, volumes }), 'b').sinceMs;
 
   it('lacks writes since the first of them fell behind', () =>
     assert.deepEqual([since('late', 'early'), since('early', 'late')], [early.sinceMs, early.sinceMs]));
@@ -116,7 +123,7 @@ describe('the copy on the secondary node', () => {
     ],
     [
       'after the writes of its peer were given up',
-      { ...DEAD, records: { ...NO_RECORDS, ahead: [aheadOn('a', true)] } },
+      { ...DEAD, records: { ...EMPTY_DRBD_CIB_STATE, ahead: [aheadOn('a', true)] } },
       'good',
     ],
     ['during its resync', { a: 'source', b: 'target' }, 'incomplete'],
@@ -184,7 +191,7 @@ describe('without the handler, the copy on the secondary node', () => {
         'doubtful',
       ],
     ],
-    { records: NO_RECORDS },
+    { records: EMPTY_DRBD_CIB_STATE },
   );
 });
 
@@ -198,7 +205,7 @@ describe('the copy on the primary node', () => {
     ],
     [
       'after a boot of both nodes, also without the handler',
-      { a: 'no device', b: 'no device', records: NO_RECORDS },
+      { a: 'no device', b: 'no device', records: EMPTY_DRBD_CIB_STATE },
       'good',
     ],
     ['if the guest runs on it without a majority', { a: 'suspended', b: 'dead', hasMajority: false }, 'good'],
@@ -210,7 +217,7 @@ describe('the copy on the primary node', () => {
     ['if its node has booted with a majority', { a: 'no device', b: 'dead' }, 'good'],
     [
       'if its node has booted alone without the handler',
-      { a: 'no device', b: 'dead', hasMajority: false, records: NO_RECORDS },
+      { a: 'no device', b: 'dead', hasMajority: false, records: EMPTY_DRBD_CIB_STATE },
       'good',
     ],
     ['if both ends of a migration have lost each other', { a: 'alone', b: 'alone' }, 'good'],
@@ -293,7 +300,7 @@ describe('a mirror', () => {
     ],
     [
       'is behind since the last connection if nobody knows more',
-      { ...DEAD, records: NO_RECORDS },
+      { ...DEAD, records: EMPTY_DRBD_CIB_STATE },
       false,
       { mirror: 'behind', badCopies: [{ node: 'b', kind: 'doubtful', sinceMs: CONNECTED_MS }] },
     ],
@@ -315,22 +322,25 @@ describe('a mirror', () => {
       device: { ...deviceOf('target'), disk: 'Outdated' },
     });
     assert.equal(
-      judgeCopy({ ...facts, answers: new Map(facts.answers).set('b', answer) }, 'b').kind,
+      assessDrbdCopy({ ...facts, answers: new Map(facts.answers).set('b', answer) }, 'b').kind,
       'outdated',
     );
   });
 
   it('tells a person whether a copy has failed or is incomplete', () => {
-    assert.match(describeBadCopy({ node: 'b', kind: 'failed' }), /has failed$/);
-    assert.match(describeBadCopy({ node: 'b', kind: 'incomplete' }), /is incomplete$/);
+    assert.match(describeUnusableDrbdCopy({ node: 'b', kind: 'failed' }), /has failed$/);
+    assert.match(describeUnusableDrbdCopy({ node: 'b', kind: 'incomplete' }), /is incomplete$/);
   });
 
   it('tells a person since when writes may be missing', () => {
     assert.match(
-      describeBadCopy({ ...OUTDATED, kind: 'doubtful' }),
+      describeUnusableDrbdCopy({ ...OUTDATED, kind: 'doubtful' }),
       /^its copy on b may lack the writes since 2023-11-1/,
     );
-    assert.match(describeBadCopy({ node: 'b', kind: 'doubtful' }), /since before the last boot of b$/);
+    assert.match(
+      describeUnusableDrbdCopy({ node: 'b', kind: 'doubtful' }),
+      /since before the last boot of b$/,
+    );
   });
 });
 
@@ -344,7 +354,7 @@ describe('the secondary copy of a mirror with protocol A', () => {
     const witnesses = later
       ? markConnectionsLost(updateConnectionHistories(connected, [deviceOf(later)], [], SINCE_MS))
       : connected;
-    return judgeCopy(factsOf({ ...given, history: witnesses[device.minor] }), 'b').kind;
+    return assessDrbdCopy(factsOf({ ...given, history: witnesses[device.minor] }), 'b').kind;
   };
 
   it('is doubtful although the dead node had promised', () =>
@@ -360,7 +370,7 @@ describe('the secondary copy of a mirror with protocol A', () => {
 
   it('is not assumed for a device that its node has never seen connected', () => {
     const history = updateConnectionHistories({}, [deviceOf('waiting')], [], SINCE_MS)[device.minor];
-    assert.equal(judgeCopy(factsOf({ ...DEAD, history }), 'b').kind, 'good');
+    assert.equal(assessDrbdCopy(factsOf({ ...DEAD, history }), 'b').kind, 'good');
   });
 
   it('is good with consent', () => assert.equal(judge({ ...DEAD, ...GIVEN_UP }, 'waiting'), 'good'));

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { BadCopy } from '../../../../src/instances/facts.ts';
+import type { UnusableDrbdCopy } from '../../../../src/instances/facts.ts';
 import {
   decideMirrorJob,
   findRetryDelayMs,
   type MirrorJobFacts,
-  type ReconcileKind,
+  type ReconcileJobKind,
 } from '../../../../src/instances/rules/reconnect.ts';
 import { instanceJob } from '../sightings.ts';
 
@@ -20,7 +20,7 @@ const WELL: MirrorJobFacts = {
   hasFailedMigration: false,
 };
 
-const bad = (node: string, kind: BadCopy['kind']) =>
+const bad = (node: string, kind: UnusableDrbdCopy['kind']) =>
   ({ mirror: 'behind', badCopies: [{ node, kind }] }) as const;
 
 const WAITING = bad('b', 'outdated');
@@ -28,7 +28,7 @@ const APART = { ...WAITING, apart: 'no-device' } as const;
 const REFUSING = { ...WAITING, apart: 'stand-alone' } as const;
 const DOWN = { state: { kind: 'down' }, apart: 'no-device' } as const;
 
-const CASES: readonly (readonly [string, Partial<MirrorJobFacts>, ReconcileKind | undefined])[] = [
+const CASES: readonly (readonly [string, Partial<MirrorJobFacts>, ReconcileJobKind | undefined])[] = [
   ['needs nothing while it is in sync', {}, undefined],
   ['needs nothing while both ends wait for each other', WAITING, undefined],
   ['is reconnected if a node has no device', APART, 'reconnect'],

@@ -6,7 +6,7 @@ import type { GuestActivity, InstanceState } from '../../../../src/instances/fac
 import {
   decideInstanceState,
   type InstanceStateFacts,
-  toActivity,
+  toGuestActivity,
 } from '../../../../src/instances/rules/state.ts';
 import { ACTIVITIES, type Described, ON_DRBD, type Said, sightingOf } from '../sightings.ts';
 
@@ -225,7 +225,7 @@ describe('a QEMU', () => {
     ['io-error', undefined, 'paused'],
   ] as const) {
     it(`with the status ${status} and ${migration ?? 'no'} migration is ${activity}`, () => {
-      assert.equal(toActivity({ name: 'web', status, migration, hasRuntime: true }), activity);
+      assert.equal(toGuestActivity({ name: 'web', status, migration, hasRuntime: true }), activity);
     });
   }
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
-import { listBlockingSettings } from '../../../../src/maintenance/rules/cleanup.ts';
+import { listCibSettingsBlockingHa } from '../../../../src/maintenance/rules/cleanup.ts';
 import type { PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
 import { parseXml } from '../../../../src/pacemaker/xml.ts';
 import { joinAnswer } from '../../cluster/rules/small-snapshot.ts';
@@ -50,7 +50,7 @@ async function find({ property, ofH1, ofH2, meta, ban, master = 'member', furthe
   ]);
   const memberIds = state.nodes.map(({ id }) => id);
   assert.ok(configuration);
-  return listBlockingSettings({ configuration, cluster, master: 'h1', inService: ['h1'], memberIds });
+  return listCibSettingsBlockingHa({ configuration, cluster, master: 'h1', inService: ['h1'], memberIds });
 }
 
 const NEVER = 'score="-INFINITY"';

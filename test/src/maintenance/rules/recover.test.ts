@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { NodesSnapshot } from '../../../../src/cluster/rules/snapshot.ts';
 import {
-  countRunningAgents,
+  type DeadNodeRecoveryFacts,
   listRecoveryObstacles,
-  type RecoveryFacts,
+  summarizeRunningNodeAgents,
 } from '../../../../src/maintenance/rules/recover.ts';
 import type { ResourceBan, ResourcePlacement } from '../../../../src/pacemaker/cib.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
@@ -19,7 +19,7 @@ import {
   stateOf,
 } from '../../cluster/rules/small-snapshot.ts';
 
-interface Given extends Partial<Omit<RecoveryFacts, 'snapshot'>> {
+interface Given extends Partial<Omit<DeadNodeRecoveryFacts, 'snapshot'>> {
   readonly recovered?: readonly string[];
   readonly nodes?: Readonly<Record<string, StateText>>;
   readonly pacemaker?: Partial<ClusterState> | 'silent';
@@ -206,10 +206,10 @@ it('only a started ganeti-node counts as a running agent', () => {
   const { instances, ...rest } = withAgentOn('a');
   const countWithOnC = (type: string, role: string) => {
     const added = { id: 'added', type, role, disabled: false, containers: [], nodes: ['c'] };
-    return countRunningAgents({ snapshot, placement: { ...rest, instances: [...instances, added] } });
+    return summarizeRunningNodeAgents({ snapshot, placement: { ...rest, instances: [...instances, added] } });
   };
   assert.equal(countWithOnC('ganeti-node', 'Started'), 'all');
   assert.equal(countWithOnC('ganeti-node', 'Starting'), 'some');
   assert.equal(countWithOnC('ganeti-master', 'Started'), 'some');
-  assert.equal(countRunningAgents({ snapshot, placement: undefined }), 'none');
+  assert.equal(summarizeRunningNodeAgents({ snapshot, placement: undefined }), 'none');
 });

@@ -4,12 +4,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DONE, failure } from '../../../../src/env/attempt.ts';
 import { checkMoveResult } from '../../../../src/maintenance/moves.ts';
-import type { MaintainedInstance, MaintenanceFacts } from '../../../../src/maintenance/rules/facts.ts';
-import { predictEmptying, predictStep } from '../../../../src/maintenance/rules/predict.ts';
+import type { InstanceMaintenanceFacts, MaintenanceFacts } from '../../../../src/maintenance/rules/facts.ts';
+import { predictFactsAfterStep, predictNodeEvacuation } from '../../../../src/maintenance/rules/predict.ts';
 import {
   chooseNextNode,
   formatRollingDoneTag as formatDoneTag,
-  isRunAbandoned,
+  isRollingMaintenanceAbandoned,
 } from '../../../../src/maintenance/rules/rolling.ts';
 import {
   decideEnterMaintenance,
@@ -18,10 +18,10 @@ import {
   type MaintenanceStep,
 } from '../../../../src/maintenance/rules/steps.ts';
 import {
-  dropForgedTags,
-  formatMovedTag,
-  formatRollingTag,
-  formatStoppedTag,
+  dropUnverifiedInstanceMoveTags,
+  formatInstanceMovedTag,
+  formatInstanceStoppedTag,
+  formatRollingMaintenanceTag,
 } from '../../../../src/maintenance/rules/tags.ts';
 import {
   findEvacuationMode,
@@ -67,7 +67,7 @@ const INTERRUPTED = {
 } as const;
 const UNKNOWN = { kind: 'unknown', because: 'QEMU does not answer' } as const;
 
-function instance(change: Partial<MaintainedInstance>): MaintainedInstance {
+function instance(change: Partial<InstanceMaintenanceFacts>): InstanceMaintenanceFacts {
   const place = { storage: 'shared', primary: 'h1', secondary: undefined } as const;
   return { name: 'web', state: RUNNING, shouldRun: true, memory: 128, tags: [], ...place, ...change };
 }
@@ -84,7 +84,7 @@ function stepsOf(decide: (facts: MaintenanceFacts) => MaintenanceStep, first: Ma
       reported.push(step.kind === 'done' ? ['done', ...step.left].join(' ') : step.kind);
     }
     if (step.kind === 'wait' || step.kind === 'refuse' || step.kind === 'done') return reported;
-    facts = predictStep(facts, step);
+    facts = predictFactsAfterStep(facts, step);
   }
 }
 
@@ -197,9 +197,9 @@ it('a job or a resync is no obstacle to a maintenance, and hides none', () => {
   const mirror = { storage: 'mirrored', secondary: 'h2', resyncPercent: 50 } as const;
   const instances = [instance(mirror), instance({ name: 'wiki', state: INTERRUPTED })];
   const facts = { ...FACTS, busy: 'job 7', instances };
-  assert.equal(predictEmptying(facts).kind, 'emptied');
+  assert.equal(predictNodeEvacuation(facts).kind, 'emptied');
   const local = instance({ name: 'db', storage: 'local' });
-  assert.equal(predictEmptying({ ...facts, instances: [...instances, local] }).kind, 'failed');
+  assert.equal(predictNodeEvacuation({ ...facts, instances: [...instances, local] }).kind, 'failed');
 });
 
 describe('the end of a maintenance', () => {
@@ -207,7 +207,7 @@ describe('the end of a maintenance', () => {
   const away = ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2'];
   const before = ['unstandby', 'undrain'];
   const after = ['unmark', 'done'];
-  const cases: readonly [string, MaintainedInstance, string[]][] = [
+  const cases: readonly [string, InstanceMaintenanceFacts, string[]][] = [
     ['brings an instance back', instance({ primary: 'h2', tags: away }), ['web migrates back to h1']],
     ['leaves one that was moved since', instance({ primary: 'h3', tags: away }), ['web stays where it is']],
     [
@@ -233,7 +233,7 @@ describe('the end of a maintenance', () => {
     it(`starts an instance that was stopped for it, and whose home is ${home}`, () => {
       const tags = [`ocf:maintenance:home:${home}`, 'ocf:maintenance:at:h1'];
       const instances = [instance({ storage: 'local', ...STOPPED, tags })];
-      const stopping = { ...node, tags: [...node.tags, formatStoppedTag('web')] };
+      const stopping = { ...node, tags: [...node.tags, formatInstanceStoppedTag('web')] };
       const reported = stepsOf(decideLeaveMaintenance, { ...FACTS, node: stopping, instances });
       assert.deepEqual(reported, [...before, 'web starts again', ...after]);
     });
@@ -284,7 +284,7 @@ describe('a rolling maintenance', () => {
   });
 
   it('goes on with the node that it has begun', () => {
-    const begun = { ...master, tags: [MAINTENANCE_TAG, formatRollingTag('rolling', 'run')] };
+    const begun = { ...master, tags: [MAINTENANCE_TAG, formatRollingMaintenanceTag('rolling', 'run')] };
     assert.deepEqual(chooseNextNode([regular, begun], 'run'), { kind: 'next', node: begun });
   });
 
@@ -387,7 +387,7 @@ it('the most severe open incident decides how instances leave the node', () => {
 it('a rolling maintenance that was left a week ago begins again', () => {
   const nodes = [{ name: 'h1', isMaster: false, tags: [formatDoneTag('run', 0)] }];
   assert.deepEqual(
-    [6, 8].map((days) => isRunAbandoned(nodes, 'run', days * 86_400_000)),
+    [6, 8].map((days) => isRollingMaintenanceAbandoned(nodes, 'run', days * 86_400_000)),
     [false, true],
   );
 });
@@ -395,11 +395,11 @@ it('a rolling maintenance that was left a week ago begins again', () => {
 it('the tags of an instance count only if its home node has a record of the move', () => {
   const web = { name: 'web', tags: ['ocf:maintenance:home:h1', 'ocf:maintenance:at:h2', 'other'] };
   assert.deepEqual(
-    dropForgedTags(web, () => []),
+    dropUnverifiedInstanceMoveTags(web, () => []),
     ['other'],
   );
   assert.deepEqual(
-    dropForgedTags(web, () => [formatMovedTag('web')]),
+    dropUnverifiedInstanceMoveTags(web, () => [formatInstanceMovedTag('web')]),
     web.tags,
   );
 });

@@ -2,23 +2,23 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { MasterAnswer } from '../../../../src/ganeti/noded.ts';
+import type { MasterNameAnswer } from '../../../../src/ganeti/noded.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
 import {
   type FollowMasterTrigger,
-  mustFollowRoleHolder,
-  type RoleHolder,
+  type MasterRoleHolder,
+  mustFollowPacemakersMaster,
 } from '../../../../src/master/rules/follow.ts';
 import { snapshotOf } from '../../cluster/rules/small-snapshot.ts';
 
 const OCCASIONS: readonly FollowMasterTrigger[] = ['claim', 'join', 'routine'];
 
-const noded = (answer: MasterAnswer) => ({ noded: new Map([['b', answer]]) });
-const confd = (master: string): Pick<RoleHolder, 'peerAnswers'> => ({
+const noded = (answer: MasterNameAnswer) => ({ noded: new Map([['b', answer]]) });
+const confd = (master: string): Pick<MasterRoleHolder, 'peerAnswers'> => ({
   peerAnswers: [{ peer: 'b', report: { kind: 'answered', master, serial: 1 } }],
 });
 
-const WORKING: RoleHolder = {
+const WORKING: MasterRoleHolder = {
   node: 'b',
   isMonitored: true,
   role: { kind: 'ok', value: { role: 'candidate', serial: 1 } },
@@ -31,7 +31,7 @@ const SILENT = noded({ kind: 'no-reply' });
 const CASES: readonly (readonly [
   string,
   Partial<Ssconf>,
-  Partial<RoleHolder>,
+  Partial<MasterRoleHolder>,
   readonly FollowMasterTrigger[],
 ])[] = [
   ['an old master that is still online follows only instead of claiming the role', {}, {}, ['claim']],
@@ -77,7 +77,7 @@ for (const [title, files, holder, expected] of CASES) {
   test(title, () => {
     const ssconf = { ...snapshotOf().ssconf, masterNode: 'a', masterCandidates: ['a', 'b', 'c'], ...files };
     const follows = (occasion: FollowMasterTrigger) =>
-      mustFollowRoleHolder({ me: 'a', ssconf }, { ...WORKING, ...holder }, occasion);
+      mustFollowPacemakersMaster({ me: 'a', ssconf }, { ...WORKING, ...holder }, occasion);
     assert.deepEqual(OCCASIONS.filter(follows), expected);
   });
 }

@@ -3,12 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decideHandover } from '../../../../src/master/rules/handover.ts';
-import { HANDOVER_ATTRIBUTE, SICK_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import { NOW, pacemakerNode, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
 const mark = (word: string, secondsAgo: number): string => `${NOW / 1_000 - secondsAgo}:${word}`;
-const sick = (part: string, secondsAgo = 60) => ({ [SICK_ATTRIBUTE]: mark(part, secondsAgo) });
-const tried = (secondsAgo: number, word = 'over') => ({ [HANDOVER_ATTRIBUTE]: mark(word, secondsAgo) });
+const sick = (part: string, secondsAgo = 60) => ({ [UNHEALTHY_NODE_ATTRIBUTE]: mark(part, secondsAgo) });
+const tried = (secondsAgo: number, word = 'over') => ({
+  [MASTER_HANDOVER_ATTRIBUTE]: mark(word, secondsAgo),
+});
 
 /** `nodes`: the attributes of each node. `a` is the master, and all other living nodes could take the role. */
 function decide(nodes: Readonly<Record<string, Record<string, string> | 'fenced'>>): string {

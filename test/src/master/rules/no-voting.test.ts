@@ -2,21 +2,24 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { CandidateReport } from '../../../../src/ganeti/confd.ts';
-import type { MasterAnswer } from '../../../../src/ganeti/noded.ts';
+import type { ConfdMasterAnswer } from '../../../../src/ganeti/confd.ts';
+import type { MasterNameAnswer } from '../../../../src/ganeti/noded.ts';
 import {
-  checkExcludedVoters,
   decideNoVoting,
-  listVoterQuestions,
+  finalizeNoVotingDecision,
+  listQueriesForNonVoters,
   type NoVotingDecision,
-  type NoVotingProposal,
+  type PreliminaryNoVotingDecision,
 } from '../../../../src/master/rules/no-voting.ts';
-import { SICK_ATTRIBUTE, YIELDED_TO_MASTER_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import {
+  UNHEALTHY_NODE_ATTRIBUTE,
+  YIELDED_TO_MASTER_ATTRIBUTE,
+} from '../../../../src/pacemaker/attributes.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { clusterOf, pacemakerNode, snapshotOf, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
-type Report = { readonly report: CandidateReport; readonly noded: MasterAnswer };
-type Excluded = Partial<Extract<NoVotingProposal, { kind: 'needed' }>> & {
+type Report = { readonly report: ConfdMasterAnswer; readonly noded: MasterNameAnswer };
+type Excluded = Partial<Extract<PreliminaryNoVotingDecision, { kind: 'needed' }>> & {
   readonly offline?: readonly string[];
 };
 type Case = readonly [string, Readonly<Record<string, Report>>, RegExp, Excluded?];
@@ -49,7 +52,7 @@ function decide(reports: Case[1], excluded: Excluded): NoVotingDecision {
     peerAnswers: entries.map(([peer, { report }]) => ({ peer, report })),
     noded: new Map(entries.map(([peer, { noded }]) => [peer, noded])),
   };
-  return checkExcludedVoters(proposal, poll, {
+  return finalizeNoVotingDecision(proposal, poll, {
     me: 'h1',
     ssconf: { ...SSCONF, offlineNodes: proposal.offline },
   });
@@ -200,7 +203,7 @@ it('the start claims the vote of each offline node that answers and can store a 
 });
 
 it('a member with a full disk has no vote, and is asked like an offline member', () => {
-  const attributes = { [SICK_ATTRIBUTE]: '1:/var/lib' };
+  const attributes = { [UNHEALTHY_NODE_ATTRIBUTE]: '1:/var/lib' };
   const nodes = SSCONF.nodeList.map((name) => pacemakerNode(name, name === 'h2' ? { attributes } : {}));
   const cluster = clusterOf(
     SSCONF.nodeList.map((name) => stateOf(name, 'member online')),
@@ -211,10 +214,10 @@ it('a member with a full disk has no vote, and is asked like an offline member',
 
   assert.deepEqual(proposal.kind === 'needed' && proposal.unwritable, ['h2']);
   assert.deepEqual(
-    listVoterQuestions(proposal).map(({ ask, nodes }) => `${ask} ${nodes}`),
+    listQueriesForNonVoters(proposal).map(({ ask, nodes }) => `${ask} ${nodes}`),
     ['confd h2,h3', 'noded h2,h3', 'noded '],
   );
-  assert.deepEqual(listVoterQuestions({ kind: 'not-needed' }), []);
+  assert.deepEqual(listQueriesForNonVoters({ kind: 'not-needed' }), []);
 });
 
 it('an offline member is not asked if it has given way to this master', () => {

@@ -4,31 +4,35 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts';
-import type { PeerAnswer, PeerPoll, PeerQuestion } from '../../../../src/cluster/rules/votes.ts';
+import type {
+  PeerConfdAnswer,
+  PeerQuestion,
+  PeerRepliesWithOwnSerial,
+} from '../../../../src/cluster/rules/votes.ts';
 import type { Ssconf } from '../../../../src/ganeti/ssconf.ts';
 import {
-  isRoleFactRequest,
+  isMissingFactRequest,
   type LocalRoleFacts,
+  type MissingRoleFactRequest,
   type OnDemandRoleFacts,
   type OwnNodeIdentity,
-  type RoleFactRequest,
   type RoleFacts,
 } from '../../../../src/master/rules/role.ts';
 import { type CandidacyFacts, computePromotionScore } from '../../../../src/master/rules/score.ts';
 import {
   decideDaemonRestart,
   decideStart,
-  describeUnknownIdentity,
-  type WaitLimits,
+  describeIdentityLookupFailure,
+  type StartWaitDeadlines,
 } from '../../../../src/master/rules/start.ts';
-import { decideRole } from '../../../../src/master/rules/status.ts';
+import { decideOwnMasterStatus } from '../../../../src/master/rules/status.ts';
 import {
-  decideRoleInNodePass,
+  decideRoleAndDaemonCleanup,
   decideStop,
   decideStopWithoutQuorum,
 } from '../../../../src/master/rules/stop.ts';
 import { PROMOTED_SCORE } from '../../../../src/master/score.ts';
-import { describeBadSsconf, describeNoCluster } from '../../../../src/ocf/own-node.ts';
+import { describeBadSsconf, describeNodeWithoutCluster } from '../../../../src/ocf/local-file-problems.ts';
 import type { ClusterState } from '../../../../src/pacemaker/crm-mon.ts';
 import { OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
 import { formatProblem } from '../../../../src/problems/problem.ts';
@@ -48,16 +52,19 @@ interface Case extends Partial<OnDemandRoleFacts> {
   readonly confd?: Record<string, readonly [string, number]>;
   /** The master from each noded that answers. */
   readonly noded?: Record<string, string>;
-  readonly limits?: Partial<WaitLimits>;
+  readonly limits?: Partial<StartWaitDeadlines>;
 }
 
-function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {}, hasSerial }: Case): PeerPoll {
+function answer(
+  questions: readonly PeerQuestion[],
+  { confd = {}, noded = {}, hasSerial }: Case,
+): PeerRepliesWithOwnSerial {
   const asked = (daemon: string): readonly string[] => {
     const nodes = questions.flatMap((question) => (question.ask === daemon ? question.nodes : []));
     assert.equal(new Set(nodes).size, nodes.length, 'each daemon is asked once a round');
     return nodes;
   };
-  const peerAnswers = asked('confd').map((peer): PeerAnswer => {
+  const peerAnswers = asked('confd').map((peer): PeerConfdAnswer => {
     const [master, serial = 0] = confd[peer] ?? [];
     return { peer, report: master ? { kind: 'answered', master, serial } : { kind: 'no-reply', reason: '' } };
   });
@@ -73,7 +80,7 @@ function answer(questions: readonly PeerQuestion[], { confd = {}, noded = {}, ha
 /** Gives the decision only the facts that it asks for. */
 function decided<T>(
   given: Case,
-  decide: (snapshot: RoleFacts, self: OwnNodeIdentity) => T | RoleFactRequest,
+  decide: (snapshot: RoleFacts, self: OwnNodeIdentity) => T | MissingRoleFactRequest,
 ): T {
   const { nodes = { b: 'member', c: 'member' }, hasQuorum: quorum = true } = given;
   const small = snapshotOf({ quorum });
@@ -111,7 +118,7 @@ function decided<T>(
   };
   for (;;) {
     const next = decide(snapshot, self);
-    if (!isRoleFactRequest(next)) return next;
+    if (!isMissingFactRequest(next)) return next;
     assert.ok(!(next.missing in snapshot), `${next.missing} is observed once`);
     const fact =
       'questions' in next && next.missing !== 'ownRole' ? answer(next.questions, given) : facts[next.missing];
@@ -154,7 +161,7 @@ function observing(local: Partial<LocalRoleFacts> = {}, masterNode = 'a'): Case 
 }
 
 function role(given: Case): string {
-  const found = decided(given, (snapshot) => decideRole(snapshot, true));
+  const found = decided(given, (snapshot) => decideOwnMasterStatus(snapshot, true));
   return 'message' in found ? found.message : found.kind;
 }
 
@@ -355,8 +362,8 @@ it('a node that does not know its cluster says why', () => {
     { kind: 'unreadable', message: '' },
     { kind: 'no-cluster' },
   ] as const;
-  const codes = roles.map((unidentified) => describeUnknownIdentity(unidentified, '').code);
-  assert.deepEqual(codes, ['GNH007', describeBadSsconf('', '').code, describeNoCluster('').code]);
+  const codes = roles.map((unidentified) => describeIdentityLookupFailure(unidentified, '').code);
+  assert.deepEqual(codes, ['GNH007', describeBadSsconf('', '').code, describeNodeWithoutCluster('').code]);
 });
 
 const NO_RAPI: Case = { parts: { essentialParts: [], optional: ['rapi is dead'] } };
@@ -483,7 +490,7 @@ table('the node role', isolated, { hasQuorum: false }, [
 ]);
 
 function pass(given: Case): string {
-  const { master, actions } = decided(given, decideRoleInNodePass);
+  const { master, actions } = decided(given, decideRoleAndDaemonCleanup);
   return `${master.kind} ${partsOf(actions)}`.trim();
 }
 
@@ -587,7 +594,8 @@ table('a pass on the master', pass, {}, [
 it('a pass goes on with the answers that it has, although a start has begun or noded is back', () => {
   const everybody = (['confd', 'noded'] as const).map((ask) => ({ ask, nodes: ['b', 'c'] }));
   const roleWith = (given: Case, known: Partial<OnDemandRoleFacts>) =>
-    decided(given, (snapshot, self) => decideRoleInNodePass({ ...snapshot, ...known }, self)).master.kind;
+    decided(given, (snapshot, self) => decideRoleAndDaemonCleanup({ ...snapshot, ...known }, self)).master
+      .kind;
   assert.equal(
     roleWith({ local: { isStarting: true } }, { candidates: answer(everybody, REPLACED) }),
     'stale',
@@ -596,7 +604,7 @@ it('a pass goes on with the answers that it has, although a start has begun or n
 });
 
 const nextPass = (given: Case): string => {
-  const { master, needsRecheck } = decided(given, decideRoleInNodePass);
+  const { master, needsRecheck } = decided(given, decideRoleAndDaemonCleanup);
   return `${needsRecheck}${master.kind === 'stale' ? ` ${master.reason.code} ${master.reason.text}` : ''}`;
 };
 table('the next monitor', nextPass, {}, [

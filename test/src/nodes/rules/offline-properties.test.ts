@@ -3,24 +3,24 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { OfflineLimit } from '../../../../src/cluster/rules/pass-settings.ts';
+import type { OfflineNodeLimit } from '../../../../src/cluster/rules/pass-settings.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
+import { decideOffline, type OfflineDecisionFacts } from '../../../../src/nodes/rules/offline.ts';
 import {
   countAllowedOfflineNodes,
-  findCooldownEnd,
-  type MassFailure,
-  NO_MASS_FAILURE,
-} from '../../../../src/nodes/rules/limits.ts';
-import { decideOffline, type OfflineFacts } from '../../../../src/nodes/rules/offline.ts';
+  findMassFailureCooldownEnd,
+  INITIAL_MASS_FAILURE_STATE,
+  type MassNodeFailureState,
+} from '../../../../src/nodes/rules/offline-limit.ts';
 import {
+  type AdminOverrides,
   listActivePauses,
-  listNodesWithLiftedLimit,
-  type Overrides,
+  listNodesExemptFromOfflineLimit,
 } from '../../../../src/permissions/rules/overrides.ts';
 import { NO_OVERRIDES } from '../../cluster/rules/small-snapshot.ts';
 import { situationFrom } from '../../permissions/situations.ts';
 
-type Drawn = Omit<OfflineFacts, 'situation'> & { readonly quorum: boolean };
+type Drawn = Omit<OfflineDecisionFacts, 'situation'> & { readonly quorum: boolean };
 
 const decide = (drawn: Drawn) => decideOffline({ ...drawn, situation: situationFrom(drawn) });
 
@@ -30,10 +30,10 @@ const NOW = 50_000_000;
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
 const name = fc.constantFrom(...NAMES, '', 'stranger');
 const someNodes = fc.uniqueArray(fc.constantFrom(...NAMES), { maxLength: 4 });
-const limit: fc.Arbitrary<OfflineLimit | undefined> = fc.oneof(
+const limit: fc.Arbitrary<OfflineNodeLimit | undefined> = fc.oneof(
   fc.constant(undefined),
   fc.record({ kind: fc.constant('count' as const), count: fc.nat({ max: 4 }) }),
-  fc.constant<OfflineLimit>({ kind: 'fraction', numerator: 1, denominator: 3 }),
+  fc.constant<OfflineNodeLimit>({ kind: 'fraction', numerator: 1, denominator: 3 }),
 );
 const state = fc.record({
   node: name,
@@ -42,7 +42,7 @@ const state = fc.record({
 });
 
 const nearbyMs = fc.integer({ min: NOW - 900_000, max: NOW + 900_000 });
-const known: fc.Arbitrary<Overrides> = fc.record({
+const known: fc.Arbitrary<AdminOverrides> = fc.record({
   kind: fc.constant('ok' as const),
   value: fc.record({
     pauses: fc.array(
@@ -63,12 +63,12 @@ const known: fc.Arbitrary<Overrides> = fc.record({
 const overrides = fc.oneof(
   { weight: 4, arbitrary: fc.constant(NO_OVERRIDES) },
   { weight: 3, arbitrary: known },
-  { weight: 1, arbitrary: fc.constant<Overrides>({ kind: 'unknown', message: 'as drawn' }) },
+  { weight: 1, arbitrary: fc.constant<AdminOverrides>({ kind: 'unknown', message: 'as drawn' }) },
 );
-const massFailure: fc.Arbitrary<MassFailure> = fc.oneof(
-  { weight: 3, arbitrary: fc.constant(NO_MASS_FAILURE) },
-  { weight: 1, arbitrary: fc.constant<MassFailure>({ kind: 'on' }) },
-  { weight: 1, arbitrary: nearbyMs.map((atMs): MassFailure => ({ kind: 'over', atMs })) },
+const massFailure: fc.Arbitrary<MassNodeFailureState> = fc.oneof(
+  { weight: 3, arbitrary: fc.constant(INITIAL_MASS_FAILURE_STATE) },
+  { weight: 1, arbitrary: fc.constant<MassNodeFailureState>({ kind: 'on' }) },
+  { weight: 1, arbitrary: nearbyMs.map((atMs): MassNodeFailureState => ({ kind: 'over', atMs })) },
 );
 
 const input: fc.Arbitrary<Drawn> = fc.record({
@@ -117,7 +117,7 @@ function safe(candidate: Decide, drawn: Drawn): void {
   );
   const total = new Set([...counting.map((event) => event.node), ...offlined]).size;
   const capacity = countAllowedOfflineNodes(drawn.limit, drawn.knownNodes.length);
-  const released = listNodesWithLiftedLimit(drawn.overrides, NOW);
+  const released = listNodesExemptFromOfflineLimit(drawn.overrides, NOW);
   const unasked = offlined.filter((node) => !released.has(node));
   assert.ok(unasked.length === 0 || total <= capacity, 'limit');
   if (offlined.length > 0) {
@@ -125,7 +125,7 @@ function safe(candidate: Decide, drawn: Drawn): void {
     assert.deepEqual(listActivePauses(drawn.overrides.value.pauses, NOW), [], 'pause');
   }
   const anew = unasked.filter((node) => !drawn.retries.includes(node));
-  const isCooldown = findCooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
+  const isCooldown = findMassFailureCooldownEnd(drawn.massFailure, drawn.cooldownMs, NOW) !== undefined;
   assert.ok(!isCooldown || anew.length === 0, 'cooldown');
   const going = new Set([...drawn.beingMarked, ...offlined]);
   const leaving = drawn.candidates.filter((node) => going.has(node));
@@ -212,7 +212,7 @@ describe('these properties fail for a decision', () => {
       safe,
       (drawn) => (drawn.overrides.kind === 'unknown' ? { overrides: NO_OVERRIDES } : {}),
     ],
-    ['ignores the cooldown', safe, () => ({ massFailure: NO_MASS_FAILURE })],
+    ['ignores the cooldown', safe, () => ({ massFailure: INITIAL_MASS_FAILURE_STATE })],
     ['marks all candidates offline at once', safe, () => ({ candidates: [] })],
     ['forgets which nodes were marked offline before', safe, () => ({ recentOfflinings: [] })],
     [
@@ -232,6 +232,6 @@ describe('these properties fail for a decision', () => {
   }
 });
 
-function withoutPauses(overrides: Overrides): Overrides {
+function withoutPauses(overrides: AdminOverrides): AdminOverrides {
   return overrides.kind === 'ok' ? { kind: 'ok', value: { ...overrides.value, pauses: [] } } : overrides;
 }

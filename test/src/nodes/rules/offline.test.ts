@@ -9,23 +9,23 @@ import type {
 } from '../../../../src/cluster/rules/node-state.ts';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
 import {
-  advanceMassFailureState,
-  countAllowedOfflineNodes,
-  findCooldownEnd,
-  findMassFailureEvent,
-  listRecentlyOfflinedNodes,
-  NO_MASS_FAILURE,
-} from '../../../../src/nodes/rules/limits.ts';
-import {
-  buildOfflineFacts,
+  buildOfflineDecisionFacts,
   decideOffline,
-  isLimitReached,
-  isOfflineLimitBlocker,
-  isTemporaryBlock,
+  isOfflineLimitReached,
+  isOfflineLimitRule,
+  isOffliningTemporarilyBlocked,
   listNodesCountedAgainstLimit,
-  type OfflineFacts,
+  type OfflineDecisionFacts,
 } from '../../../../src/nodes/rules/offline.ts';
-import { assessSituation } from '../../../../src/permissions/rules/situation.ts';
+import {
+  advanceMassFailureState,
+  buildMassFailureLogEvent,
+  countAllowedOfflineNodes,
+  findMassFailureCooldownEnd,
+  INITIAL_MASS_FAILURE_STATE,
+  listRecentlyOfflinedNodes,
+} from '../../../../src/nodes/rules/offline-limit.ts';
+import { buildPermissionContext } from '../../../../src/permissions/rules/context.ts';
 import type { LogEntry, LogEvent } from '../../../../src/state/event-log.ts';
 import {
   NO_OVERRIDES,
@@ -36,7 +36,7 @@ import {
 } from '../../cluster/rules/small-snapshot.ts';
 import { situationFrom } from '../../permissions/situations.ts';
 
-type Given = Omit<OfflineFacts, 'situation'> & { readonly quorum: boolean };
+type Given = Omit<OfflineDecisionFacts, 'situation'> & { readonly quorum: boolean };
 
 type Changes = Partial<Given>;
 
@@ -74,13 +74,13 @@ const BASE: Given = {
   retries: [],
   recentOfflinings: [],
   limit: undefined,
-  massFailure: NO_MASS_FAILURE,
+  massFailure: INITIAL_MASS_FAILURE_STATE,
   cooldownMs: 600_000,
   candidates: ['a'],
   overrides: NO_OVERRIDES,
 };
 
-function inputWith(changes: Changes): OfflineFacts {
+function inputWith(changes: Changes): OfflineDecisionFacts {
   const given = { ...BASE, ...changes };
   return { ...given, situation: situationFrom(given) };
 }
@@ -188,7 +188,7 @@ table('the offline limit', {}, [
 ]);
 
 it('a Pacemaker that does not answer counts as no quorum, not as an unknown pause', () => {
-  const situation = assessSituation('automatic', {
+  const situation = buildPermissionContext('automatic', {
     clusterTags: [],
     nowMs: NOW,
     observedMs: 0,
@@ -261,8 +261,8 @@ table('during a mass failure', { ...MASS_FAILURE, ...ONE, states: fenced('c', 'd
 ]);
 
 it('the cooldown does not last longer if the clock was set back by a day', () => {
-  assert.equal(findCooldownEnd({ kind: 'over', atMs: NOW + 86_400_000 }, 600_000, NOW), undefined);
-  assert.equal(findCooldownEnd({ kind: 'over', atMs: NOW + 60_000 }, 600_000, NOW), NOW + 660_000);
+  assert.equal(findMassFailureCooldownEnd({ kind: 'over', atMs: NOW + 86_400_000 }, 600_000, NOW), undefined);
+  assert.equal(findMassFailureCooldownEnd({ kind: 'over', atMs: NOW + 60_000 }, 600_000, NOW), NOW + 660_000);
 });
 
 const TWO_OF_FOUR: Changes = { states: fenced('c', 'd'), candidates: ['a', 'b', 'c', 'd'] };
@@ -284,7 +284,8 @@ describe('a mass failure', () => {
   const state = { ...BASE, ...ONE, states: fenced('c', 'd') };
   const after = (changes: Changes): string => {
     const input = inputWith({ ...state, ...changes });
-    return advanceMassFailureState(input.massFailure, decideOffline(input), isLimitReached(input), NOW).kind;
+    return advanceMassFailureState(input.massFailure, decideOffline(input), isOfflineLimitReached(input), NOW)
+      .kind;
   };
   const taken = { offlineInGaneti: ['c'], recentOfflinings: [{ node: 'c', atMs: NOW - 1 }] };
 
@@ -352,14 +353,18 @@ describe('an offline slot', () => {
 });
 
 it('only the limits are lifted by a release, and only a wrong name stays without a person', () => {
-  assert.deepEqual(['limit', 'cooldown', 'candidates', 'pause'].map(isOfflineLimitBlocker), [
+  assert.deepEqual(['limit', 'cooldown', 'candidates', 'pause'].map(isOfflineLimitRule), [
     true,
     true,
     true,
     false,
   ]);
   const states = [...fenced('c'), stateOf('d', 'lost'), stateOf('z', 'lost')];
-  assert.deepEqual(decideOffline(inputWith({ states })).map(isTemporaryBlock), [false, true, false]);
+  assert.deepEqual(decideOffline(inputWith({ states })).map(isOffliningTemporarilyBlocked), [
+    false,
+    true,
+    false,
+  ]);
 });
 
 it('a fraction of the nodes may be more than one of them', () =>
@@ -385,14 +390,14 @@ describe('the event log gets a mass failure', () => {
   ] as const) {
     it(title, () => {
       const event = expected && { event: 'mass-failure', state: expected, blocked: isBlocked ? ['d'] : [] };
-      assert.deepEqual(findMassFailureEvent(isBlocked ? decisions : [], true, NOW, entries), event);
+      assert.deepEqual(buildMassFailureLogEvent(isBlocked ? decisions : [], true, NOW, entries), event);
     });
   }
 });
 
 describe('what is known about the node b', () => {
   const inputOf = (changes: SnapshotChanges, setForwardMs = 0) =>
-    buildOfflineFacts({ ...snapshotOf(changes), setForwardMs }, []);
+    buildOfflineDecisionFacts({ ...snapshotOf(changes), setForwardMs }, []);
   const SUBMITTED = logged(SNAPSHOT_MS, {
     event: 'offline-submitted',
     node: 'b',

@@ -3,7 +3,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { PeerReplies } from '../../../../src/cluster/rules/votes.ts';
-import { decideOldMaster, type OldMasterFacts } from '../../../../src/nodes/rules/old-masters.ts';
+import {
+  decideWhetherToStopOldMaster,
+  type OldMasterFacts,
+} from '../../../../src/nodes/rules/old-masters.ts';
 
 /** `named`: the master from each noded that answers. `serial`: from ConfD on `b`, if it answers. */
 function peers(named: Record<string, string>, serial?: number): PeerReplies {
@@ -52,7 +55,10 @@ const CASES: readonly [string, Partial<OldMasterFacts>, RegExp][] = [
 describe('another candidate', () => {
   for (const [title, given, expected] of CASES) {
     it(title, () =>
-      assert.match(Object.values(decideOldMaster({ ...REJOINED, ...given })).join(' '), expected),
+      assert.match(
+        Object.values(decideWhetherToStopOldMaster({ ...REJOINED, ...given })).join(' '),
+        expected,
+      ),
     );
   }
 });

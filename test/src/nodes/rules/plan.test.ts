@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { OFFLINE_LIMIT_WINDOW_MS } from '../../../../src/cluster/rules/pass-settings.ts';
 import type { RejoinedNodeCheck } from '../../../../src/cluster/rules/snapshot.ts';
-import type { PeerAnswer } from '../../../../src/cluster/rules/votes.ts';
+import type { PeerConfdAnswer } from '../../../../src/cluster/rules/votes.ts';
 import { listNodesCountedAgainstLimit } from '../../../../src/nodes/rules/offline.ts';
 import { planNodePass } from '../../../../src/nodes/rules/plan.ts';
 import { findReadmitObjections, MIN_READMIT_INTERVAL_MS } from '../../../../src/nodes/rules/readmit.ts';
@@ -190,11 +190,11 @@ describe('the actions of a pass', () => {
   const lost = { ...dead, state: 'lost gone-unfenced', set: { evidence: 'lost' } } as const;
   const answering = { network: [{ ...answer, answers: true }] };
   const marked = 'block-traffic mark-offline';
-  const names = (peer: string, master: string, serial: number): PeerAnswer => ({
+  const names = (peer: string, master: string, serial: number): PeerConfdAnswer => ({
     peer,
     report: { kind: 'answered', master, serial },
   });
-  const otherMaster = (serial: number, ...more: readonly PeerAnswer[]): SnapshotChanges => ({
+  const otherMaster = (serial: number, ...more: readonly PeerConfdAnswer[]): SnapshotChanges => ({
     peers: { mySerial: 10, peerAnswers: [names('c', 'c', serial), ...more] },
   });
   const cases: readonly [string, SnapshotChanges, string][] = [

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { decidePowerCycle, type PowerCycleFacts } from '../../../../src/nodes/rules/power-cycle.ts';
-import { assessSituation } from '../../../../src/permissions/rules/situation.ts';
+import { buildPermissionContext } from '../../../../src/permissions/rules/context.ts';
 import { clusterOf, NO_OVERRIDES, NOW, type StateText, stateOf } from '../../cluster/rules/small-snapshot.ts';
 
 const UP_MS = 7_200_000;
@@ -29,7 +29,7 @@ const DUE: Omit<PowerCycleFacts, 'situation'> = {
 
 function decide(changes: Partial<PowerCycleFacts>): string {
   const facts = { ...DUE, ...changes };
-  const situation = assessSituation('automatic', {
+  const situation = buildPermissionContext('automatic', {
     ...facts,
     observedMs: 0,
     clusterTags: [],

@@ -6,9 +6,9 @@ import fc from 'fast-check';
 import { formatIsoTime, formatTimeOfDay } from '../../../../src/env/format.ts';
 import {
   formatOverride,
-  parseLiftedLimit,
+  parseLiftedOfflineLimit,
   parsePause,
-  toLiftedLimitPropertyName,
+  toOfflineLimitLiftPropertyName,
   toPausePropertyName,
 } from '../../../../src/permissions/rules/overrides.ts';
 
@@ -42,15 +42,18 @@ test('an unreadable pause has no end, and an unreadable limit override has alrea
   for (const value of ['', 'stop!', '2026-01-01 2026-01-01', 'tomorrow today root@h1 why']) {
     const pause = parsePause(toPausePropertyName('1a2b3c'), value);
     assert.ok(pause !== undefined && pause.untilMs === undefined, value);
-    assert.equal(parseLiftedLimit(toLiftedLimitPropertyName('h1.lab.test'), value)?.untilMs, 0);
+    assert.equal(parseLiftedOfflineLimit(toOfflineLimitLiftPropertyName('h1.lab.test'), value)?.untilMs, 0);
   }
 });
 
 test('a property is read as a pause, as a limit override, or as neither', () => {
   const value = formatOverride({ untilMs: NOW, sinceMs: NOW, who: 'root@h1', why: '' });
-  assert.equal(parsePause(toLiftedLimitPropertyName('h1.lab.test'), value), undefined);
-  assert.equal(parseLiftedLimit(toPausePropertyName('1a2b3c'), value), undefined);
-  assert.equal(parseLiftedLimit(toLiftedLimitPropertyName('h1.lab.test'), value)?.node, 'h1.lab.test');
+  assert.equal(parsePause(toOfflineLimitLiftPropertyName('h1.lab.test'), value), undefined);
+  assert.equal(parseLiftedOfflineLimit(toPausePropertyName('1a2b3c'), value), undefined);
+  assert.equal(
+    parseLiftedOfflineLimit(toOfflineLimitLiftPropertyName('h1.lab.test'), value)?.node,
+    'h1.lab.test',
+  );
   assert.equal(parsePause('stonith-enabled', 'true'), undefined);
 });
 

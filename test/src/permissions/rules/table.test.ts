@@ -3,34 +3,34 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  type Condition,
-  type Exception,
-  MAX_SITUATION_AGE_MS,
+  type ForbiddingCondition,
+  MAX_PERMISSION_CONTEXT_AGE_MS,
+  type PermissionException,
 } from '../../../../src/permissions/rules/conditions.ts';
-import { OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
-import type { Overrides } from '../../../../src/permissions/rules/overrides.ts';
 import {
   adviseOnRefusal,
-  assessSituation,
-  examineQueue,
-  type SituationFacts,
+  buildPermissionContext,
+  type PermissionContextFacts,
+  toQueueDrainedCondition,
   withConditions,
   withFencingTarget,
-} from '../../../../src/permissions/rules/situation.ts';
+} from '../../../../src/permissions/rules/context.ts';
+import { OBSERVE_ONLY_TAG } from '../../../../src/permissions/rules/observe-only.ts';
+import type { AdminOverrides } from '../../../../src/permissions/rules/overrides.ts';
 import {
-  findRefusal,
-  findRefusalAt,
-  type GuardedAction,
+  type ActionInitiator,
+  findPermissionRefusal,
+  findPermissionRefusalAtTime,
   isAllowed,
-  isForbiddenByMode,
+  isForbiddenByObserveMode,
   narrowRefusalKind,
   PERMISSIONS,
-  type Purpose,
-  predictRefusal,
-  type Situation,
-  withAnyFencedNode,
-  withException,
-  withFailedNodes,
+  type PermissionContext,
+  type PermissionTableAction,
+  predictPermissionRefusal,
+  withFailedNodesAsCause,
+  withFencedNodesAsCause,
+  withPermissionException,
 } from '../../../../src/permissions/rules/table.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { clusterOf, NO_OVERRIDES, stateOf } from '../../cluster/rules/small-snapshot.ts';
@@ -41,7 +41,7 @@ const STATES = [
   stateOf('c', 'lost online'),
 ];
 
-const WELL: SituationFacts = {
+const WELL: PermissionContextFacts = {
   clusterTags: [],
   nowMs: 1_000,
   observedMs: 500,
@@ -50,8 +50,11 @@ const WELL: SituationFacts = {
 };
 
 /** The conditions that these facts cannot show have been examined, too, and do not hold. */
-function assessAll(purpose: Purpose, facts: SituationFacts): Situation<Condition> {
-  return withConditions(assessSituation(purpose, facts), {
+function assessAll(
+  purpose: ActionInitiator,
+  facts: PermissionContextFacts,
+): PermissionContext<ForbiddingCondition> {
+  return withConditions(buildPermissionContext(purpose, facts), {
     'newer-master': false,
     'queue-drained': false,
     'node-unknown': false,
@@ -65,11 +68,11 @@ const OBSERVING = { clusterTags: [OBSERVE_ONLY_TAG] };
 
 const UNREADABLE = { overrides: { kind: 'unknown', message: 'timeout' } } as const;
 
-function pacemaker(given: Parameters<typeof clusterOf>[1]): Partial<SituationFacts> {
+function pacemaker(given: Parameters<typeof clusterOf>[1]): Partial<PermissionContextFacts> {
   return { cluster: clusterOf(STATES, given) };
 }
 
-function pausedUntil(...ends: readonly (number | undefined)[]): { overrides: Overrides } {
+function pausedUntil(...ends: readonly (number | undefined)[]): { overrides: AdminOverrides } {
   return {
     overrides: {
       kind: 'ok',
@@ -82,7 +85,13 @@ function pausedUntil(...ends: readonly (number | undefined)[]): { overrides: Ove
 }
 
 /** The kind of the refusal, with a question mark if the condition is not known to hold. */
-const CASES: readonly [string, GuardedAction, Purpose, Partial<SituationFacts>, string][] = [
+const CASES: readonly [
+  string,
+  PermissionTableAction,
+  ActionInitiator,
+  Partial<PermissionContextFacts>,
+  string,
+][] = [
   ['allows an action while no condition holds', 'move-instance', 'automatic', {}, ''],
   ['refuses a purpose that the row does not name', 'mark-offline', 'person', {}, 'purpose'],
   ['refuses without quorum', 'drain', 'person', pacemaker({ quorum: false }), 'no-quorum'],
@@ -158,7 +167,8 @@ const CASES: readonly [string, GuardedAction, Purpose, Partial<SituationFacts>, 
 describe('the table of permissions', () => {
   for (const [sentence, action, purpose, facts, expected] of CASES) {
     it(sentence, () => {
-      const { kind = '', isUnknown } = findRefusal(assessAll(purpose, { ...WELL, ...facts }), action) ?? {};
+      const { kind = '', isUnknown } =
+        findPermissionRefusal(assessAll(purpose, { ...WELL, ...facts }), action) ?? {};
       assert.equal(`${kind}${isUnknown ? '?' : ''}`, expected);
     });
   }
@@ -171,8 +181,9 @@ describe('the table of permissions', () => {
       isInStandby: false,
       costsQuorum: false,
     } as const;
-    const kindFor = (action: GuardedAction, target: object) =>
-      findRefusal(withFencingTarget(assessAll('automatic', WELL), { ...free, ...target }), action)?.kind;
+    const kindFor = (action: PermissionTableAction, target: object) =>
+      findPermissionRefusal(withFencingTarget(assessAll('automatic', WELL), { ...free, ...target }), action)
+        ?.kind;
     assert.deepEqual(
       [{}, { unknown: 'unknown' }, { isInMaintenance: true }, { costsQuorum: true }].map((target) =>
         kindFor('fence', target),
@@ -203,9 +214,9 @@ describe('observe-only', () => {
   it('allows an action only for a node that counts as fenced', () => {
     const situations = [
       situation,
-      withFailedNodes(situation, 'c'),
-      withFailedNodes(situation, 'c', 'b'),
-      withAnyFencedNode(situation),
+      withFailedNodesAsCause(situation, 'c'),
+      withFailedNodesAsCause(situation, 'c', 'b'),
+      withFencedNodesAsCause(situation),
     ];
     assert.deepEqual(
       situations.map((given) => isAllowed(given, 'move-instance')),
@@ -214,36 +225,39 @@ describe('observe-only', () => {
   });
 
   it('allows only the actions that a recovery needs', () => {
-    assert.equal(findRefusal(withFailedNodes(situation, 'b'), 'power-job')?.kind, 'observe-only');
+    assert.equal(
+      findPermissionRefusal(withFailedNodesAsCause(situation, 'b'), 'power-job')?.kind,
+      'observe-only',
+    );
   });
 
   it('lifts no other condition for a recovery', () => {
     const paused = assessAll('automatic', { ...WELL, ...OBSERVING, ...pausedUntil(2_000) });
-    assert.equal(findRefusal(withFailedNodes(paused, 'b'), 'mark-offline')?.kind, 'pause');
+    assert.equal(findPermissionRefusal(withFailedNodesAsCause(paused, 'b'), 'mark-offline')?.kind, 'pause');
   });
 
   it('is known from the tags alone, for the rows that name it or have no automatic use', () => {
     const actions = ['drain', 'confirm-off', 'change-tags'] as const;
     assert.deepEqual(
-      actions.map((action) => isForbiddenByMode([OBSERVE_ONLY_TAG], action)),
+      actions.map((action) => isForbiddenByObserveMode([OBSERVE_ONLY_TAG], action)),
       [true, true, false],
     );
-    assert.equal(isForbiddenByMode([], 'drain'), false);
+    assert.equal(isForbiddenByObserveMode([], 'drain'), false);
   });
 });
 
 describe('a condition that nobody has examined', () => {
-  const partial = assessSituation('person', WELL);
+  const partial = buildPermissionContext('person', WELL);
 
   it('does not compile, and forbids the action', () => {
     // @ts-expect-error: the facts say nothing about a newer master.
-    assert.equal(findRefusal(partial, 'drain')?.kind, 'newer-master');
+    assert.equal(findPermissionRefusal(partial, 'drain')?.kind, 'newer-master');
   });
 
   it('forbids the action until it is found not to hold', () => {
     const known = withConditions(partial, { 'newer-master': false });
     const refusals = [undefined, true, false].map((isDrained) =>
-      findRefusal(withConditions(known, examineQueue(isDrained)), 'change-tags'),
+      findPermissionRefusal(withConditions(known, toQueueDrainedCondition(isDrained)), 'change-tags'),
     );
     assert.deepEqual(
       refusals.map((refusal) => refusal && [refusal.kind, refusal.isUnknown]),
@@ -252,36 +266,41 @@ describe('a condition that nobody has examined', () => {
   });
 
   it('is left out of a prediction', () => {
-    assert.equal(predictRefusal(partial, 'drain'), undefined);
+    assert.equal(predictPermissionRefusal(partial, 'drain'), undefined);
   });
 });
 
 describe('the age of a situation', () => {
-  const lastMs = WELL.observedMs + MAX_SITUATION_AGE_MS;
+  const lastMs = WELL.observedMs + MAX_PERMISSION_CONTEXT_AGE_MS;
   const situation = assessAll('automatic', WELL);
 
   it('forbids an action after the limit', () => {
-    assert.equal(findRefusalAt(lastMs, situation, 'drain'), undefined);
-    assert.equal(findRefusalAt(lastMs + 1, situation, 'drain')?.kind, 'age');
+    assert.equal(findPermissionRefusalAtTime(lastMs, situation, 'drain'), undefined);
+    assert.equal(findPermissionRefusalAtTime(lastMs + 1, situation, 'drain')?.kind, 'age');
   });
 
   it('forbids neither a stop of the master daemons nor an action without conditions', () => {
-    assert.equal(findRefusalAt(lastMs + 1, situation, 'control-master-daemons'), undefined);
-    assert.equal(findRefusalAt(lastMs + 1, situation, 'shun'), undefined);
+    assert.equal(findPermissionRefusalAtTime(lastMs + 1, situation, 'control-master-daemons'), undefined);
+    assert.equal(findPermissionRefusalAtTime(lastMs + 1, situation, 'shun'), undefined);
   });
 
   it('does not hide a condition that holds', () => {
     const observing = assessAll('automatic', { ...WELL, ...OBSERVING });
-    assert.equal(findRefusalAt(lastMs + 1, observing, 'drain')?.kind, 'observe-only');
+    assert.equal(findPermissionRefusalAtTime(lastMs + 1, observing, 'drain')?.kind, 'observe-only');
   });
 });
 
 describe('an exception', () => {
   const observing = assessAll('automatic', { ...WELL, ...OBSERVING });
-  const listGained = (situation: Situation<Condition>, exception: Exception, applies = true) =>
-    (Object.keys(PERMISSIONS) as GuardedAction[]).filter(
+  const listGained = (
+    situation: PermissionContext<ForbiddingCondition>,
+    exception: PermissionException,
+    applies = true,
+  ) =>
+    (Object.keys(PERMISSIONS) as PermissionTableAction[]).filter(
       (action) =>
-        !isAllowed(situation, action) && isAllowed(withException(situation, exception, applies), action),
+        !isAllowed(situation, action) &&
+        isAllowed(withPermissionException(situation, exception, applies), action),
     );
 
   it('lets a replaced master stop its daemons and refuse jobs in observe mode, and nothing else', () => {
@@ -303,9 +322,9 @@ describe('an exception', () => {
 });
 
 it('a replaced master may do only what does not rest on its configuration', () => {
-  const listAllowed = (purpose: Purpose) => {
+  const listAllowed = (purpose: ActionInitiator) => {
     const replaced = withConditions(assessAll(purpose, WELL), { 'newer-master': 'b is the master' });
-    const actions = Object.keys(PERMISSIONS) as GuardedAction[];
+    const actions = Object.keys(PERMISSIONS) as PermissionTableAction[];
     return actions.filter(
       (action) => PERMISSIONS[action][purpose]?.length !== 0 && isAllowed(replaced, action),
     );

@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { RepairJob, RepairType, StepKind } from '../../../../src/repair/facts.ts';
+import type { RepairJob, RepairStepKind, RepairType } from '../../../../src/repair/facts.ts';
 import { decideNextAttempt } from '../../../../src/repair/rules/retry.ts';
 import { job, NOW } from '../small-cluster.ts';
 
 function after(
   jobs: readonly Partial<RepairJob>[],
   type: RepairType = 'failover',
-  step: StepKind = 'migrate',
+  step: RepairStepKind = 'migrate',
 ) {
   const ended = jobs.map((given, index) => job(index, given));
   const pending = { type, id: 'a', since: NOW, jobs: [], tag: '' };

@@ -14,20 +14,20 @@ import type {
   SubmittedRepairJob,
 } from '../../../../src/repair/facts.ts';
 import {
-  canUseOtherTarget,
+  canFailOverToOtherNode,
+  collectRecoveryJobs,
   describeBlockingJob,
   describeSlowHook,
   EXPORT_OPCODE,
-  findOfflinedNode,
-  findRecovery,
-  hasOnlyHooksLeft,
+  findNodeSetOfflineByJob,
   hasUninterruptibleExport,
+  isFailoverInPostHooks,
   isRecoveryStalled,
+  type JobQueueFacts,
   listBlockingJobs,
   planUnblocking,
-  type QueueFacts,
 } from '../../../../src/repair/rules/blocking-jobs.ts';
-import { formatJobSource } from '../../../../src/repair/rules/jobs.ts';
+import { formatRepairReasonSource } from '../../../../src/repair/rules/jobs.ts';
 import { situationWith } from '../../permissions/situations.ts';
 import {
   clusterOf,
@@ -51,7 +51,7 @@ const LOCKS = [
 /** Job 9 is the recovery. Returns the ids of the jobs that are ended, and of those that are cancelled. */
 function plan(
   others: readonly OpenJob[],
-  facts: Partial<QueueFacts> = {},
+  facts: Partial<JobQueueFacts> = {},
   status: OpenJob['status'] = 'waiting',
 ): number[][] {
   const own = job(9, status, { OP_ID: 'OP_INSTANCE_FAILOVER' });
@@ -128,7 +128,7 @@ test('a backup is ended if it has the instance, or if the recovery depends on it
   assert.deepEqual(planUnblocking([own], { ...QUEUE, jobs: [backup, own] }).end, [backup]);
 });
 
-const QUEUE: QueueFacts = { jobs: [], locks: [], slots: 20, clusterTags: [], stranded: [] };
+const QUEUE: JobQueueFacts = { jobs: [], locks: [], slots: 20, clusterTags: [], stranded: [] };
 
 test('a local export lasts if a tag keeps it, or if it changes data', () => {
   const lasts = (op: object, ...tags: string[]) =>
@@ -145,7 +145,7 @@ test('a local export lasts if a tag keeps it, or if it changes data', () => {
 });
 
 const FAILOVER = { OP_ID: 'OP_INSTANCE_FAILOVER', instance_name: 'web1', target_node: 'h3' };
-const OURS = { ...FAILOVER, reason: [[formatJobSource('a'), '', 0]] };
+const OURS = { ...FAILOVER, reason: [[formatRepairReasonSource('a'), '', 0]] };
 
 test('only our own failover that waits for single nodes can choose another target', () => {
   for (const [op, names, expected] of [
@@ -159,7 +159,7 @@ test('only our own failover that waits for single nodes can choose another targe
     const own = { ...job(9, 'waiting'), ops: [{ OP_ID: 'OP_TAGS_SET' }, op] };
     const locks = names.map((name) => ({ name, owners: [1], waiting: [9] }));
     assert.equal(
-      canUseOtherTarget(own, job(1, 'running'), { ...QUEUE, locks }),
+      canFailOverToOtherNode(own, job(1, 'running'), { ...QUEUE, locks }),
       expected,
       JSON.stringify([op, names]),
     );
@@ -169,7 +169,11 @@ test('only our own failover that waits for single nodes can choose another targe
 test('only hooks are left of our own failover if its guest runs on another node', () => {
   const isLeft = (own: OpenJob, source?: string, given: Partial<RepairInstance> = {}): boolean => {
     const instances = [instance('other'), instance('web1', { primary: 'h3.lab.test', ...given })];
-    return hasOnlyHooksLeft(own, clusterOf(instances), new Map(source === undefined ? [] : [[9, source]]));
+    return isFailoverInPostHooks(
+      own,
+      clusterOf(instances),
+      new Map(source === undefined ? [] : [[9, source]]),
+    );
   };
   const running = job(9, 'running', OURS);
   assert.ok(isLeft(running, 'h1'));
@@ -190,7 +194,7 @@ test('only our own offline job is ended for its hooks, and only when the node is
   const op = { OP_ID: hook.opId, offline: true, reason: [['ocf:ganeti:ganeti-node', 'fenced', 0]] };
   const facts = clusterOf([]);
   const find = (running: Opcode | undefined, given = hook, known = facts) =>
-    findOfflinedNode({ ...job(1, 'running'), running }, given, known);
+    findNodeSetOfflineByJob({ ...job(1, 'running'), running }, given, known);
   assert.equal(find(op), target);
   for (const other of [undefined, { ...op, reason: [] }, { ...op, offline: false }]) {
     assert.equal(find(other), undefined, JSON.stringify(other));
@@ -288,7 +292,7 @@ for (const [title, givenJob, given, expected, rest] of RECOVERIES) {
   test(title, () => {
     const jobs = [repairJob(7, { status: 'unfinished', ...givenJob })];
     const facts = clusterWith({ tags: [`${P}failover`], ...given }, { jobs, ...rest });
-    const found = findRecovery(facts, planned(facts), []);
+    const found = collectRecoveryJobs(facts, planned(facts), []);
     assert.deepEqual([...found.jobs], expected.includes('recovery') ? [[7, ['web1']]] : []);
     assert.deepEqual(found.stranded, expected.includes('stranded') ? [7] : []);
   });
@@ -297,7 +301,7 @@ for (const [title, givenJob, given, expected, rest] of RECOVERIES) {
 test('a job that this pass has submitted is a part of the recovery', () => {
   const facts = clusterWith({});
   const submitted = { job: 8, step: 'failover', on: { name: 'web1' } } as SubmittedRepairJob;
-  assert.deepEqual([...findRecovery(facts, planned(facts), [submitted]).jobs], [[8, ['web1']]]);
+  assert.deepEqual([...collectRecoveryJobs(facts, planned(facts), [submitted]).jobs], [[8, ['web1']]]);
 });
 
 test('a shared job is a part of the recovery of all its instances', () => {
@@ -308,7 +312,7 @@ test('a shared job is a part of the recovery of all its instances', () => {
     instances: names.flatMap((name) => one.instances.map((own) => ({ ...own, name }))),
   };
   const parts = names.map((name) => ({ job: 8, step: 'failover', on: { name } }) as SubmittedRepairJob);
-  assert.deepEqual([...findRecovery(facts, planned(facts), parts).jobs], [[8, names]]);
+  assert.deepEqual([...collectRecoveryJobs(facts, planned(facts), parts).jobs], [[8, names]]);
 });
 
 test('a job is not in its own way, and a migration steps aside only for a recovery of its own instance', () => {
@@ -334,7 +338,7 @@ test('a backup gives up its slot as soon as one job of the recovery lacks one', 
 });
 
 test('a recovery is stalled only if none of its jobs runs, and one of our jobs is queued behind no unfinished job', () => {
-  const op = { OP_ID: 'OP_INSTANCE_FAILOVER', reason: [[formatJobSource('a'), '', 0]] };
+  const op = { OP_ID: 'OP_INSTANCE_FAILOVER', reason: [[formatRepairReasonSource('a'), '', 0]] };
   const queued = job(9, 'queued', { ...op, depends: [7, 8].map((id) => [id, ['success']]) });
   const offline = { OP_ID: 'OP_NODE_SET_PARAMS', reason: [['ocf:ganeti:ganeti-node', '', 0]] };
   const isStalledBeside = (...others: OpenJob[]) => isRecoveryStalled([queued], [...others, queued]);

@@ -5,15 +5,15 @@ import { describe, it } from 'node:test';
 import { isStayingInCluster } from '../../../../src/cluster/rules/members.ts';
 import type { ClusterNode } from '../../../../src/cluster/rules/node.ts';
 import type {
-  NetworkAnswer,
+  NodeLivenessAnswer,
   NodeStateName,
   NodeStateReasonName,
 } from '../../../../src/cluster/rules/node-state.ts';
-import { SICK_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
+import { UNHEALTHY_NODE_ATTRIBUTE } from '../../../../src/pacemaker/attributes.ts';
 import type { RepairNodeState } from '../../../../src/repair/facts.ts';
 import {
-  findStartObstacle,
-  isNodeQueryNeeded,
+  findInstanceStartObstacle,
+  isOfflineNodeProbeNeeded,
   toRepairNode,
 } from '../../../../src/repair/rules/node-state.ts';
 import { MAINTENANCE_TAG, SHUTDOWN_TAG } from '../../../../src/state/maintenance-tags.ts';
@@ -37,14 +37,14 @@ function observed(state: NodeStateName, rule: NodeStateReasonName): ClusterNode 
   };
 }
 
-function answer(answers: NetworkAnswer['answers']): NetworkAnswer {
+function answer(answers: NodeLivenessAnswer['answers']): NodeLivenessAnswer {
   return { node: 'h2.lab.test', answers, what: 'the network said something', atMs: 0 };
 }
 
 function stateOf(
   node: typeof ONLINE,
   state?: ClusterNode,
-  answer?: NetworkAnswer,
+  answer?: NodeLivenessAnswer,
   needsFencingProof = false,
 ): RepairNodeState {
   return toRepairNode(node, { state, needsFencingProof, answer }).state;
@@ -58,7 +58,7 @@ describe('a node without the offline flag', () => {
 
   it('is unfit as a target if it cannot write, but not if only its daemon crashes', () => {
     const isSick = (part: string) => {
-      const pacemaker = pacemakerNode('h2', { attributes: { [SICK_ATTRIBUTE]: `1:${part}` } });
+      const pacemaker = pacemakerNode('h2', { attributes: { [UNHEALTHY_NODE_ATTRIBUTE]: `1:${part}` } });
       const state = { ...observed('member', 'online'), pacemaker };
       return toRepairNode(ONLINE, { state, needsFencingProof: true, answer: undefined }).isSick;
     };
@@ -119,13 +119,13 @@ describe('a node with the offline flag', () => {
     for (const unresponsive of [undefined, answer(false), answer(undefined)]) {
       assert.equal(stateOf(OFFLINE, fenced, unresponsive), 'dead');
     }
-    assert.equal(isNodeQueryNeeded(OFFLINE, fenced), true);
+    assert.equal(isOfflineNodeProbeNeeded(OFFLINE, fenced), true);
     assert.equal(stateOf(OFFLINE, fenced, answer(true)), 'offline-running');
   });
 
   it('counts as running if it is a member, although it does not answer', () => {
     assert.equal(stateOf(OFFLINE, observed('member', 'online'), answer(false)), 'offline-running');
-    assert.equal(isNodeQueryNeeded(OFFLINE, observed('member', 'online')), false);
+    assert.equal(isOfflineNodeProbeNeeded(OFFLINE, observed('member', 'online')), false);
   });
 
   for (const state of [
@@ -136,7 +136,7 @@ describe('a node with the offline flag', () => {
     observed('unknown', 'fencing-not-observed'),
   ]) {
     it(`depends on its answer over the network: ${state?.reasons[0]?.rule ?? 'no Pacemaker'}`, () => {
-      assert.equal(isNodeQueryNeeded(OFFLINE, state), true);
+      assert.equal(isOfflineNodeProbeNeeded(OFFLINE, state), true);
       assert.equal(stateOf(OFFLINE, state, answer(false)), 'dead');
       assert.equal(stateOf(OFFLINE, state, answer(true)), 'offline-running');
       assert.equal(stateOf(OFFLINE, state, answer(undefined)), 'unknown');
@@ -237,7 +237,7 @@ describe('an instance that is down', () => {
     ],
     ['may start as soon as that node is back', REBOOTED, true, false, undefined],
   ] as const) {
-    it(title, () => assert.equal(findStartObstacle(node, isMember, isWatcherPaused)?.kind, expected));
+    it(title, () => assert.equal(findInstanceStartObstacle(node, isMember, isWatcherPaused)?.kind, expected));
   }
 });
 

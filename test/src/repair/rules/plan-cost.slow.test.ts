@@ -8,7 +8,7 @@ import type {
   RepairJob,
   RepairNodeState,
 } from '../../../../src/repair/facts.ts';
-import { planPass } from '../../../../src/repair/rules/plan.ts';
+import { planRepairPass } from '../../../../src/repair/rules/plan.ts';
 import { clusterOf, instance, job, NOW, P } from '../small-cluster.ts';
 
 const NODES = 500;
@@ -17,13 +17,13 @@ const INSTANCES = 10_000;
 describe('a plan of 10,000 instances on 500 nodes', () => {
   it('takes less than 300 ms of CPU time if one node is offline', () => {
     const facts = cluster((node) => (node === 0 ? 'dead' : 'online'));
-    assert.ok(planPass(facts, id).instances.length > 0);
+    assert.ok(planRepairPass(facts, id).instances.length > 0);
     assert.ok(cost(facts) < 300, `${cost(facts)} ms`);
   });
 
   it('takes less than 500 ms of CPU time if every second node is offline', () => {
     const facts = cluster((node) => (node % 2 === 0 ? 'dead' : 'online'));
-    assert.ok(planPass(facts, id).instances.length > INSTANCES / 2);
+    assert.ok(planRepairPass(facts, id).instances.length > INSTANCES / 2);
     assert.ok(cost(facts) < 500, `${cost(facts)} ms`);
   });
 });
@@ -35,7 +35,7 @@ describe('a plan of 10,000 instances on 500 nodes', () => {
 function cost(facts: RepairFacts): number {
   const costs = Array.from({ length: 5 }, () => {
     const before = process.cpuUsage();
-    planPass(facts, id);
+    planRepairPass(facts, id);
     return process.cpuUsage(before).user / 1_000;
   });
   return Math.min(...costs);

@@ -2,8 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { InstancePlan, RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
-import { needsFreeResources, planPass, planTagsAndSteps } from '../../../../src/repair/rules/plan.ts';
+import type { InstanceRepairPlan, RepairFacts, RepairInstance } from '../../../../src/repair/facts.ts';
+import {
+  needsNodeCapacityQuery,
+  planRepairPass,
+  planRepairsWithTagChanges,
+} from '../../../../src/repair/rules/plan.ts';
 import { situationWith } from '../../permissions/situations.ts';
 import {
   clusterOf,
@@ -28,14 +32,14 @@ type Given = Partial<RepairInstance> &
   >;
 
 /** Only the given fields are compared. `step`, `start` and `repairId` belong to an action that repairs. */
-interface Expected extends Partial<Pick<InstancePlan, 'state' | 'action' | 'ended'>> {
+interface Expected extends Partial<Pick<InstanceRepairPlan, 'state' | 'action' | 'ended'>> {
   readonly step?: string;
   readonly start?: boolean;
   readonly repairId?: string;
   readonly because?: RegExp;
 }
 
-function assertPlan(given: Given, { because, ...expected }: Expected, planner = planPass): void {
+function assertPlan(given: Given, { because, ...expected }: Expected, planner = planRepairPass): void {
   const plan = plans(clusterWith(given, given), planner).web1 ?? assert.fail('no plan');
   const repair = plan.action.kind === 'repair' ? plan.action : undefined;
   const found = { ...plan, step: repair?.step, start: repair?.start, repairId: repair?.pending.id };
@@ -46,7 +50,7 @@ function assertPlan(given: Given, { because, ...expected }: Expected, planner = 
 /** Each sentence has one or more pairs of facts and plan. */
 type Table = Readonly<Record<string, readonly (readonly [Given, Expected])[]>>;
 
-function table(subject: string, sentences: Table, planner = planPass): void {
+function table(subject: string, sentences: Table, planner = planRepairPass): void {
   describe(subject, () => {
     for (const [sentence, rows] of Object.entries(sentences)) {
       it(sentence, () => {
@@ -243,16 +247,16 @@ const COMBINED: Table = {
   ],
 };
 
-table('a plan that combines tags and steps', COMBINED, planTagsAndSteps);
+table('a plan that combines tags and steps', COMBINED, planRepairsWithTagChanges);
 
 it('a pass does not list healthy instances without repair tags, but counts them', () => {
-  const { instances, healthy } = planPass(clusterOf([instance('web1', HEALTHY)]), () => 'id');
+  const { instances, healthy } = planRepairPass(clusterOf([instance('web1', HEALTHY)]), () => 'id');
   assert.deepEqual({ instances, healthy }, { instances: [], healthy: 1 });
 });
 
 describe('the free resources of the nodes', () => {
   const wants = (given: Partial<RepairInstance>) =>
-    needsFreeResources(planPass(clusterOf([instance('web1', given)]), () => 'id'));
+    needsNodeCapacityQuery(planRepairPass(clusterOf([instance('web1', given)]), () => 'id'));
 
   it('are queried only if an instance must be moved', () => {
     assert.equal(wants(HEALTHY), false);

@@ -7,9 +7,9 @@ import { listIgnoredTags } from '../../../../src/cluster/rules/setting-tags.ts';
 import { formatProblemForTerminal } from '../../../../src/problems/problem.ts';
 import { REPAIR_TYPES, type RepairInstance, type RepairPolicy } from '../../../../src/repair/facts.ts';
 import {
-  compareByImportance,
-  createImportanceLookup,
+  compareByRepairPriority,
   createPolicyLookup,
+  createRepairPriorityLookup,
   findExpiredSuspensions,
   listTagWarnings,
   readPolicy,
@@ -195,12 +195,12 @@ interface Ranked {
 }
 
 function order(instances: readonly Ranked[], above: Omit<Tags, 'instance'> = {}): readonly string[] {
-  const importanceOf = createImportanceLookup(taggedCluster(above));
+  const importanceOf = createRepairPriorityLookup(taggedCluster(above));
   return instances
     .map(({ name, tags = [], admin = 'up', since }) =>
       importanceOf({ name, primary: 'h1.lab.test', adminState: admin, tags }, since),
     )
-    .sort(compareByImportance)
+    .sort(compareByRepairPriority)
     .map(({ name }) => name);
 }
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { RepairFacts, RepairJob } from '../../../../src/repair/facts.ts';
-import { predictInstances } from '../../../../src/repair/rules/prediction.ts';
+import { predictInstanceFailovers } from '../../../../src/repair/rules/prediction.ts';
 import { clusterOf, instance, job, NOW, P, withNode } from '../small-cluster.ts';
 
 const PRIMARY = 'h3.lab.test';
@@ -18,7 +18,7 @@ function mirrored(tags: readonly string[], jobs: readonly RepairJob[] = []): Rep
 }
 
 function predict(facts: RepairFacts): string {
-  const [prediction = assert.fail('no prediction')] = predictInstances(facts, [PRIMARY]);
+  const [prediction = assert.fail('no prediction')] = predictInstanceFailovers(facts, [PRIMARY]);
   return prediction.kind === 'stays-down' ? prediction.because : prediction.kind;
 }
 

@@ -8,8 +8,8 @@ import {
   type RepairInstance,
   type RepairJob,
 } from '../../../../src/repair/facts.ts';
-import { findWhyObsolete } from '../../../../src/repair/rules/jobs.ts';
-import { orderUrgentSteps } from '../../../../src/repair/rules/order.ts';
+import { orderStartsAndFailovers } from '../../../../src/repair/rules/failover-order.ts';
+import { explainObsoleteRepairJob } from '../../../../src/repair/rules/jobs.ts';
 import { situationWith } from '../../permissions/situations.ts';
 import { clusterOf, INSTANCE_STATES, instance, job, NOW, P, plans, withNode } from '../small-cluster.ts';
 
@@ -214,7 +214,11 @@ it('a move that waits is cancelled if the instance runs again, or somebody has s
   const waiting = { step: 'failover', status: 'unfinished', endedMs: undefined } as const;
   const why = (given: Partial<RepairInstance>): string | undefined => {
     const facts = crashed([...THREE, waiting], given);
-    return findWhyObsolete(facts.jobs[3] ?? assert.fail(), facts.instances[0] ?? assert.fail(), facts);
+    return explainObsoleteRepairJob(
+      facts.jobs[3] ?? assert.fail(),
+      facts.instances[0] ?? assert.fail(),
+      facts,
+    );
   };
   assert.equal(why({ observed: { ...DOWN, state: INSTANCE_STATES.busy } }), undefined);
   assert.equal(why({ observed: { ...DOWN, state: INSTANCE_STATES.running } }), 'it runs again');
@@ -226,8 +230,10 @@ it('a start waits for the job of a higher priority from an earlier pass, but not
     const tags = [`ocf:repair:priority:${priority}`, `${P}pending:failover:a:${NOW - ageSeconds}:`];
     const jobs = [job(7, { status: 'unfinished', repair: 'a', step: 'failover' })];
     const step = { instance: instance('web2'), action: { step: 'start', target: undefined } } as const;
-    return orderUrgentSteps([step], clusterOf([instance('web1', { tags }), step.instance], { jobs }))[0]
-      ?.after;
+    return orderStartsAndFailovers(
+      [step],
+      clusterOf([instance('web1', { tags }), step.instance], { jobs }),
+    )[0]?.after;
   };
   assert.deepEqual([after(80, 119), after(80, 120), after(50, 1)], [[7], [], []]);
 });

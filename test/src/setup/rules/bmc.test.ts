@@ -2,22 +2,22 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { confirmBmcs } from '../../../../src/cli/setup-fencing.ts';
+import { confirmBmcAddresses } from '../../../../src/cli/setup-fencing.ts';
 import type { CommandIo } from '../../../../src/env/env.ts';
-import { proposeBmcs } from '../../../../src/setup/rules/bmc.ts';
-import type { DeviceEntry } from '../../../../src/setup/rules/entries.ts';
+import { proposeBmcAddresses } from '../../../../src/setup/rules/bmc.ts';
+import type { FenceDeviceSettings } from '../../../../src/setup/rules/config-values.ts';
 import { facts } from './hosts.ts';
 
 /** h1 is in the file, h2 reports `bmcAddresses`, and h3 is offline. */
-function propose(bmcAddresses: readonly string[], more: DeviceEntry = {}) {
+function propose(bmcAddresses: readonly string[], more: FenceDeviceSettings = {}) {
   const device = { agent: 'ipmilan', nodes: { h1: '10.0.9.1:623' }, ...more };
-  return proposeBmcs(
+  return proposeBmcAddresses(
     device,
     facts({ h1: { bmcAddresses: ['10.0.8.1'] }, h2: { bmcAddresses }, h3: undefined }),
   );
 }
 
-function proposalsFor(more: DeviceEntry) {
+function proposalsFor(more: FenceDeviceSettings) {
   const found = propose(['10.0.9.2'], more);
   return found.kind === 'proposed' ? found.proposals : assert.fail(found.message);
 }
@@ -54,10 +54,10 @@ describe('setup proposes nothing for a node that reports', () => {
 describe('a proposed address', () => {
   const ADDRESS = { 'fencing.devices.0.nodes.h2.lab.test': '10.0.9.2' };
 
-  async function confirm(more: DeviceEntry, yes: boolean, answers: boolean[]) {
+  async function confirm(more: FenceDeviceSettings, yes: boolean, answers: boolean[]) {
     const io = { print: () => {}, confirm: async () => answers.shift() ?? assert.fail('it asks') };
     const flags = { yes, hasNetwork: 'network' in more };
-    const answer = await confirmBmcs(proposalsFor(more), flags, io as unknown as CommandIo);
+    const answer = await confirmBmcAddresses(proposalsFor(more), flags, io as unknown as CommandIo);
     return answer.kind === 'confirmed' ? answer.edits : answer.message.replace(/.*: /, '');
   }
 

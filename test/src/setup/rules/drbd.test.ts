@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DRBD_HELPER_PATH } from '../../../../src/env/paths.ts';
 import {
-  type DrbdFacts,
+  type DrbdHandlerSetupFacts,
   FENCING_POLICY_OPTION as POLICY,
-  planDisableHandler,
-  planEnableHandler,
+  planDisableFencePeerHandler,
+  planEnableFencePeerHandler,
 } from '../../../../src/setup/rules/drbd.ts';
 import type { SetupStep } from '../../../../src/setup/rules/facts.ts';
 import { facts } from './hosts.ts';
@@ -19,7 +19,7 @@ const NAMES = ALL.nodes.map(({ name }) => name);
 /** The last node is offline. */
 const FACTS = { ...ALL, offline: NAMES.slice(2) };
 
-interface Given extends Partial<Omit<DrbdFacts, 'parameters'>> {
+interface Given extends Partial<Omit<DrbdHandlerSetupFacts, 'parameters'>> {
   readonly helper?: string;
   readonly options?: string;
   /** Of the node group `far`. */
@@ -27,7 +27,13 @@ interface Given extends Partial<Omit<DrbdFacts, 'parameters'>> {
   readonly isEnabled?: false;
 }
 
-function drbdOf({ helper = '/bin/true', options = '', groupOptions, isEnabled, ...rest }: Given): DrbdFacts {
+function drbdOf({
+  helper = '/bin/true',
+  options = '',
+  groupOptions,
+  isEnabled,
+  ...rest
+}: Given): DrbdHandlerSetupFacts {
   const ofGroups = groupOptions === undefined ? [] : [{ group: 'far', options: groupOptions }];
   const diskOptions = [{ group: undefined, options }, ...ofGroups];
   return {
@@ -99,7 +105,9 @@ describe('an armed setup', () => {
     ['enables the handler again in a new Pacemaker cluster', { ...ARMED, hasProperty: false }, install()],
   ];
   for (const [title, given, steps] of cases) {
-    it(title, () => assert.deepEqual(planEnableHandler(FACTS, drbdOf(given)).map(formatStep), steps));
+    it(title, () =>
+      assert.deepEqual(planEnableFencePeerHandler(FACTS, drbdOf(given)).map(formatStep), steps),
+    );
   }
 });
 
@@ -127,6 +135,8 @@ describe('a setup that disarms', () => {
     ['undoes an armed setup that was interrupted', { hasProperty: true }, remove().slice(0, 2)],
   ];
   for (const [title, given, steps] of cases) {
-    it(title, () => assert.deepEqual(planDisableHandler(FACTS, drbdOf(given)).map(formatStep), steps));
+    it(title, () =>
+      assert.deepEqual(planDisableFencePeerHandler(FACTS, drbdOf(given)).map(formatStep), steps),
+    );
   }
 });

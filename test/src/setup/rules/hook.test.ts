@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { GanetiNode } from '../../../../src/ganeti/queries.ts';
 import {
-  findAdditionRefusal,
   findAdviceAfterNodeChange,
-  findChangeRefusal,
-  findRemovalRefusal,
-  mayLeaveCluster,
+  findReasonToRejectNodeAdd,
+  findReasonToRejectNodeChange,
+  findReasonToRejectNodeRemoval,
+  mayRemovedNodeStopPacemaker,
   type NodeChange,
   readNodeChange,
 } from '../../../../src/setup/rules/hook.ts';
@@ -43,7 +43,10 @@ for (const [title, change, cluster, expected] of CASES) {
     const roles = Object.entries({ h1: 'master', h2, h3 } as const);
     const nodes = roles.map(([name, role]) => ({ name, role, masterCapable }));
     const members = new Set(['h1', 'h2', 'h3'].filter((name) => name !== down));
-    assert.match(findChangeRefusal('h2', change, { nodes, members, poolSize }) ?? 'allowed', expected);
+    assert.match(
+      findReasonToRejectNodeChange('h2', change, { nodes, members, poolSize }) ?? 'allowed',
+      expected,
+    );
   });
 }
 
@@ -105,7 +108,7 @@ for (const [title, missingOptions, answer, expected] of [
 ] as const) {
   it(`a new node ${title}`, () =>
     assert.match(
-      findAdditionRefusal('h4', { missingOptions, version: '1.2', answer }) ?? 'allowed',
+      findReasonToRejectNodeAdd('h4', { missingOptions, version: '1.2', answer }) ?? 'allowed',
       expected,
     ));
 }
@@ -116,7 +119,10 @@ for (const [title, isNeededForWatchdog, mayLeave, expected] of [
   ['is not removed if the watchdog needs its vote', true, true, /needs three votes/],
 ] as const) {
   it(`a member ${title}`, () =>
-    assert.match(findRemovalRefusal('h4', { isNeededForWatchdog, mayLeave }) ?? 'allowed', expected));
+    assert.match(
+      findReasonToRejectNodeRemoval('h4', { isNeededForWatchdog, mayLeave }) ?? 'allowed',
+      expected,
+    ));
 }
 
 const UP = { online: true, shutdown: false };
@@ -129,5 +135,8 @@ for (const [title, thirdNode, inService, maintenanceMode, expected] of [
   ['stays in maintenance mode', UP, 3, true, false],
 ] as const) {
   it(`a removed member ${title}`, () =>
-    assert.equal(mayLeaveCluster({ nodes: [UP, UP, thirdNode], maintenanceMode }, inService), expected));
+    assert.equal(
+      mayRemovedNodeStopPacemaker({ nodes: [UP, UP, thirdNode], maintenanceMode }, inService),
+      expected,
+    ));
 }

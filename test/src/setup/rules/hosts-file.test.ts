@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, it } from 'node:test';
-import { HOSTS_FILE, isWrittenByTool, parseHosts } from '../../../../src/cluster/rules/hosts-file.ts';
+import { HOSTS_FILE, isManagedByConfigTool, parseHosts } from '../../../../src/cluster/rules/hosts-file.ts';
 import type { SetupFacts, SetupStep } from '../../../../src/setup/rules/facts.ts';
 import {
   hasManagedHostsLines,
@@ -24,7 +24,9 @@ type Texts = Readonly<Record<string, string | undefined>>;
 function factsOf(texts: Texts): SetupFacts {
   const reports = Object.entries(texts).map(([host, text]) => [
     host,
-    text === undefined ? text : { hosts: { entries: parseHosts(text), isByTool: isWrittenByTool(text) } },
+    text === undefined
+      ? text
+      : { hosts: { entries: parseHosts(text), isByTool: isManagedByConfigTool(text) } },
   ]);
   return facts(Object.fromEntries(reports));
 }
@@ -103,7 +105,7 @@ for (const comment of [
 }
 
 it('a host that is called puppet is no sign of a tool', () => {
-  assert.equal(isWrittenByTool('192.0.2.9 puppet\n'), false);
+  assert.equal(isManagedByConfigTool('192.0.2.9 puppet\n'), false);
 });
 
 it('a name that a shell would run is not written', () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { SbdReport } from '../../../../src/fencing/watchdog.ts';
 import type { HostReport, SetupFacts } from '../../../../src/setup/rules/facts.ts';
-import { describeSetupStep, planMembership } from '../../../../src/setup/rules/plan.ts';
+import { describeSetupStep, planClusterMembership } from '../../../../src/setup/rules/plan.ts';
 
 /** sbd runs, as setup leaves it. */
 export const SBD: SbdReport = {
@@ -74,7 +74,7 @@ export function facts(
 
 /** Returns the new corosync.conf and the commands. */
 export function planned(given: SetupFacts): { readonly conf: string; readonly commands: readonly string[] } {
-  const plan = planMembership(given);
+  const plan = planClusterMembership(given);
   if (plan.kind !== 'planned') return assert.fail(plan.text);
   const conf = plan.steps.map((step) => ('file' in step ? step.content : '')).join('');
   const commands = plan.steps.map((step) =>
@@ -84,6 +84,6 @@ export function planned(given: SetupFacts): { readonly conf: string; readonly co
 }
 
 export function refusal(given: SetupFacts): string {
-  const plan = planMembership(given);
+  const plan = planClusterMembership(given);
   return plan.kind === 'refused' ? plan.text : '';
 }

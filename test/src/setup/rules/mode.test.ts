@@ -6,10 +6,10 @@ import type { NodeStateName } from '../../../../src/cluster/rules/node-state.ts'
 import { parseXml } from '../../../../src/pacemaker/xml.ts';
 import { AGENT_RESOURCES_XML, buildFenceDevicesXml, buildRemoteNodesXml } from '../../../../src/setup/cib.ts';
 import {
-  findArmingObstacle,
   findObserveModeObstacle,
+  findReasonNotToEnableFencing,
+  isArmedModeWanted,
   planModeChange,
-  wantsArmed,
 } from '../../../../src/setup/rules/mode.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
 import { clusterStateOf, joinAnswer, pacemakerNode } from '../../cluster/rules/small-snapshot.ts';
@@ -34,8 +34,8 @@ describe('observe mode in the configuration file', () => {
   });
 
   it('is not ended by a file without the key', () => {
-    assert.deepEqual([wantsArmed({}, OBSERVING), wantsArmed({}, ARMED)], [false, true]);
-    assert.equal(wantsArmed({ mode: 'armed' }, OBSERVING), true);
+    assert.deepEqual([isArmedModeWanted({}, OBSERVING), isArmedModeWanted({}, ARMED)], [false, true]);
+    assert.equal(isArmedModeWanted({ mode: 'armed' }, OBSERVING), true);
   });
 });
 
@@ -110,7 +110,7 @@ describe('a node that is offline when the fencing is switched on', () => {
       kind: 'ok',
       value: clusterStateOf({ stonithEnabled, nodes: [pacemakerNode(known)] }),
     } as const;
-    return findArmingObstacle(['h3'], joinAnswer(answer, [{ node: 'h3', state, reasons: [] }]));
+    return findReasonNotToEnableFencing(['h3'], joinAnswer(answer, [{ node: 'h3', state, reasons: [] }]));
   }
 
   it('must be back, or confirmed to be off', () => {

@@ -7,21 +7,21 @@ import {
   AGENT_RESOURCES_XML,
   buildAgentResourcesXml,
   buildFenceDevicesXml,
-  findDifferences,
   hasFenceDevices,
-  listCustomAgentIds,
+  listCustomAgentResourceIds,
+  listDifferingCibElementIds,
   readManagedFenceDevices,
 } from '../../../../src/setup/cib.ts';
-import { planConfiguration } from '../../../../src/setup/rules/configuration.ts';
-import { findOrCopyDevice } from '../../../../src/setup/rules/devices.ts';
+import { planCibFragments } from '../../../../src/setup/rules/configuration.ts';
 import type { SetupFacts } from '../../../../src/setup/rules/facts.ts';
+import { findOrDeriveNodeFenceDevice } from '../../../../src/setup/rules/fence-devices.ts';
 import {
-  findUndoObstacle,
+  findSetupUndoObstacle,
   mayTearDownCluster,
-  planMembership,
-  planUnattendedMembership,
+  planClusterMembership,
+  planMembershipChangeFromHook,
 } from '../../../../src/setup/rules/plan.ts';
-import { planRemoteUndo } from '../../../../src/setup/rules/remote.ts';
+import { planRemoteNodeTeardown } from '../../../../src/setup/rules/remote.ts';
 import { facts, planned, refusal } from './hosts.ts';
 
 /** What Debian starts when the package corosync is installed. */
@@ -132,10 +132,10 @@ describe('the configuration of Pacemaker', () => {
 
   it('differs only in what is missing or has another value', async () => {
     const wanted = await parse(AGENT_RESOURCES_XML);
-    assert.deepEqual(findDifferences(wanted, wanted), []);
+    assert.deepEqual(listDifferingCibElementIds(wanted, wanted), []);
     const withoutNotify = AGENT_RESOURCES_XML.replace('"notify" value="true"', '"notify" value="false"');
     const changed = await parse(withoutNotify.replace(/<rsc_order[^>]*>/, ''));
-    assert.deepEqual(findDifferences(wanted, changed), [
+    assert.deepEqual(listDifferingCibElementIds(wanted, changed), [
       'ganeti-node-clone-meta_attributes-notify',
       'order-ganeti-node-clone-ganeti-master-Optional',
     ]);
@@ -154,9 +154,9 @@ describe('the configuration of Pacemaker', () => {
   });
 
   it('names our agents that have other ids', async () => {
-    assert.deepEqual(listCustomAgentIds(await parse(AGENT_RESOURCES_XML)), []);
+    assert.deepEqual(listCustomAgentResourceIds(await parse(AGENT_RESOURCES_XML)), []);
     const renamed = await parse(AGENT_RESOURCES_XML.replace('id="ganeti-master"', 'id="boss"'));
-    assert.deepEqual(listCustomAgentIds(renamed), ['boss']);
+    assert.deepEqual(listCustomAgentResourceIds(renamed), ['boss']);
   });
 
   it('keeps every character of a password', async () => {
@@ -206,9 +206,9 @@ describe('a cluster with more nodes than members', () => {
 
   it('gets a clone without notify, also when a hook adds the first remote node', async () => {
     const notifyOf = (given: SetupFacts, present: XmlElement | undefined, isNodesOnly: boolean): string[] => {
-      const membership = planMembership(given);
+      const membership = planClusterMembership(given);
       assert.equal(membership.kind, 'planned');
-      const { wanted } = planConfiguration(membership, undefined, present, isNodesOnly);
+      const { wanted } = planCibFragments(membership, undefined, present, isNodesOnly);
       return wanted.flatMap(({ xml }) => /"notify" value="(\w+)"/.exec(xml)?.[1] ?? []);
     };
     const running = await parseXml(AGENT_RESOURCES_XML);
@@ -236,7 +236,7 @@ describe('a cluster with more nodes than members', () => {
   it('gets a further member from a hook only if --members has room', () => {
     const given = incapable(facts({ ...members, h4: REMOTE, h5: { canBeRemote: true } }));
     const countRemote = (maxMembers: number) => {
-      const plan = planUnattendedMembership({ ...given, maxMembers });
+      const plan = planMembershipChangeFromHook({ ...given, maxMembers });
       return plan.kind === 'planned' ? plan.remote.length : assert.fail(plan.text);
     };
     assert.deepEqual([given.maxMembers, 3, 4].map(countRemote), [2, 2, 1]);
@@ -246,7 +246,7 @@ describe('a cluster with more nodes than members', () => {
     const given = incapable(facts({ ...members, h4: { ...REMOTE, isRunning: false } }));
     assert.match(planned(given).commands.join(), /^[^,]* systemctl start pacemaker_remote$/);
     assert.deepEqual(
-      planRemoteUndo(given).map(({ text }) => text),
+      planRemoteNodeTeardown(given).map(({ text }) => text),
       ['disconnect h4', 'wait until the connections have ended', 'stop Pacemaker Remote'],
     );
   });
@@ -273,10 +273,10 @@ describe('an undo', () => {
 
   it('does not begin if it could not stop a node, or remove its tag', () => {
     const silent = facts({ h1: own, h2: undefined });
-    assert.match(findUndoObstacle(silent, false) ?? '', /^h2.lab.test did not answer/);
+    assert.match(findSetupUndoObstacle(silent, false) ?? '', /^h2.lab.test did not answer/);
     const drained = { ...silent, offline: ['h2.lab.test'], refusesJobs: true };
-    assert.equal(findUndoObstacle(drained, false), undefined);
-    assert.match(findUndoObstacle(drained, true) ?? '', /must submit a Ganeti job/);
+    assert.equal(findSetupUndoObstacle(drained, false), undefined);
+    assert.match(findSetupUndoObstacle(drained, true) ?? '', /must submit a Ganeti job/);
   });
 });
 
@@ -312,7 +312,7 @@ describe('corosync.conf', () => {
   });
 
   it('keeps what a person has set when a hook adds a node', () => {
-    const plan = planUnattendedMembership(
+    const plan = planMembershipChangeFromHook(
       running(upOfThree.corosyncConf.replace('totem {', 'totem {\n  token: 9000'), { h4: {} }),
     );
     assert.match(JSON.stringify(plan), /token: 9000.*name: h4/);
@@ -364,7 +364,7 @@ describe('corosync.conf', () => {
 
   it('gets no new addresses from a hook, or while a member is offline', () => {
     assert.match(
-      JSON.stringify(planUnattendedMembership(renumbered(running(upOfThree.corosyncConf)))),
+      JSON.stringify(planMembershipChangeFromHook(renumbered(running(upOfThree.corosyncConf)))),
       /refused.*restarted/,
     );
     const away = { ...running(upOfThree.corosyncConf, { h3: undefined }), offline: ['h3.lab.test'] };
@@ -405,7 +405,7 @@ describe('the setup that a hook starts', () => {
 
   it('adds a node', () => {
     assert.equal(
-      planUnattendedMembership(facts({ h1: up, h2: up, h3: { isRunning: false } })).kind,
+      planMembershipChangeFromHook(facts({ h1: up, h2: up, h3: { isRunning: false } })).kind,
       'planned',
     );
   });
@@ -418,7 +418,7 @@ describe('the setup that a hook starts', () => {
     ['starts no Pacemaker that was stopped', facts({ h1: up, h2: { ...up, isRunning: false }, h3: {} })],
     ['changes nothing while a node is offline', facts({ h1: up, h2: undefined, h3: {} }, ['h2.lab.test'])],
   ] as const) {
-    it(title, () => assert.equal(planUnattendedMembership(given).kind, 'refused'));
+    it(title, () => assert.equal(planMembershipChangeFromHook(given).kind, 'refused'));
   }
 
   const configured = (...all: readonly Record<string, string>[]): string =>
@@ -436,7 +436,7 @@ describe('the setup that a hook starts', () => {
   ] as const) {
     it(title, async () =>
       assert.deepEqual(
-        findOrCopyDevice(readManagedFenceDevices(await parseXml(xml)), 'new')?.options,
+        findOrDeriveNodeFenceDevice(readManagedFenceDevices(await parseXml(xml)), 'new')?.options,
         options,
       ),
     );

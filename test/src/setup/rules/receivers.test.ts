@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { SetupFacts } from '../../../../src/setup/rules/facts.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
-import { isNotificationTarget, planReceivers } from '../../../../src/setup/rules/receivers.ts';
+import { isNotificationTarget, planNotificationReceivers } from '../../../../src/setup/rules/receivers.ts';
 
 function factsWith(...lists: readonly (readonly string[])[]): SetupFacts {
   const nodes = lists.map((receivers, index) => ({ name: `h${index + 1}`, report: { receivers } }));
@@ -16,7 +16,7 @@ const OLD = 'setup-mail-00000000';
 const WEBHOOK = { target: 'https://user:SECRET@chat.example.org/hooks/SECRET', hash: 'abcdef0123' };
 
 it('a new target replaces those of earlier runs on all nodes, and its secret is not shown', () => {
-  const { steps, outline } = planReceivers(factsWith([OLD], [OLD]), [WEBHOOK]);
+  const { steps, outline } = planNotificationReceivers(factsWith([OLD], [OLD]), [WEBHOOK]);
   assert.deepEqual(outline, [
     'notify the webhook at chat.example.org of failures, in place of 1 earlier receiver',
   ]);
@@ -29,7 +29,7 @@ it('a new target replaces those of earlier runs on all nodes, and its secret is 
 });
 
 it('without --notify a new node gets the receivers of the master, and nothing is removed', () => {
-  const { steps } = planReceivers(factsWith([OLD], [OLD, 'setup-mail-11111111'], []), undefined);
+  const { steps } = planNotificationReceivers(factsWith([OLD], [OLD, 'setup-mail-11111111'], []), undefined);
   assert.deepEqual(steps.map(describeSetupStep), [
     `gnt-cluster copyfile -n h3 /etc/ganeti-ha/notify.d/${OLD}`,
   ]);

@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import { findSettingsDrift } from '../../../../src/cluster/rules/setting-tags.ts';
 import { formatRemedy } from '../../../../src/problems/remedy.ts';
 import { describeSetupStep } from '../../../../src/setup/rules/plan.ts';
-import { listWantedTags, planTags } from '../../../../src/setup/rules/tags.ts';
+import { listWantedTags, planClusterTagChanges } from '../../../../src/setup/rules/tags.ts';
 import { Site } from '../sites.ts';
 
 const MIGRATE = 'ganeti:watcher:autorepair:migrate';
@@ -28,19 +28,22 @@ it('a setting gets a tag only if it differs from its default', () => {
 });
 
 it('a new tag is added before the old one is removed', () => {
-  assert.deepEqual(planTags([FAILOVER], [MIGRATE]).map(describeSetupStep), [
+  assert.deepEqual(planClusterTagChanges([FAILOVER], [MIGRATE]).map(describeSetupStep), [
     `gnt-cluster add-tags ${FAILOVER}`,
     `gnt-cluster remove-tags ${MIGRATE}`,
   ]);
-  assert.deepEqual(planTags([FAILOVER], [FAILOVER]), []);
+  assert.deepEqual(planClusterTagChanges([FAILOVER], [FAILOVER]), []);
 });
 
 it('the plan says what a removed setting means, and which value destroys data', () => {
   assert.equal(
-    planTags([], [FAILOVER])[0]?.text,
+    planClusterTagChanges([], [FAILOVER])[0]?.text,
     'change repairs.policy from failover to unset (no repairs)',
   );
-  assert.match(planTags(['ganeti:watcher:autorepair:reinstall'], [])[0]?.text ?? '', /LOSES ALL ITS DATA/);
+  assert.match(
+    planClusterTagChanges(['ganeti:watcher:autorepair:reinstall'], [])[0]?.text ?? '',
+    /LOSES ALL ITS DATA/,
+  );
 });
 
 it('a second tag for the policy is drift, although the first one still counts', () => {
@@ -51,7 +54,7 @@ it('a second tag for the policy is drift, although the first one still counts', 
 });
 
 it('tags that are no setting stay and are no drift, and the mode has steps of its own', () => {
-  assert.deepEqual(planTags([], [...WITHOUT_KEY, 'ocf:observe-only']), []);
+  assert.deepEqual(planClusterTagChanges([], [...WITHOUT_KEY, 'ocf:observe-only']), []);
   assert.equal(findSettingsDrift([], WITHOUT_KEY), undefined);
 });
 

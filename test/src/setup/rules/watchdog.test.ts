@@ -5,10 +5,10 @@ import { describe, it } from 'node:test';
 import type { HostReport, SetupFacts } from '../../../../src/setup/rules/facts.ts';
 import {
   describeSetupStep,
-  planMembership,
-  planUnattendedMembership,
+  planClusterMembership,
+  planMembershipChangeFromHook,
 } from '../../../../src/setup/rules/plan.ts';
-import { describeWatchdog } from '../../../../src/setup/rules/watchdog.ts';
+import { formatWatchdogWarning } from '../../../../src/setup/rules/watchdog.ts';
 import { facts, IDLE_SBD, planned, refusal, SBD } from './hosts.ts';
 
 type Report = Partial<HostReport>;
@@ -41,7 +41,7 @@ function assertInOrder(given: SetupFacts, patterns: readonly RegExp[]): void {
 }
 
 function waitSeconds(given: SetupFacts): number | undefined {
-  const plan = planMembership(given);
+  const plan = planClusterMembership(given);
   return plan.kind === 'planned' ? plan.waitSeconds : assert.fail(plan.text);
 }
 
@@ -97,7 +97,7 @@ describe('setup --set fencing.watchdog=true', () => {
 
   it('says that softdog is only a timer', () => {
     const sbd = { ...IDLE_SBD, device: { identity: 'Software Watchdog', isActive: false } };
-    assert.deepEqual(describeWatchdog(three(UP, { sbd })).match(/h\d.*only a timer/g)?.length, 1);
+    assert.deepEqual(formatWatchdogWarning(three(UP, { sbd })).match(/h\d.*only a timer/g)?.length, 1);
   });
 
   it('stays in a later run without the option', () => {
@@ -105,7 +105,9 @@ describe('setup --set fencing.watchdog=true', () => {
   });
 
   it('is given to a new node by the hook, and the others go on', () => {
-    const plan = planUnattendedMembership(facts({ h1: ARMED, h2: ARMED, h3: ARMED, h4: { sbd: IDLE_SBD } }));
+    const plan = planMembershipChangeFromHook(
+      facts({ h1: ARMED, h2: ARMED, h3: ARMED, h4: { sbd: IDLE_SBD } }),
+    );
     const lines = plan.kind === 'planned' ? plan.steps.map(describeSetupStep) : assert.fail(plan.text);
     assert.ok(lines.includes("gnt-cluster command -n h4.lab.test 'systemctl enable sbd'"), lines.join('\n'));
     assert.doesNotMatch(lines.join('\n'), /-n h[123].*stop/);
@@ -117,7 +119,7 @@ describe('setup --set fencing.watchdog=true', () => {
   });
 
   it('is no reason for a hook to restart the cluster', () => {
-    assert.equal(planUnattendedMembership(three(ARMED, { ...ARMED, sbd: IDLE_SBD })).kind, 'refused');
+    assert.equal(planMembershipChangeFromHook(three(ARMED, { ...ARMED, sbd: IDLE_SBD })).kind, 'refused');
   });
 
   it('is not switched on by the mere package, which Debian enables', () => {

@@ -1,0 +1,270 @@
+// Decides which fence devices to ban because they could report success while the node keeps running, and when
+// to lift such a ban.
+
+import type { ConfiguredDevice, FencingSetup } from '../../fencing/devices.ts';
+import {
+  cutsPower,
+  type FenceDeviceWithAddresses,
+  findBmcMismatch,
+  findConflictingTargetOptions,
+  findNodesSharingFencePlug,
+  mayDeviceFenceNode,
+  resolvePlugForNode,
+} from '../../fencing/rules.ts';
+import { SBD_SETTINGS_FILE, WATCHDOG_DEVICE_ID } from '../../fencing/watchdog.ts';
+import {
+  type FenceDeviceBan,
+  type FenceDeviceFault,
+  formatFenceDeviceBanId,
+} from '../../pacemaker/fence-device-bans.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
+import type { FailoverReadinessReport } from '../node-hook.ts';
+import { FIX_FENCE_DEVICE_ADVICE } from './advice.ts';
+
+/** The ways in which Pacemaker would fence a node if none of its fence devices were banned as faulty. */
+export interface FencingMethods {
+  /** The fencing levels. Each lists the devices that must all succeed to fence the node. */
+  readonly levels: readonly (readonly string[])[];
+  readonly hasWatchdog: boolean;
+}
+
+/** The facts by which fence devices are judged. All node names are Pacemaker's. */
+export interface FenceDeviceCheckFacts {
+  readonly setup: Pick<FencingSetup, 'devices'>;
+  /** The fencing methods of each node that is up. */
+  readonly methods: ReadonlyMap<string, FencingMethods>;
+  /** The report of each node that has answered. */
+  readonly readiness: ReadonlyMap<string, Pick<FailoverReadinessReport, 'trials' | 'bmcAddresses' | 'sbd'>>;
+  /** The addresses with which each device reaches its BMC. */
+  readonly bmcAddresses: ReadonlyMap<string, readonly string[]>;
+  readonly distrusted: readonly FenceDeviceBan[];
+}
+
+/** A fault of a fence device, with its description and remedy. */
+export interface FaultyFenceDevice extends FenceDeviceBan {
+  readonly text: string;
+  readonly remedy: Remedy;
+}
+
+/**
+ * Lists a node's faulty fence devices: those that could report success while the node keeps running. Only a
+ * node that is up can be examined; for any other, the list is empty.
+ */
+export function listFaultyFenceDevices(
+  facts: FenceDeviceCheckFacts,
+  node: string,
+): readonly FaultyFenceDevice[] {
+  const methods = facts.methods.get(node);
+  if (methods === undefined) return [];
+
+  const ofLevels = methods.levels.flatMap((level) => examineLevel(facts, node, level));
+  const ofWatchdog = methods.hasWatchdog ? examineWatchdog(facts, node) : undefined;
+  return ofWatchdog === undefined ? ofLevels : [...ofLevels, ofWatchdog];
+}
+
+/**
+ * The fence agents that are never banned, because they cannot falsely report a node as fenced. `fence_kdump`
+ * succeeds only if the node has crashed, and `fence_watchdog` never reports success by itself.
+ */
+const HARMLESS_AGENTS = ['fence_kdump', 'fence_watchdog'];
+
+function listDevices({ setup }: FenceDeviceCheckFacts, ids: readonly string[]): readonly ConfiguredDevice[] {
+  return setup.devices.filter(({ id, agent }) => ids.includes(id) && !HARMLESS_AGENTS.includes(agent));
+}
+
+function examineLevel(
+  facts: FenceDeviceCheckFacts,
+  node: string,
+  level: readonly string[],
+): readonly FaultyFenceDevice[] {
+  const devices = listDevices(facts, level);
+  const switches = devices.filter(cutsPower);
+  if (switches.length > 0) return switches.flatMap((device) => examineSwitch(facts, node, device));
+
+  return devices.map(({ id }) => ({
+    fault: 'no-power-cut',
+    node,
+    device: id,
+    text: `${id} does not cut the power, so the instances of ${node} could run twice`,
+    remedy: FIX_FENCE_DEVICE_ADVICE,
+  }));
+}
+
+function examineSwitch(
+  facts: FenceDeviceCheckFacts,
+  node: string,
+  device: ConfiguredDevice,
+): readonly FaultyFenceDevice[] {
+  const { id } = device;
+  const found: FaultyFenceDevice[] = [];
+  const note = (fault: FenceDeviceFault, text: string | undefined): void => {
+    if (text !== undefined) found.push({ fault, node, device: id, text, remedy: FIX_FENCE_DEVICE_ADVICE });
+  };
+
+  if (hasReported(facts, { node, device: id }, 'off')) {
+    note(
+      'says-off',
+      `${id} says that ${node} is off, but it runs: the device is faulty, or belongs to another machine`,
+    );
+  }
+
+  // Two nodes' fence devices may point at the same BMC. If only this node reports that BMC as its own, this
+  // node's device is correct, and the other node's device is the faulty one.
+  const isConfirmed = listOwners(facts, id).join() === node;
+  const shared = isConfirmed ? undefined : findNodeWithSameTarget(facts, node, device);
+  note('unclear-target', findConflictingTargetOptions(device) ?? shared);
+  note('foreign-bmc', findBmcMismatch(node, listAddresses(facts, id), listOwnAddresses(facts, node)));
+  return found;
+}
+
+/** Returns the nodes that report the address of this device as that of their own BMC. */
+function listOwners(facts: FenceDeviceCheckFacts, device: string): readonly string[] {
+  const addresses = listAddresses(facts, device);
+  return [...facts.readiness.keys()].filter((node) =>
+    listOwnAddresses(facts, node).some((own) => addresses.includes(own)),
+  );
+}
+
+/** Whether a banned fence device still exists, and is still configured for the node that its ban names. */
+export function isBannedDeviceStillConfigured(
+  { devices }: FenceDeviceCheckFacts['setup'],
+  { fault, node, device }: FenceDeviceBan,
+): boolean {
+  return (
+    fault === 'no-reset' || devices.some((found) => found.id === device && mayDeviceFenceNode(found, node))
+  );
+}
+
+/**
+ * Returns a message if another node's fence device would power off the same machine as this device. Banned
+ * devices are compared even if their node is down, or the conflict would seem resolved whenever that node is.
+ */
+function findNodeWithSameTarget(
+  facts: FenceDeviceCheckFacts,
+  node: string,
+  device: ConfiguredDevice,
+): string | undefined {
+  const aim = (target: string, aimed: ConfiguredDevice): FenceDeviceWithAddresses => ({
+    ...resolvePlugForNode(aimed, target),
+    addresses: listAddresses(facts, aimed.id),
+  });
+  const aimAll = (target: string, ids: readonly string[]): readonly FenceDeviceWithAddresses[] =>
+    listDevices(facts, ids)
+      .filter(cutsPower)
+      .map((other) => aim(target, other));
+
+  const own = aim(node, device);
+  const others = [
+    ...[...facts.methods].flatMap(([target, { levels }]) => aimAll(target, levels.flat())),
+    ...facts.distrusted
+      .filter((record) => isBannedDeviceStillConfigured(facts.setup, record))
+      .flatMap((record) => aimAll(record.node, [record.device])),
+  ];
+  return others.map((other) => findNodesSharingFencePlug([own, other])).find((text) => text !== undefined);
+}
+
+/**
+ * Reports a watchdog that would not reset its node. Such a watchdog is dangerous, because Pacemaker assumes
+ * after a timeout that the node has reset itself, and never verifies that.
+ */
+function examineWatchdog({ readiness }: FenceDeviceCheckFacts, node: string): FaultyFenceDevice | undefined {
+  const sbd = readiness.get(node)?.sbd;
+  if (sbd?.isRunning === undefined) return undefined;
+
+  const record = { fault: 'no-reset', node, device: WATCHDOG_DEVICE_ID } as const;
+  if (!sbd.isRunning) {
+    return {
+      ...record,
+      text: `Pacemaker relies on sbd, which does not run on ${node}, so its instances could run twice`,
+      remedy: [
+        ...advise('Run there', 'systemctl enable sbd'),
+        ...advise('Then restart Corosync on that node'),
+      ],
+    };
+  }
+  if (sbd.device !== undefined) return undefined;
+
+  return {
+    ...record,
+    text: `sbd on ${node} uses ${sbd.path}, which is not a watchdog. If that node hangs, its instances could run twice`,
+    remedy: advise(
+      `Load the driver of its watchdog, and set SBD_WATCHDOG_DEV in ${SBD_SETTINGS_FILE}. Then restart Corosync there`,
+    ),
+  };
+}
+
+function hasReported(
+  { readiness }: FenceDeviceCheckFacts,
+  { node, device }: Omit<FenceDeviceBan, 'fault'>,
+  power: 'on' | 'off',
+): boolean {
+  const trials = [...readiness.values()].flatMap((answer) => answer.trials);
+  return trials.some(
+    (trial) => trial.target === node && trial.device === device && trial.result.kind === power,
+  );
+}
+
+function listAddresses({ bmcAddresses }: FenceDeviceCheckFacts, device: string): readonly string[] {
+  return bmcAddresses.get(device) ?? [];
+}
+
+function listOwnAddresses({ readiness }: FenceDeviceCheckFacts, node: string): readonly string[] {
+  return readiness.get(node)?.bmcAddresses ?? [];
+}
+
+export interface FenceDeviceBanChanges {
+  readonly added: readonly FaultyFenceDevice[];
+  readonly ended: readonly FenceDeviceBan[];
+}
+
+/**
+ * Decides which fence devices to ban as faulty, and which existing bans to lift.
+ *
+ * @param nodes All nodes that Pacemaker knows, including those that are down.
+ */
+export function planFenceDeviceBans(
+  facts: FenceDeviceCheckFacts,
+  nodes: readonly string[],
+): FenceDeviceBanChanges {
+  const wrong = nodes.flatMap((node) => listFaultyFenceDevices(facts, node));
+  const wrongIds = wrong.map(formatFenceDeviceBanId);
+  const storedIds = facts.distrusted.map(formatFenceDeviceBanId);
+  const notFound = facts.distrusted.filter((record) => !wrongIds.includes(formatFenceDeviceBanId(record)));
+
+  // Ban a device for a wrong BMC address only if another node reports that address as its own. An address
+  // that no node reports may still lead to the right BMC, through a proxy or NAT.
+  const isProven = ({ fault, device }: FenceDeviceBan): boolean =>
+    fault !== 'foreign-bmc' || listOwners(facts, device).length > 0;
+
+  return {
+    added: wrong.filter((record) => isProven(record) && !storedIds.includes(formatFenceDeviceBanId(record))),
+    ended: notFound.filter((record) => !nodes.includes(record.node) || isDisproved(facts, record)),
+  };
+}
+
+/**
+ * Whether there is positive evidence that a banned fence device has been corrected. That the check did not
+ * find the fault again is not enough, because the device or the node may just not have answered.
+ * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
+ */
+function isDisproved(facts: FenceDeviceCheckFacts, record: FenceDeviceBan): boolean {
+  const { fault, node, device } = record;
+  if (!isBannedDeviceStillConfigured(facts.setup, record)) return true;
+  if (!facts.methods.has(node)) return false;
+
+  switch (fault) {
+    case 'no-reset':
+      return facts.readiness.get(node)?.sbd.isRunning !== undefined;
+    case 'says-off':
+      return hasReported(facts, record, 'on');
+    case 'foreign-bmc': {
+      const isOwnBmcUnknown =
+        listAddresses(facts, device).length > 0 && listOwnAddresses(facts, node).length === 0;
+      return hasReported(facts, record, 'on') && !isOwnBmcUnknown;
+    }
+    default:
+      // The remaining kinds of fault are visible in the CIB, so not finding one again proves that it is
+      // fixed.
+      return true;
+  }
+}

@@ -1,0 +1,259 @@
+// Delays Pacemaker's fencing of a node while an administrator has paused ganeti-ha, or while the node may
+// still rejoin the cluster.
+
+import type { Env } from '../env/env.ts';
+import { mapGanetiToPacemakerNames, pacemakerNameOf } from '../ganeti/names.ts';
+import { callNoded, isAuthenticNodedResponse, NODED_PORT } from '../ganeti/noded.ts';
+import { readSsconf, type Ssconf } from '../ganeti/ssconf.ts';
+import { queryResourcePlacement, readProperties } from '../pacemaker/cib.ts';
+import { type ClusterState, queryClusterState } from '../pacemaker/crm-mon.ts';
+import {
+  FENCING_DELAY_PER_ATTEMPT_MS,
+  FENCING_DELAY_REASON_TEXTS,
+  type FencingDelayReason,
+  type FencingDelayRecord,
+  formatFencingDelayPropertyName,
+  formatFencingDelayRecord,
+  isFencingDelayActive,
+  parseFencingDelayRecord,
+} from '../pacemaker/fencing-delays.ts';
+import { readRingSequence } from '../pacemaker/membership.ts';
+import { setProperty } from '../permissions/records.ts';
+import { buildPermissionContext, type PermissionContextFacts } from '../permissions/rules/context.ts';
+import { isAllowed } from '../permissions/rules/table.ts';
+import { readOverrides, toOverrides } from '../permissions/stored-overrides.ts';
+import {
+  computeElapsedFencingDelayMs,
+  decideFencingDelay,
+  type FencingDelayDecision,
+  findFencingDelayReason,
+  isNodeAbsentSinceQuorumFormed,
+} from './rules/fencing-delay.ts';
+import type { ClusterNode } from './rules/node.ts';
+import { readNodeRejoinTimeoutMs } from './rules/pass-settings.ts';
+
+const TIMEOUT_MS = 4_000;
+
+const POLL_MS = 1_000;
+
+/**
+ * The timeouts for asking whether noded on a lost node still answers. They are short, because the fencing of
+ * a dead node has to wait until they expire. The longer `again` applies to a node that answered the previous
+ * check.
+ */
+const ANSWER_MS = { connect: 200, first: 700, again: 2_000 } as const;
+
+/** The outcome of one attempt: go on to the real fence device, or fail the attempt without cutting power. */
+type HoldOutcome = 'fence' | 'refuse';
+
+/** The result of one check of whether a pending fencing should be delayed. */
+interface HoldAssessment {
+  readonly decision: FencingDelayDecision;
+  /** The fencing delay stored in the CIB, unless it is left over from an earlier outage of the node. */
+  readonly previous: FencingDelayRecord | undefined;
+  /** The fencing delay to store in the CIB next. The caller adds the field `state`. */
+  readonly next: Omit<FencingDelayRecord, 'state'>;
+}
+
+/**
+ * Delays one fencing attempt by up to `FENCING_DELAY_PER_ATTEMPT_MS`, while ganeti-ha is paused or the node may still
+ * rejoin. If the state of the cluster cannot be read at the start of the attempt, the fencing proceeds at
+ * once.
+ *
+ * @param node The node's name in Pacemaker.
+ */
+export async function delayFencingAttempt(env: Env, node: string): Promise<HoldOutcome> {
+  const endMs = env.clock.monotonic() + FENCING_DELAY_PER_ATTEMPT_MS;
+  let isHolding = false;
+
+  do {
+    const assessment = await assessHold(env, node);
+    if (assessment === undefined) return isHolding ? 'refuse' : 'fence';
+
+    const { decision, previous, next } = assessment;
+    if (decision.kind !== 'hold') return await endHold(env, node, assessment);
+
+    const isRecordCurrent = isHolding && next.reason === previous?.reason;
+    if (!isRecordCurrent) {
+      const isRecorded = await recordHold(env, node, assessment, 'held');
+
+      // The total delay over all fencing attempts is kept in the CIB. If it cannot be stored, its limit would
+      // never be reached, so fence now. A delay for a pause needs no total, because it ends with the pause.
+      const wouldWaitForever = !isRecorded && next.reason !== 'pause';
+      if (wouldWaitForever) return 'fence';
+    }
+
+    isHolding = true;
+    await env.clock.sleep(POLL_MS);
+  } while (env.clock.monotonic() < endMs);
+
+  // This attempt is out of time, so fail it. Pacemaker retries the fencing, and the delay continues then.
+  return 'refuse';
+}
+
+/**
+ * Lets the fencing proceed or cancels it, as decided, and marks the fencing delay in the CIB as ended. After
+ * an `outdated` request the stored delay is left open, because Pacemaker may request the fencing again.
+ */
+async function endHold(env: Env, node: string, assessment: HoldAssessment): Promise<HoldOutcome> {
+  const { decision, previous } = assessment;
+
+  if (decision.kind === 'fence') {
+    if (previous?.state === 'held') await recordHold(env, node, assessment, 'over');
+    return 'fence';
+  }
+
+  if (decision.kind === 'returned') await recordHold(env, node, assessment, 'returned');
+  return 'refuse';
+}
+
+/**
+ * Stores a node's fencing delay in the CIB, and logs a change of its state or reason. Returns whether the
+ * write succeeded.
+ */
+async function recordHold(
+  env: Env,
+  node: string,
+  { previous, next }: HoldAssessment,
+  state: FencingDelayRecord['state'],
+): Promise<boolean> {
+  const hasChanged = state !== previous?.state || next.reason !== previous.reason;
+  if (hasChanged) {
+    const texts = {
+      held: `is held back ${FENCING_DELAY_REASON_TEXTS[next.reason]}`,
+      over: 'goes on',
+      returned: 'ends, because the node is back',
+    };
+    env.log('info', `the fencing of ${node} ${texts[state]}`);
+  }
+
+  const written = await setProperty(
+    env,
+    formatFencingDelayPropertyName(node),
+    formatFencingDelayRecord({ ...next, state }),
+    TIMEOUT_MS,
+  );
+  return written.kind === 'done';
+}
+
+/** Decides whether the fencing of a node should wait now. Returns undefined if Pacemaker does not answer. */
+async function assessHold(env: Env, node: string): Promise<HoldAssessment | undefined> {
+  const [answer, properties, placement] = await Promise.all([
+    queryClusterState(env, TIMEOUT_MS),
+    readProperties(env, TIMEOUT_MS),
+    queryResourcePlacement(env, TIMEOUT_MS),
+  ]);
+  if (answer.kind !== 'ok' || !answer.value.fenceHistoryKnown || properties.kind !== 'ok') return undefined;
+
+  const state = answer.value;
+  const nowMs = env.clock.now();
+  const ring = readRingSequence(env) ?? 0;
+  const ssconf = readSsconf(env.files).value;
+  const clusterTags = ssconf?.clusterTags ?? [];
+
+  // Ignore a fencing delay from an earlier outage of the node, whose elapsed time would shorten this delay.
+  const stored = parseFencingDelayRecord(properties.value[formatFencingDelayPropertyName(node)]);
+  const waitedMs = computeElapsedFencingDelayMs(stored, ring, nowMs);
+  const previous = waitedMs === undefined ? undefined : stored;
+
+  const isAnswering = await askIfAnswering(env, findPrimaryIp(node, state, ssconf), previous);
+  const overrides = toOverrides(properties.value);
+  const decision = decideFencingDelay({
+    node,
+    state,
+    isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
+    isAnswering,
+    isAfterRestart: previous?.reason === 'restart' || isNodeAbsentSinceQuorumFormed(node, state, placement),
+    isHeld: isFencingDelayActive(previous, nowMs),
+    hasTimeLeft: (waitedMs ?? 0) < readNodeRejoinTimeoutMs(clusterTags),
+  });
+
+  const failures = state.fenceEvents.filter(({ target, status }) => target === node && status === 'failed');
+  const failedMs = Math.max(0, ...failures.map(({ completedMs = 0 }) => completedMs));
+  const reason = decision.kind === 'hold' ? decision.reason : (previous?.reason ?? 'answers');
+  return { decision, previous, next: { reason, writtenMs: nowMs, waitedMs: waitedMs ?? 0, ring, failedMs } };
+}
+
+function findPrimaryIp(
+  pacemakerName: string,
+  state: ClusterState,
+  ssconf: Ssconf | undefined,
+): string | undefined {
+  if (ssconf === undefined) return undefined;
+
+  const names = mapGanetiToPacemakerNames(state.nodes, ssconf.nodeList);
+  for (const [ganetiName, address] of ssconf.primaryIps) {
+    if (pacemakerNameOf(names, ganetiName) === pacemakerName) return address;
+  }
+  return undefined;
+}
+
+interface FencingPrediction {
+  /** When the node would be fenced, in milliseconds since the epoch. */
+  readonly atMs: number;
+  /** Why the node would not be fenced at once. */
+  readonly heldFor?: FencingDelayReason;
+}
+
+/**
+ * Predicts when a lost node would be fenced if the cluster were in armed mode instead of observe mode.
+ *
+ * @param noticedMs When the node left, or null if it has been missing since the agents started.
+ */
+export async function predictFencingTime(
+  env: Env,
+  { clusterTags, primaryIps }: Ssconf,
+  { node, pacemaker }: ClusterNode,
+  noticedMs: number | null,
+): Promise<FencingPrediction> {
+  const nowMs = env.clock.now();
+  const overrides = await readOverrides(env);
+  const waitMs = readNodeRejoinTimeoutMs(clusterTags);
+  const heldFor = findFencingDelayReason({
+    isPaused: isFencingPaused(env, { clusterTags, overrides, nowMs }),
+    canWait: waitMs > 0 && pacemaker?.type === 'member',
+    isAfterRestart: noticedMs === null,
+    isAnswering: await askIfAnswering(env, primaryIps.get(node)),
+  });
+
+  const sinceMs = noticedMs ?? nowMs;
+  if (heldFor === undefined) return { atMs: sinceMs };
+  if (heldFor !== 'pause') return { atMs: sinceMs + waitMs, heldFor };
+
+  const pauseEndsMs = overrides.kind === 'ok' ? overrides.value.pauses.map(({ untilMs = 0 }) => untilMs) : [];
+  return { atMs: Math.max(...pauseEndsMs), heldFor };
+}
+
+/**
+ * Returns whether noded at this address answers with the cluster's certificate.
+ *
+ * @param previous The stored fencing delay. If it shows that the node has answered before, the timeout is
+ *   longer.
+ */
+async function askIfAnswering(
+  env: Env,
+  address: string | undefined,
+  previous?: FencingDelayRecord,
+): Promise<boolean> {
+  if (address === undefined) return false;
+
+  const hasAnswered = previous?.state === 'held' && previous.reason === 'answers';
+  if (!hasAnswered) {
+    const probe = await env.net.probeTcp(address, NODED_PORT, ANSWER_MS.connect);
+    if (probe.kind !== 'ok') return false;
+  }
+
+  const timeoutMs = hasAnswered ? ANSWER_MS.again : ANSWER_MS.first;
+  const answer = await callNoded({ env, address, timeoutMs }, 'version');
+  return isAuthenticNodedResponse(answer);
+}
+
+function isFencingPaused(
+  { clock }: Env,
+  facts: Pick<PermissionContextFacts, 'clusterTags' | 'overrides' | 'nowMs'>,
+): boolean {
+  return !isAllowed(
+    buildPermissionContext('automatic', { ...facts, observedMs: clock.monotonic() }),
+    'fence-lost',
+  );
+}

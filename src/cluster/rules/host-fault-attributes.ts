@@ -1,0 +1,44 @@
+// Reads the node attributes that report a local fault (an unwritable disk or a crashing maintenance daemon),
+// and those that track the handover of the master role away from a faulty master.
+
+import { MASTER_HANDOVER_ATTRIBUTE, UNHEALTHY_NODE_ATTRIBUTE } from '../../pacemaker/attributes.ts';
+import type { PacemakerNode } from '../../pacemaker/crm-mon.ts';
+import { HOST_FAULT_LOCATIONS, type HostFaultLocation } from '../../state/host-faults.ts';
+
+/** A node attribute of the form `SECONDS:WORD`. */
+interface NodeMark<Word> {
+  /** When the attribute was set, in milliseconds since the epoch. */
+  readonly atMs: number;
+  readonly word: Word;
+}
+
+function readMark<Word>(value: string | undefined, words: readonly Word[]): NodeMark<Word> | undefined {
+  const [, seconds, text] = /^(\d+):(.+)$/.exec(value ?? '') ?? [];
+  const word = words.find((known) => known === text);
+  return word === undefined ? undefined : { atMs: 1_000 * Number(seconds), word };
+}
+
+/** Returns the directory or daemon that a node's attribute reports as broken, and since when, if any. */
+export function readHostFaultAttribute(
+  node: PacemakerNode | undefined,
+): NodeMark<HostFaultLocation> | undefined {
+  return readMark(node?.attributes[UNHEALTHY_NODE_ATTRIBUTE], HOST_FAULT_LOCATIONS);
+}
+
+/** Returns the directory that a node has reported as unwritable, if any. */
+export function findUnwritableDirectory(node: PacemakerNode | undefined): string | undefined {
+  const part = readHostFaultAttribute(node)?.word;
+  // Ignore a crashing maintenance daemon: unlike an unwritable directory, it matters only on the current
+  // master.
+  return part === 'ganeti-maintd' ? undefined : part;
+}
+
+/**
+ * Returns the node attribute that says when a node last gave up the master role or was offered it. Its value
+ * is `open` while an offer stands and Pacemaker still has time to move the role there, and `over` otherwise.
+ */
+export function readMasterHandoverAttribute(
+  node: PacemakerNode | undefined,
+): NodeMark<'open' | 'over'> | undefined {
+  return readMark(node?.attributes[MASTER_HANDOVER_ATTRIBUTE], ['open', 'over'] as const);
+}

@@ -1,0 +1,57 @@
+// Bans fence devices that are known to be faulty, lifts those bans, and logs both.
+
+import type { Env } from '../env/env.ts';
+import {
+  describeFenceDeviceBan,
+  type FenceDeviceBan,
+  readFenceDeviceBans,
+} from '../pacemaker/fence-device-bans.ts';
+import { deleteFenceDeviceBan, storeFenceDeviceBan } from '../permissions/records.ts';
+import { queryConfiguredDeviceStatus, readLocalFencingSetup, STATUS_TIMEOUT_MS } from './power-status.ts';
+
+/**
+ * Bans a faulty fence device, and returns whether that worked. If the ban cannot be stored, the next cluster
+ * check (`gnt-ha check`) finds the fault again and retries.
+ */
+export async function banFenceDevice(env: Env, record: FenceDeviceBan): Promise<boolean> {
+  const stored = await storeFenceDeviceBan(env, record);
+  const outcome =
+    stored.kind === 'done' ? 'so it no longer counts' : `but Pacemaker may still use it: ${stored.message}`;
+  env.log('warning', `${describeFenceDeviceBan(record)}, ${outcome}`);
+  return stored.kind === 'done';
+}
+
+/** Lifts the ban of a fence device whose fault has ended, and returns whether that worked. */
+export async function liftFenceDeviceBan(env: Env, record: FenceDeviceBan): Promise<boolean> {
+  const deleted = await deleteFenceDeviceBan(env, record);
+  const outcome = deleted.kind === 'done' ? '' : `, but its ban was not lifted: ${deleted.message}`;
+  env.log('info', `the fault of the fence device ${record.device} for ${record.node} has ended${outcome}`);
+  return deleted.kind === 'done';
+}
+
+/**
+ * Queries the fence devices that were banned for reporting a running node as "off", and lifts the ban of
+ * those that report "on" now. Returns whether any ban was lifted.
+ *
+ * `gnt-ha check` retests only the devices of current cluster members, so it would miss a BMC that an
+ * administrator repairs after its node has dropped out of the cluster.
+ * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
+ */
+export async function retestBannedFenceDevices(env: Env): Promise<boolean> {
+  const records = readFenceDeviceBans(env).filter(({ fault }) => fault === 'says-off');
+  if (records.length === 0) return false;
+
+  const { devices } = await readLocalFencingSetup(env);
+  const retry = async (record: FenceDeviceBan): Promise<boolean> => {
+    const device = devices.find(({ id }) => id === record.device);
+    if (device === undefined) return false;
+
+    const trial = await queryConfiguredDeviceStatus(env, device, record.node, STATUS_TIMEOUT_MS);
+    if (trial.kind !== 'on') return false;
+
+    return await liftFenceDeviceBan(env, record);
+  };
+
+  const results = await Promise.all(records.map(retry));
+  return results.includes(true);
+}

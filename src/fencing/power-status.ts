@@ -1,0 +1,187 @@
+// Asks a fence device for its power status, and a node for the address of its own BMC.
+
+import type { CommandOutcome, Env } from '../env/env.ts';
+import { describeCommandFailure, runTool } from '../env/tools.ts';
+import { readCibConfigurationFromDisk } from '../pacemaker/cib.ts';
+import { listUsableDevices } from '../pacemaker/fencing.ts';
+import { type ConfiguredDevice, type FencingSetup, readFencingSetup } from './devices.ts';
+import {
+  CIBSECRET_PLACEHOLDER,
+  cutsPower,
+  type FenceDevice,
+  findBmcAddress,
+  formatFenceAgentStatusInput,
+  parsePowerStatus,
+  redactDeviceSecrets,
+  resolvePlugForNode,
+} from './rules.ts';
+
+/** The result of a power status query to a fence device. */
+export type FenceDeviceStatusResult =
+  /** The node has power. `ignored` lists the options that the agent does not know. */
+  | { readonly kind: 'on'; readonly durationMs: number; readonly ignored?: readonly string[] }
+  | { readonly kind: 'off' }
+  /** The query has failed. Secrets have been removed from `message`. */
+  | { readonly kind: 'no-answer'; readonly message: string };
+
+/**
+ * Asks a fence device for the power status, running its agent as Pacemaker would.
+ *
+ * @param password A password that is not yet stored on this node.
+ */
+export async function queryFenceDeviceStatus(
+  env: Env,
+  device: FenceDevice,
+  timeoutMs: number,
+  password?: string,
+): Promise<FenceDeviceStatusResult> {
+  const { agent } = device;
+  const vars = password === undefined ? {} : { GANETI_HA_BMC_PASSWORD: password };
+  const outcome = await env.run({
+    program: agent,
+    args: [],
+    input: formatFenceAgentStatusInput(device),
+    env: vars,
+    timeoutMs,
+  });
+
+  const kind = parsePowerStatus(outcome);
+  if (kind === 'off') return { kind };
+  if (kind === 'on' && outcome.kind === 'exited') {
+    // Collect the unknown options from the warnings of the agents' library fencing.py (fence-agents 4.12 and
+    // 4.16).
+    const ignored = outcome.stderr.match(/(?<=Ignoring unknown option ')\w+/g);
+    return { kind, durationMs: outcome.durationMs, ...(ignored && { ignored }) };
+  }
+
+  const why =
+    outcome.kind === 'not-found'
+      ? 'it is not installed (package fence-agents)'
+      : describeCommandFailure(keepErrors(outcome));
+  return { kind: 'no-answer', message: `${agent}: ${redactDeviceSecrets(why, device, password)}` };
+}
+
+/**
+ * Reduces an agent's standard error to its error messages, without the warnings and tracebacks before them.
+ */
+function keepErrors(outcome: CommandOutcome): CommandOutcome {
+  if (outcome.kind !== 'exited') return outcome;
+  const errors = outcome.stderr.match(/(?<=\bERROR: ).+|^[\w.]*(?:Error|Exception)\w*: .+/gm);
+  return errors !== null ? { ...outcome, stderr: [...new Set(errors)].join('; ') } : outcome;
+}
+
+/**
+ * Whether a device can be asked for the power status of a node.
+ *
+ * The plugins of cluster-glue, such as `external/ipmi`, are not standalone programs. The status of the kdump,
+ * watchdog and heuristics agents says nothing about power.
+ */
+export function canReportPowerStatus({ agent }: ConfiguredDevice): boolean {
+  return /^fence_\w+$/.test(agent) && !/^fence_(?:kdump|watchdog|heuristics_\w+)$/.test(agent);
+}
+
+type StoredDevice = Pick<ConfiguredDevice, 'id' | 'agent' | 'options'>;
+
+/** Fills in the option values that cibsecret(8) keeps in files on each node. */
+function addSecrets({ files }: Env, device: StoredDevice): StoredDevice {
+  const options = Object.entries(device.options).map(([name, value]) => {
+    if (value !== CIBSECRET_PLACEHOLDER) return [name, value];
+
+    const secret = files.read(`/var/lib/pacemaker/lrm/secrets/${device.id}/${name}`);
+    return [name, secret.kind === 'ok' ? secret.value.trimEnd() : value];
+  });
+  return { ...device, options: Object.fromEntries(options) };
+}
+
+/**
+ * Asks a device from Pacemaker's configuration for the power status of a node, given by its Pacemaker name.
+ */
+export function queryConfiguredDeviceStatus(
+  env: Env,
+  device: StoredDevice,
+  node: string,
+  timeoutMs: number,
+  password?: string,
+): Promise<FenceDeviceStatusResult> {
+  return queryFenceDeviceStatus(env, resolvePlugForNode(addSecrets(env, device), node), timeoutMs, password);
+}
+
+/**
+ * Reads the fencing setup from this member's copy of the CIB. Without a readable copy, there are no devices.
+ */
+export async function readLocalFencingSetup(env: Env): Promise<FencingSetup> {
+  return readFencingSetup(await readCibConfigurationFromDisk(env));
+}
+
+/** What a node's fence devices together report about its power. */
+export interface PowerStatus {
+  /** The combined answer. It is `off` only if one device says so and none says `on`. */
+  readonly kind: FenceDeviceStatusResult['kind'];
+  /**
+   * Whether the cluster uses a watchdog, so that Pacemaker may take the node for dead even if all devices
+   * fail.
+   */
+  readonly hasWatchdog: boolean;
+}
+
+/** The timeout for a status query. A working BMC answers within seconds. */
+export const STATUS_TIMEOUT_MS = 10_000;
+
+/**
+ * Queries the power status from all devices with which this member would fence a node, given by its Pacemaker
+ * name.
+ */
+export async function askPowerStatus(env: Env, node: string): Promise<PowerStatus> {
+  const usable = (await listUsableDevices(env, node, LOCAL_TIMEOUT_MS)) ?? [];
+  const { devices, hasWatchdog } = await readLocalFencingSetup(env);
+
+  const trials = await Promise.all(
+    devices
+      .filter((device) => usable.includes(device.id) && canReportPowerStatus(device) && cutsPower(device))
+      .map((device) => queryConfiguredDeviceStatus(env, device, node, STATUS_TIMEOUT_MS)),
+  );
+
+  const kind = (['on', 'off'] as const).find((power) => trials.some((trial) => trial.kind === power));
+  return { kind: kind ?? 'no-answer', hasWatchdog };
+}
+
+const LOCAL_TIMEOUT_MS = 5_000;
+
+/** The IPMI channels that vendors use for their network ports. */
+const LAN_CHANNELS = ['1', '2', '3', '8'];
+
+/** Returns the IPv4 addresses of this machine's BMC, or none if the IPMI driver or ipmitool is missing. */
+export async function readOwnBmcAddresses(env: Env): Promise<readonly string[]> {
+  if (env.files.stat('/dev/ipmi0').kind === 'missing') return [];
+
+  const outcomes = await Promise.all(
+    LAN_CHANNELS.map((channel) =>
+      env.run({ program: 'ipmitool', args: ['lan', 'print', channel], timeoutMs: LOCAL_TIMEOUT_MS }),
+    ),
+  );
+
+  const addresses = new Set<string>();
+  for (const outcome of outcomes) {
+    // The BMC's address may be on the channel that gave no answer, and an incomplete list would mislead.
+    if (outcome.kind !== 'exited') return [];
+
+    const address = /^IP Address +: ([\d.]+)/m.exec(outcome.stdout)?.[1];
+    if (address !== undefined && address !== '0.0.0.0') addresses.add(address);
+  }
+  return [...addresses];
+}
+
+/** Returns the IPv4 addresses of the BMC that a device talks to, or none if they are unknown. */
+export async function resolveBmcAddresses(env: Env, device: FenceDevice): Promise<readonly string[]> {
+  const address = findBmcAddress(device);
+  return address === undefined ? [] : await resolveHost(env, address);
+}
+
+/** Returns the IPv4 addresses of a host, or none if it cannot be resolved. */
+export async function resolveHost(env: Env, address: string): Promise<readonly string[]> {
+  if (address.includes(':')) return [];
+  if (/^[\d.]+$/.test(address)) return [address];
+
+  const { value } = await runTool(env, ['getent', 'ahostsv4', '--', address], LOCAL_TIMEOUT_MS);
+  return [...new Set(value?.match(/^[\d.]+/gm))];
+}

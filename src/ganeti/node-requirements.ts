@@ -1,0 +1,361 @@
+// Checks that nodes have the files, network devices and storage that the master role and instances require.
+
+import * as v from 'valibot';
+import type { Result } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { readFileOrEmpty } from '../env/process.ts';
+import { type GanetiConfig, readConfig, type StoredDisk } from './config.ts';
+import type { InstancePlacementConfig } from './guest-config.ts';
+import { sendHookRequest } from './hooks.ts';
+import { hasThirdPartyInstanceHooks } from './job-preconditions.ts';
+import { callNodedFunction, type NodedEndpoint } from './noded.ts';
+
+/**
+ * What a node must have in order to be the master, and to run each instance.
+ *
+ * Each requirement is a path, or a text that begins with one of `STORAGE_PREFIXES`. A network device is given
+ * as its directory in `/sys/class/net`.
+ */
+export interface NodeRequirements extends Pick<GanetiConfig, 'serial' | 'notAscii'> {
+  readonly ofMaster: readonly string[];
+  /** The paths and the storage that each instance requires on its node, by instance name. */
+  readonly ofInstances: ReadonlyMap<string, readonly string[]>;
+  /**
+   * The instances with a `mem_path`, for which QEMU allocates the whole `maxmem` at startup (hv_kvm,
+   * `-mem-prealloc`).
+   */
+  readonly preallocating: ReadonlySet<string>;
+}
+
+/**
+ * The KVM and Xen hypervisor parameters that name a file or a directory which must exist for an instance to
+ * start.
+ */
+const FILE_PARAMETERS = [
+  'kvm_path',
+  'kernel_path',
+  'initrd_path',
+  'cdrom_image_path',
+  'cdrom2_image_path',
+  'floppy_image_path',
+  'mem_path',
+];
+
+const NETWORK_DEVICES = '/sys/class/net';
+
+const EXTERNAL_MASTER_IP_SCRIPT = '/etc/ganeti/scripts/master-ip-setup';
+
+/**
+ * Derives from config.data which paths and storage a node must have to be the master, and to run each
+ * instance.
+ */
+export function readNodeRequirements(env: Pick<Env, 'files'>): Result<NodeRequirements> {
+  const config = readConfig(env);
+  return config.kind === 'ok' ? { kind: 'ok', value: listNeeds(config.value) } : config;
+}
+
+function listNeeds({ serial, cluster, instances, disks, notAscii }: GanetiConfig): NodeRequirements {
+  const ofInstances = new Map<string, readonly string[]>();
+  const preallocating = new Set<string>();
+
+  for (const { name, hypervisor, hvparams, nics = [], disks: uuids } of instances()) {
+    const parameters = { ...cluster.hvparams[hypervisor], ...hvparams };
+    if (isPath(parameters.mem_path)) preallocating.add(name);
+
+    const networkDevices = nics
+      .map(({ nicparams }) => ({ ...cluster.nicparams.default, ...nicparams }))
+      .filter(({ mode }) => mode !== 'routed')
+      .map(({ mode, link }) => `${NETWORK_DEVICES}/${link}${mode === 'bridged' ? '/bridge' : ''}`);
+    const files = FILE_PARAMETERS.map((parameter) => parameters[parameter]).filter(isPath);
+    const storage = uuids.flatMap((uuid) => listDiskNeeds(disks().get(uuid)));
+    ofInstances.set(name, [...networkDevices, ...files, ...storage]);
+  }
+
+  const masterIpNeed =
+    cluster.use_external_mip_script === true
+      ? EXTERNAL_MASTER_IP_SCRIPT
+      : `${NETWORK_DEVICES}/${cluster.master_netdev}`;
+  return { serial, ofMaster: [masterIpNeed], ofInstances, preallocating, notAscii };
+}
+
+function isPath(value: unknown): value is string {
+  return typeof value === 'string' && value.startsWith('/');
+}
+
+/**
+ * The text prefixes that mark a node requirement as storage instead of a plain path. Storage requirements are
+ * checked with calls to noded.
+ */
+const STORAGE_PREFIXES = {
+  folder: 'the storage folder ',
+  provider: 'the storage provider ',
+  group: 'the volume group ',
+} as const;
+
+function listDiskNeeds(disk: StoredDisk | undefined): readonly string[] {
+  const [driver, path] = disk?.logical_id ?? [];
+  switch (disk?.dev_type) {
+    case 'sharedfile':
+      // A disk's path is FOLDER/INSTANCE/FILE. Require both the folder and the file, because the folder can
+      // exist as an empty mount point while the shared storage is not mounted.
+      return [STORAGE_PREFIXES.folder + String(path).replace(/(?:\/[^/]*){2}$/, ''), String(path)];
+    case 'blockdev':
+      return [String(path)];
+    case 'ext':
+      return [`${STORAGE_PREFIXES.provider}${driver}`];
+    case 'rbd':
+      return ['/usr/bin/rbd', '/etc/ceph/ceph.conf'];
+    case 'gluster':
+      return ['/sbin/mount.glusterfs'];
+    case 'plain':
+      return [`${STORAGE_PREFIXES.group}${driver}`];
+    case 'drbd':
+      return (disk.children ?? []).flatMap(listDiskNeeds);
+    default:
+      return [];
+  }
+}
+
+/**
+ * Returns the kinds of storage of an instance for which it cannot be verified that all nodes see the same
+ * data: the name of each `ext` provider, and `blockdev` for a device whose path is not a unique ID such as
+ * those in /dev/disk/by-id.
+ */
+export function listStorageNotProvablyShared(
+  { instance, source }: InstancePlacementConfig,
+  name: string,
+): readonly string[] {
+  const providers: string[] = [];
+
+  for (const uuid of instance(name)?.disks ?? []) {
+    const disk = source.disks().get(uuid);
+    const [driver, path] = disk?.logical_id ?? [];
+    const hasUniquePath = /^\/dev\/disk\/by-(?:part|uu)*id\//.test(String(path));
+
+    if (disk?.dev_type === 'ext') providers.push(String(driver));
+    if (disk?.dev_type === 'blockdev' && !hasUniquePath) providers.push('blockdev');
+  }
+
+  return providers;
+}
+
+/**
+ * The name of the hook below `/etc/ganeti/hooks` through which the master checks a node's setup.
+ * src/check/node-hook.ts answers its requests.
+ */
+export const NODE_CHECK_HOOK_NAME = 'maintd-check';
+
+/** The schema of the request that asks a node which of the given paths it lacks. */
+export const MISSING_PATHS_REQUEST_SCHEMA = v.object({
+  kind: v.literal('report-equipment'),
+  paths: v.array(v.string()),
+});
+
+const EQUIPMENT = v.object({
+  /** The requested paths and storage that the node lacks. */
+  missing: v.array(v.string()),
+  /** The free huge pages in MiB, if one of the requested paths is in a `hugetlbfs`. */
+  hugeMemory: v.optional(v.number()),
+});
+
+/** A node's report of which required paths and storage it lacks, and of its free huge pages. */
+export type UnmetRequirementsReport = v.InferOutput<typeof EQUIPMENT>;
+
+/**
+ * Reports which of the paths this node lacks, and how much memory is free in huge pages. It changes nothing.
+ */
+export function checkLocalRequirements(
+  env: Pick<Env, 'files'>,
+  paths: readonly string[],
+): UnmetRequirementsReport {
+  const missing = paths.filter((path) => ['missing', 'unreadable'].includes(env.files.stat(path).kind));
+
+  const mounts = readFileOrEmpty(env, '/proc/mounts').matchAll(
+    /^\S+ (\S+) hugetlbfs \S*pagesize=(\d+)([KM])/gm,
+  );
+  const usedMount = [...mounts].find(([, folder]) =>
+    paths.some((path) => `${path}/`.startsWith(`${folder}/`)),
+  );
+  if (usedMount === undefined) return { missing };
+
+  const [, , size, unit] = usedMount;
+  const pageKib = Number(size) * (unit === 'M' ? 1_024 : 1);
+  const pages = Number(
+    readFileOrEmpty(env, `/sys/kernel/mm/hugepages/hugepages-${pageKib}kB/free_hugepages`),
+  );
+  return { missing, hugeMemory: (pages * pageKib) / 1_024 };
+}
+
+/** How many paths go into one request, which must fit into an environment variable of 128 KiB. */
+const PATHS_PER_REQUEST = 500;
+
+/**
+ * Asks a node which of the required paths and storage it lacks. Returns a failure, and no partial report, if
+ * any call to the node fails.
+ */
+export async function checkRequirementsOn(
+  noded: NodedEndpoint,
+  needs: readonly string[],
+): Promise<Result<UnmetRequirementsReport>> {
+  const wanted = [...new Set(needs)];
+  const [ofPaths, ofStorage] = await Promise.all([
+    askForPaths(noded, wanted.filter(isPath)),
+    askForStorage(noded, wanted),
+  ]);
+  if (ofPaths.kind === 'failed') return ofPaths;
+  if (ofStorage.kind === 'failed') return ofStorage;
+
+  const missing = [...ofPaths.value.missing, ...ofStorage.value];
+  return { kind: 'ok', value: { ...ofPaths.value, missing } };
+}
+
+async function askForPaths(
+  noded: NodedEndpoint,
+  paths: readonly string[],
+): Promise<Result<UnmetRequirementsReport>> {
+  let found: UnmetRequirementsReport = { missing: [] };
+
+  for (let first = 0; first < paths.length; first += PATHS_PER_REQUEST) {
+    const request = { kind: 'report-equipment', paths: paths.slice(first, first + PATHS_PER_REQUEST) };
+    const answer = await sendHookRequest(noded, NODE_CHECK_HOOK_NAME, request, EQUIPMENT);
+    if (answer.kind === 'failed') return answer;
+    found = { ...found, ...answer.value, missing: [...found.missing, ...answer.value.missing] };
+  }
+
+  return { kind: 'ok', value: found };
+}
+
+const PATH_RESULT = v.object({ 'shared-file-storage-path': v.optional(v.string()) });
+
+/**
+ * The schema of noded's list of storage providers: name, directory and validity (lib/backend.py,
+ * DiagnoseExtStorage).
+ */
+const PROVIDERS = v.array(v.looseTuple([v.string(), v.string(), v.boolean()]));
+
+/** The schema of noded's volume group sizes by name (lib/backend.py, ListVolumeGroups). */
+const VOLUME_GROUPS = v.record(v.string(), v.unknown());
+
+/**
+ * Returns the required storage folders, providers and volume groups that a node lacks, asking noded as
+ * `gnt-cluster verify` does.
+ */
+async function askForStorage(
+  noded: NodedEndpoint,
+  needs: readonly string[],
+): Promise<Result<readonly string[]>> {
+  const named = (prefix: string): readonly string[] => needs.filter((need) => need.startsWith(prefix));
+  const present: string[] = [];
+
+  for (const need of named(STORAGE_PREFIXES.folder)) {
+    const args = [{ 'shared-file-storage-path': need.slice(STORAGE_PREFIXES.folder.length) }, '', {}];
+    const answer = await callNodedFunction(noded, 'node_verify', args, PATH_RESULT);
+    if (answer.kind === 'failed') return answer;
+    if (answer.value['shared-file-storage-path'] === undefined) present.push(need);
+  }
+
+  if (named(STORAGE_PREFIXES.provider).length > 0) {
+    const answer = await callNodedFunction(noded, 'extstorage_diagnose', [], PROVIDERS);
+    if (answer.kind === 'failed') return answer;
+    const valid = answer.value.filter(([, , isValid]) => isValid);
+    present.push(...valid.map(([name]) => STORAGE_PREFIXES.provider + name));
+  }
+
+  if (named(STORAGE_PREFIXES.group).length > 0) {
+    const answer = await callNodedFunction(noded, 'vg_list', [], VOLUME_GROUPS);
+    if (answer.kind === 'failed') return answer;
+    present.push(...Object.keys(answer.value).map((name) => STORAGE_PREFIXES.group + name));
+  }
+
+  return { kind: 'ok', value: needs.filter((need) => !isPath(need) && !present.includes(need)) };
+}
+
+/**
+ * The paths and storage that instances require, and which of them each node lacks. Repairs, node maintenance,
+ * balancing and `gnt-ha check` use it to tell which nodes can run an instance.
+ */
+export interface UnmetRequirementsByNode {
+  readonly needs: Pick<NodeRequirements, 'ofInstances' | 'preallocating'>;
+  /** The answer of each node that has answered, by node name. */
+  readonly answers: ReadonlyMap<string, UnmetRequirementsReport>;
+  /**
+   * Whether the site has hooks that run before a guest starts, and may set up a bridge, a file or storage
+   * that a node currently lacks.
+   */
+  readonly mayBePrepared?: boolean;
+}
+
+/**
+ * The time that nodes get to report their unmet requirements: for the first instance, for each further one,
+ * and at most. The times are short, because failed guests stay down during the wait, and an idle node answers
+ * within tenths of a second.
+ */
+const ANSWER_MS = { first: 3_000, eachFurther: 400, max: 20_000 } as const;
+
+/**
+ * Returns how long to wait for the nodes to report whether they can run this many instances. The timeout
+ * grows with the number of instances, because so does the cost of missing reports: the instances are then
+ * failed over one at a time, and Ganeti's allocator queries all nodes for each. A master that is busy marking
+ * a node offline may need over 3 s to report (`npm run bench -- size`).
+ * Scenario: `many-failovers-wait-for-the-answers-of-busy-nodes`.
+ */
+export function computeRequirementsTimeoutMs(instances: number): number {
+  return Math.min(ANSWER_MS.max, ANSWER_MS.first + ANSWER_MS.eachFurther * Math.max(0, instances - 1));
+}
+
+/**
+ * Asks the given nodes in parallel whether they have the paths and storage that the given instances require.
+ * Returns undefined if `config` is undefined.
+ */
+export async function checkRequirementsOnNodes(
+  env: Env,
+  config: InstancePlacementConfig | undefined,
+  nodes: readonly string[],
+  instances: readonly string[],
+): Promise<UnmetRequirementsByNode | undefined> {
+  if (config === undefined) return undefined;
+
+  const needs = listNeeds(config.source);
+  const wanted = instances.flatMap((name) => needs.ofInstances.get(name) ?? []);
+  const timeoutMs = computeRequirementsTimeoutMs(instances.length);
+
+  const ask = async (node: string): Promise<UnmetRequirementsReport | undefined> => {
+    const address = config.nodes.get(node)?.primaryIp;
+    if (!address) return undefined;
+
+    const answer = await checkRequirementsOn({ env, address, timeoutMs }, wanted);
+    return answer.value;
+  };
+  const replies = await Promise.all(nodes.map(ask));
+
+  const answers = new Map<string, UnmetRequirementsReport>();
+  for (const [index, node] of nodes.entries()) {
+    const reply = replies[index];
+    if (reply !== undefined) answers.set(node, reply);
+  }
+
+  const mayBePrepared = hasThirdPartyInstanceHooks(env.files, ['failover-pre', 'migrate-pre', 'start-pre']);
+  return { needs, answers, mayBePrepared };
+}
+
+/**
+ * Returns a message that names something which the instance needs and the node lacks, or undefined if nothing
+ * is known to be missing.
+ *
+ * @param getsDisks Whether the node is to get new disks. A missing volume group is reported only then,
+ *   because for an existing mirror DRBD's own state shows better whether the disk works.
+ */
+export function findUnmetRequirement(
+  survey: UnmetRequirementsByNode | undefined,
+  instance: string,
+  node: string,
+  getsDisks: boolean,
+): string | undefined {
+  const missing = survey?.answers.get(node)?.missing ?? [];
+  const isRelevant = (need: string): boolean => getsDisks || !need.startsWith(STORAGE_PREFIXES.group);
+
+  const need = survey?.needs.ofInstances
+    .get(instance)
+    ?.find((wanted) => missing.includes(wanted) && isRelevant(wanted));
+  return need && `${node} cannot use ${need}`;
+}

@@ -1,0 +1,131 @@
+// The master's changes to the CIB's records of which DRBD copy is ahead: accepting the loss of a copy's
+// writes, and removing the records of disks that no longer exist.
+
+import {
+  EXEMPT_VOLUMES_PROPERTY,
+  findAheadRecord,
+  findPeerAheadRecord,
+  formatAheadRecord,
+  toAheadPropertyName,
+} from '../drbd/rules/ahead-records.ts';
+import { CIB_TIMEOUT_MS, checkWriteQuorum, commitCibProperties } from '../drbd/store.ts';
+import { type Attempt, DONE, failure } from '../env/attempt.ts';
+import type { Env } from '../env/env.ts';
+import { type DrbdDisk, readInstancePlacementConfig } from '../ganeti/guest-config.ts';
+import { isGanetiManagedByPacemaker } from '../pacemaker/cib.ts';
+import { sendGuestsHookChangeRequest } from '../permissions/nodes.ts';
+import { deleteProperties, setProperties } from '../permissions/records.ts';
+import { findPermissionRefusal, type PermissionContext } from '../permissions/rules/table.ts';
+import { listDrbdDisks, toDrbdMetadataLocations, toNodedEndpoint } from './ask-nodes.ts';
+import type { UnusableDrbdCopy } from './facts.ts';
+import type { InstancesSnapshot } from './observe.ts';
+
+/**
+ * Accepts the loss of the writes that an outdated DRBD copy lacks, so that DRBD will promote that copy. The
+ * caller must have the consent of an administrator or of a policy tag. The other copy's ahead record stays in
+ * the CIB, marked as given up, so that reports can say where the lost writes are.
+ * Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
+ *
+ * @param aheadNode The node whose copy has the writes.
+ */
+export async function giveUpUnreplicatedWrites(
+  { access, records }: InstancesSnapshot,
+  situation: PermissionContext,
+  instance: string,
+  { node, sinceMs }: UnusableDrbdCopy,
+  aheadNode: string,
+): Promise<Attempt> {
+  const target = access?.config.nodes.get(node);
+  if (access === undefined || target === undefined) return failure(`config.data does not have ${node}`);
+
+  const refusal = findPermissionRefusal(situation, 'choose-copy');
+  if (refusal !== undefined) return failure(refusal.text);
+
+  const { env } = access;
+  const disks = listDrbdDisks(target, instance);
+  if (records !== undefined && isGanetiManagedByPacemaker(env)) {
+    const writeQuorum = await checkWriteQuorum(env);
+    if (writeQuorum.kind === 'failed') return writeQuorum;
+
+    const givenUp = disks.map(({ volume }) =>
+      formatAheadRecord({ volume, node: aheadNode, sinceMs: sinceMs ?? env.clock.now(), isGivenUp: true }),
+    );
+    const committed = await commitCibProperties(env, givenUp);
+    if (committed.kind === 'failed') return committed;
+  }
+
+  const request = { kind: 'accept-outdated', copies: toDrbdMetadataLocations(disks) } as const;
+  const result = await sendGuestsHookChangeRequest(toNodedEndpoint(access, target), situation, request);
+  if (result.kind === 'failed') return result;
+
+  return result.value.outdated.length === 0 ? DONE : failure(`DRBD on ${node} still calls its copy outdated`);
+}
+
+/**
+ * Removes the ahead records of DRBD disks that no longer exist on their node. Also updates the CIB's list of
+ * exempt volumes, which may be written without a peer even if no record can be stored. The nodes need that
+ * list, because it follows from instance tags that only the master knows.
+ * Scenario: `a-record-goes-away-with-its-disk`.
+ *
+ * @param exemptInstances The names of the instances that prefer availability.
+ */
+export async function maintainAheadRecords(
+  env: Env,
+  snapshot: InstancesSnapshot,
+  exemptInstances: ReadonlySet<string>,
+): Promise<void> {
+  const { access, records, instances } = snapshot;
+  if (records === undefined) return;
+
+  const config = access?.config ?? readInstancePlacementConfig(env).value;
+  if (config === undefined) return;
+
+  const orphaned = records.ahead.filter(
+    ({ volume, node }) => !config.mirroredVolumes.get(volume)?.includes(node),
+  );
+  await deleteProperties(env, orphaned.map(toAheadPropertyName), CIB_TIMEOUT_MS);
+
+  // Remove a volume from the exempt list only while its mirror is in sync. A node that is cut off still uses
+  // the old list, and may be writing to the volume alone without recording that.
+  const isExempt = ({ instance, volume }: DrbdDisk): boolean =>
+    exemptInstances.has(instance) ||
+    (records.exempt.includes(volume) && instances.get(instance)?.mirror !== 'in-sync');
+  const disks = [...config.nodes.values()].flatMap(({ drbdDisks }) => drbdDisks);
+  const exempt = [...new Set(disks.filter(isExempt).map(({ volume }) => volume))].sort();
+
+  if (records.siteHelper !== undefined && exempt.join() !== records.exempt.join()) {
+    await setProperties(env, [[EXEMPT_VOLUMES_PROPERTY, exempt.join(' ')]], CIB_TIMEOUT_MS);
+  }
+}
+
+/**
+ * Sets DRBD's `Outdated` flag on each copy that was once ahead, but whose instance has since continued on the
+ * other copy. The flag is set as soon as the copy's node answers. Without it DRBD would promote the copy
+ * without calling the fence-peer handler, because its metadata still say that the peer is outdated.
+ * Drill: `drbd-fencing`.
+ */
+export async function outdateReplacedCopies(
+  { access, answers, records }: InstancesSnapshot,
+  situation: PermissionContext,
+): Promise<void> {
+  if (access === undefined || records?.siteHelper === undefined) return;
+
+  for (const node of access.config.nodes.values()) {
+    const answer = answers.get(node.name);
+    if (answer?.kind !== 'answered') continue;
+
+    const replaced = node.drbdDisks.filter(({ volume, instance }) => {
+      const record = findAheadRecord(records, volume, node.name);
+      if (record === undefined) return false;
+
+      const isAbandoned = record.isGivenUp || node.primaries?.includes(instance) === false;
+      const isPeerAhead = findPeerAheadRecord(records, volume, node.name) !== undefined;
+      const isMarked = answer.drbd.get(volume)?.device?.disk === 'Outdated';
+      return isAbandoned && isPeerAhead && !isMarked;
+    });
+    if (replaced.length === 0) continue;
+
+    const request = { kind: 'mark-outdated', copies: toDrbdMetadataLocations(replaced) } as const;
+    await sendGuestsHookChangeRequest(toNodedEndpoint(access, node), situation, request);
+  }
+}

@@ -1,0 +1,233 @@
+// Decides how instances return to a node that had failed, and which of its old volumes may be removed.
+
+import type { MirrorState, ObservedMirror } from '../../instances/facts.ts';
+import { describeState } from '../../instances/rules/health.ts';
+import { describeAcceptedDataLoss } from '../../instances/rules/mirror.ts';
+import type { PlacementFacts } from '../../placement/facts.ts';
+import { findReasonsNotToMigrateBack } from '../../placement/rules/place.ts';
+import { readRepairTagState } from '../../repair/tags.ts';
+import {
+  formatReplacedDrbdCopyTag,
+  KEEP_VOLUMES_TAG,
+  listTagsSinceLeavingNode,
+} from '../../state/former-node-tags.ts';
+import type { InstanceMaintenanceFacts } from './facts.ts';
+import { describeResyncs } from './resync.ts';
+
+/** An instance that may return to a readmitted node, or may have left volumes there. */
+export interface FailbackInstance extends InstanceMaintenanceFacts {
+  readonly mirror: MirrorState;
+  readonly givenUp?: ObservedMirror['givenUp'];
+  /** Whether the instance's primary node is in the same group as the readmitted node. */
+  readonly isInGroup: boolean;
+  /**
+   * The leftover volumes on the readmitted node that are named like the instance's disks, if they are known.
+   */
+  readonly oldVolumes: readonly string[] | undefined;
+}
+
+/** The input of `planInstanceFailbacks`. */
+export interface InstanceFailbackFacts {
+  readonly node: string;
+  readonly instances: readonly FailbackInstance[];
+  readonly places: PlacementFacts;
+  readonly bringsBack: boolean;
+  readonly removesVolumes: boolean;
+}
+
+/** One step of an instance's return to a readmitted node. */
+export type InstanceFailbackStep =
+  | { readonly kind: 'remove-volumes'; readonly volumes: readonly string[] }
+  /**
+   * A change of the instance's nodes. `mirror` makes the node the secondary, `connect` reconnects an existing
+   * mirror on it, and `move` fails over a stopped instance.
+   */
+  | { readonly kind: 'mirror' | 'connect' | 'migrate' | 'move' }
+  | { readonly kind: 'untag'; readonly tags: readonly string[] };
+
+/** The remaining steps for one instance. Only the first is taken, and then everything is observed again. */
+export interface InstanceFailbackPlan {
+  readonly instance: string;
+  readonly steps: readonly InstanceFailbackStep[];
+  /** A description of the job, repair or resync that has to end before anything is done to the instance. */
+  readonly wait?: string;
+  /**
+   * Messages on what cannot be done for the instance and why, such as "stays on node2: ...". The caller
+   * prepends the instance's name.
+   */
+  readonly left: readonly string[];
+}
+
+/** Plans the moves back to the node, and the removal of old volumes. Unaffected instances get no plan. */
+export function planInstanceFailbacks(facts: InstanceFailbackFacts): readonly InstanceFailbackPlan[] {
+  const { node, instances, places, bringsBack } = facts;
+  const departed = instances.filter(
+    ({ tags }) => bringsBack && listTagsSinceLeavingNode(tags, node).length > 0,
+  );
+  const movable = departed
+    .filter((instance) => instance.primary !== node && findObstacle(instance, facts) === undefined)
+    .map(({ name }) => name);
+  const objections = findReasonsNotToMigrateBack(places, movable, node);
+
+  const plans: InstanceFailbackPlan[] = [];
+  for (const instance of instances) {
+    const { name } = instance;
+    const isReturning = departed.includes(instance);
+    const isRemoving = facts.removesVolumes && mayHaveLeftovers(instance, node);
+    if (!isReturning && !isRemoving) continue;
+
+    const wait = findWait(instance, isReturning);
+    if (wait !== undefined) {
+      plans.push({ ...NOTHING, instance: name, wait });
+      continue;
+    }
+
+    const removal = isRemoving ? planRemoval(instance, node) : NOTHING;
+    const moves = isReturning ? planMovesHome(instance, facts, objections.get(name)) : NOTHING;
+    plans.push({
+      instance: name,
+      steps: [...removal.steps, ...moves.steps],
+      left: [...removal.left, ...moves.left],
+    });
+  }
+  return plans;
+}
+
+type PlanPart = Pick<InstanceFailbackPlan, 'steps' | 'left'>;
+
+const NOTHING: PlanPart = { steps: [], left: [] };
+
+/**
+ * Whether the instance may have old volumes on the node, or still has the tag which records that a repair has
+ * replaced its DRBD copy there.
+ */
+function mayHaveLeftovers({ oldVolumes, tags }: FailbackInstance, node: string): boolean {
+  return oldVolumes === undefined || oldVolumes.length > 0 || tags.includes(formatReplacedDrbdCopyTag(node));
+}
+
+/** Returns what has to end before any step is taken for the instance. */
+function findWait(instance: FailbackInstance, isReturning: boolean): string | undefined {
+  const { state, mirror, tags } = instance;
+  if (state.kind === 'busy' || state.kind === 'interrupted') return describeState(state);
+
+  // Wait for a running repair of an instance that is down, because the repair will next try to start it on
+  // the readmitted node.
+  // Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
+  const isUnderRepair = state.kind === 'down' && readRepairTagState(tags).active !== undefined;
+  if (isReturning && isUnderRepair) return 'its repair has not started it yet. See: gnt-ha status --all';
+
+  if (mirror === 'syncing') return describeResyncs([instance]) ?? 'its mirror is resyncing';
+  return undefined;
+}
+
+function planRemoval(instance: FailbackInstance, node: string): PlanPart {
+  const volumes = instance.oldVolumes ?? [];
+  const doubt = findDoubtAboutVolumes(instance, node);
+  if (doubt !== undefined) {
+    const remedy =
+      volumes.length === 0 ? '' : `. If you do not need them: ssh ${node} lvremove -f ${volumes.join(' ')}`;
+    return { steps: [], left: [`keeps its old volumes: ${doubt}${remedy}`] };
+  }
+
+  const steps: InstanceFailbackStep[] = [];
+  if (volumes.length > 0) steps.push({ kind: 'remove-volumes', volumes });
+  steps.push({ kind: 'untag', tags: instance.tags.filter((tag) => tag === formatReplacedDrbdCopyTag(node)) });
+  return { steps, left: [] };
+}
+
+/**
+ * Returns why the instance's old volumes must not be removed, or undefined if that is safe. A volume's name
+ * shows its owner, but not that its data exists elsewhere: a reinstalled instance reuses the same names.
+ * Scenario: `old-volumes-stay-if-a-repair-has-given-up-their-data`.
+ */
+function findDoubtAboutVolumes(
+  { tags, state, mirror, oldVolumes }: FailbackInstance,
+  node: string,
+): string | undefined {
+  if (oldVolumes === undefined) return `${node} does not list its volumes`;
+  if (oldVolumes.length === 0) return undefined;
+
+  if (tags.includes(KEEP_VOLUMES_TAG)) {
+    return `they may have data that a repair has given up (${KEEP_VOLUMES_TAG})`;
+  }
+  if (!tags.includes(formatReplacedDrbdCopyTag(node))) {
+    return 'no repair has recorded that it made a new copy of them';
+  }
+
+  if (state.kind !== 'running') return describeState(state);
+  return mirror === 'in-sync' ? undefined : 'it does not have two other copies that are in sync';
+}
+
+function planMovesHome(
+  instance: FailbackInstance,
+  facts: InstanceFailbackFacts,
+  objection: string | undefined,
+): PlanPart {
+  const { storage, state, primary, secondary, mirror, tags } = instance;
+  const { node } = facts;
+  const untag = { kind: 'untag', tags: listTagsSinceLeavingNode(tags, node) } as const;
+
+  if (primary === node) {
+    const isSettled = state.kind === 'running' || state.kind === 'stopped' || state.kind === 'user-down';
+    if (isSettled) return { steps: [untag], left: [] };
+    return { steps: [], left: [`is back, but ${describeState(state)}`] };
+  }
+
+  const obstacle = findObstacle(instance, facts) ?? objection;
+  if (obstacle !== undefined) return { steps: [], left: [`stays on ${primary}: ${obstacle}`] };
+
+  const steps: InstanceFailbackStep[] = [];
+  const hasCurrentDataOnNode = storage === 'shared' || (secondary === node && mirror === 'in-sync');
+  if (!hasCurrentDataOnNode) steps.push({ kind: secondary === node ? 'connect' : 'mirror' });
+  steps.push({ kind: state.kind === 'running' ? 'migrate' : 'move' }, untag);
+  return { steps, left: [] };
+}
+
+/** Returns why the instance cannot move back to the node, or undefined if it can. */
+function findObstacle(
+  instance: FailbackInstance,
+  { node, removesVolumes }: InstanceFailbackFacts,
+): string | undefined {
+  const { storage, state, secondary, mirror, isInGroup, oldVolumes } = instance;
+  if (!isInGroup) return 'that is another node group';
+  if (storage === 'local') return 'it has only local disks';
+
+  // A mirrored instance has to be running, because only a mirror in use shows whether it is in sync.
+  const isMovable = state.kind === 'running' || (state.kind === 'stopped' && storage === 'shared');
+  if (!isMovable) return describeState(state);
+
+  if (instance.givenUp?.node === node) {
+    return `${describeAcceptedDataLoss(instance.givenUp)}. See: gnt-ha status --all`;
+  }
+
+  const needsNewMirror = storage !== 'shared' && secondary !== node;
+  if (!needsNewMirror) return undefined;
+  if (mirror !== 'in-sync') return 'its mirror is not in sync';
+  if (oldVolumes?.length === 0) return undefined;
+
+  const obstacle = `its old volumes on ${node} are in the way of a new mirror`;
+  const doubt = findDoubtAboutVolumes(instance, node);
+  if (removesVolumes) return doubt && obstacle;
+  return doubt === undefined ? `${obstacle}. Add: --remove-old-volumes` : `${obstacle}, and ${doubt}`;
+}
+
+/**
+ * Describes the step in a clause that follows the instance's name. Steps that are not printed get an empty
+ * text.
+ */
+export function describeFailbackStep(step: InstanceFailbackStep, node: string): string {
+  switch (step.kind) {
+    case 'remove-volumes':
+      return `loses its old volumes on ${node}: ${step.volumes.join(' ')}`;
+    case 'mirror':
+      return `gets a new mirror on ${node}`;
+    case 'connect':
+      return `updates its copy on ${node}`;
+    case 'migrate':
+      return `migrates back to ${node}`;
+    case 'move':
+      return `moves back to ${node}, and stays stopped`;
+    case 'untag':
+      return '';
+  }
+}

@@ -1,0 +1,144 @@
+// The offline limit: how many nodes may be marked offline, and the cooldown after a mass failure.
+
+import { OFFLINE_LIMIT_WINDOW_MS, type OfflineNodeLimit } from '../../cluster/rules/pass-settings.ts';
+import type { LogEntry, LogEntryOf, LogEvent } from '../../state/event-log.ts';
+
+/** A node that was marked offline, and when, in milliseconds since the epoch. */
+export interface NodeMarkedOfflineEvent {
+  readonly node: string;
+  readonly atMs: number;
+}
+
+/**
+ * Returns how many nodes may be marked offline within the window of the offline limit. The default is fewer
+ * than half of the nodes, but at least one. A fraction is rounded down, but allows at least one node unless
+ * it is 0. A count of 0 allows none.
+ */
+export function countAllowedOfflineNodes(limit: OfflineNodeLimit | undefined, nodeCount: number): number {
+  if (limit === undefined) return Math.max(1, Math.ceil(nodeCount / 2) - 1);
+  if (limit.kind === 'count') return limit.count;
+  if (limit.numerator === 0) return 0;
+  return Math.max(1, Math.floor((nodeCount * limit.numerator) / limit.denominator));
+}
+
+/**
+ * Returns the nodes that count against the offline limit: those that were marked offline within its time
+ * window, and are still offline or about to be. A node that an administrator has set online no longer counts.
+ * Timestamps in the future count, so that setting the clock back does not lift the limit.
+ */
+export function listRecentlyOfflinedNodes(
+  recent: readonly NodeMarkedOfflineEvent[],
+  stillOffline: ReadonlySet<string>,
+  nowMs: number,
+): readonly string[] {
+  const inWindow = recent.filter(
+    ({ node, atMs }) => nowMs - atMs < OFFLINE_LIMIT_WINDOW_MS && stillOffline.has(node),
+  );
+  return [...new Set(inWindow.map(({ node }) => node))].sort();
+}
+
+/**
+ * The state of a mass failure, in which more nodes have failed than the offline limit allows. Such failures
+ * probably have a common cause, which may also make a healthy node look failed. No further node is marked
+ * offline until the mass failure is over and the cooldown has passed.
+ */
+export type MassNodeFailureState =
+  | { readonly kind: 'none' }
+  | { readonly kind: 'on' }
+  /**
+   * The mass failure has ended. `atMs` is when the failed nodes first fitted within the offline limit again.
+   */
+  | { readonly kind: 'over'; readonly atMs: number };
+
+export const INITIAL_MASS_FAILURE_STATE: MassNodeFailureState = { kind: 'none' };
+
+/**
+ * Returns when the cooldown after a mass failure ends. The result is `unknown` while the mass failure lasts,
+ * and undefined if no cooldown applies.
+ * Scenario: `after-a-mass-failure-the-next-node-waits-for-the-cooldown`.
+ */
+export function findMassFailureCooldownEnd(
+  massFailure: MassNodeFailureState,
+  cooldownMs: number,
+  nowMs: number,
+): number | 'unknown' | undefined {
+  if (cooldownMs === 0 || massFailure.kind === 'none') return undefined;
+  if (massFailure.kind === 'on') return 'unknown';
+
+  // After the clock was set back, `atMs` may lie in the future. The cooldown must not last until then.
+  return Math.abs(nowMs - massFailure.atMs) < cooldownMs ? massFailure.atMs + cooldownMs : undefined;
+}
+
+/** The fields of an `OfflineDecision` that are needed to detect a mass failure. */
+type Decision =
+  | { readonly kind: 'blocked'; readonly node: string; readonly rule: string }
+  | { readonly kind: 'offline' | 'nothing' };
+
+/**
+ * Returns the new state of the mass failure, given the latest decisions on which nodes to mark offline.
+ *
+ * @param isLimitReached Whether the offline limit was used up before these decisions. A mass failure starts
+ *   only then, so that the nodes within the limit are still marked offline if a job failed or luxid did not
+ *   answer.
+ */
+export function advanceMassFailureState(
+  before: MassNodeFailureState,
+  decisions: readonly Decision[],
+  isLimitReached: boolean,
+  nowMs: number,
+): MassNodeFailureState {
+  const isAnyBlockedBy = (rules: readonly string[]): boolean =>
+    decisions.some((decision) => decision.kind === 'blocked' && rules.includes(decision.rule));
+
+  // Keep the previous state while ganeti-ha is paused or lacks quorum. The offline limit is not evaluated
+  // then, so the decisions do not show whether it is exceeded.
+  if (isAnyBlockedBy(['pause', 'pause-unknown', 'no-quorum'])) return before;
+
+  if (isAnyBlockedBy(['limit'])) {
+    return before.kind === 'on' || isLimitReached ? { kind: 'on' } : before;
+  }
+  return before.kind === 'on' ? { kind: 'over', atMs: nowMs } : before;
+}
+
+/**
+ * The interval at which an ongoing mass failure is logged again, so that it stays within the recent part of
+ * the event log, from which the state is read back.
+ */
+const LOG_AGAIN_MS = 3_600_000;
+
+/** Returns the state of the mass failure according to the event log. */
+export function readMassFailureState(entries: readonly LogEntry[]): MassNodeFailureState {
+  const last = lastMassFailureEntry(entries);
+  if (last === undefined) return INITIAL_MASS_FAILURE_STATE;
+  return last.state === 'on' ? { kind: 'on' } : { kind: 'over', atMs: last.at };
+}
+
+/**
+ * Returns the event to log if a mass failure starts, continues or ends. The caller must submit the offline
+ * jobs that fit within the limit first, because a logged mass failure would block them too.
+ */
+export function buildMassFailureLogEvent(
+  decisions: readonly Decision[],
+  isLimitReached: boolean,
+  nowMs: number,
+  entries: readonly LogEntry[],
+): LogEvent | undefined {
+  const before = readMassFailureState(entries);
+  const after = advanceMassFailureState(before, decisions, isLimitReached, nowMs);
+  if (after.kind === 'none') return undefined;
+
+  const loggedMs = lastMassFailureEntry(entries)?.at ?? nowMs;
+  const isLoggedRecently = Math.abs(nowMs - loggedMs) < LOG_AGAIN_MS;
+  const isUnchanged = after.kind === before.kind;
+  if (isUnchanged && (after.kind === 'over' || isLoggedRecently)) return undefined;
+
+  const blocked: string[] = [];
+  for (const decision of decisions) {
+    if (decision.kind === 'blocked' && decision.rule === 'limit') blocked.push(decision.node);
+  }
+  return { event: 'mass-failure', state: after.kind, blocked };
+}
+
+function lastMassFailureEntry(entries: readonly LogEntry[]): LogEntryOf<'mass-failure'> | undefined {
+  return entries.findLast((entry) => entry.event === 'mass-failure');
+}

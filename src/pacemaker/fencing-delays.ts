@@ -1,0 +1,165 @@
+// Reads and formats the records of fencing delays. ganeti-ha delays a fencing by making Pacemaker's attempts
+// fail on purpose. Without these records, the fencing history would not tell such attempts from real
+// failures.
+
+import type { Env } from '../env/env.ts';
+import { readFileOrEmpty } from '../env/process.ts';
+import { CIB_FILE } from './cib.ts';
+
+/** The reasons why ganeti-ha delays a fencing. Each text follows the words "held back" in a message. */
+export const FENCING_DELAY_REASON_TEXTS = {
+  pause: 'by a pause',
+  answers: 'for a node that still answered',
+  restart: 'just after a start of the cluster or a loss of quorum',
+} as const;
+
+export type FencingDelayReason = keyof typeof FENCING_DELAY_REASON_TEXTS;
+
+/**
+ * The record of a delayed fencing. It is stored as a cluster property, because another member may run the
+ * next fencing attempt and must know how long the delay has lasted.
+ */
+export interface FencingDelayRecord {
+  /**
+   * The state of the fencing delay: `held` while it lasts, `returned` if the node has rejoined the cluster,
+   * and `over` if the delay has ended and the fencing went ahead.
+   */
+  readonly state: 'held' | 'returned' | 'over';
+  readonly reason: FencingDelayReason;
+  readonly writtenMs: number;
+  /** How long the fencing had already been delayed when this record was written. */
+  readonly waitedMs: number;
+  /** Corosync's ring sequence number when this record was written. */
+  readonly ring: number;
+  /**
+   * When a fencing of the node last really failed, or 0 if none has. Attempts that ganeti-ha fails on
+   * purpose, to delay the fencing, are excluded.
+   */
+  readonly failedMs: number;
+}
+
+/**
+ * How long ganeti-ha delays one fencing attempt before it makes the attempt fail, whereupon Pacemaker retries
+ * at once. A long delay is split into short attempts, because Pacemaker waits for an attempt's whole timeout
+ * if the member that runs it dies.
+ */
+export const FENCING_DELAY_PER_ATTEMPT_MS = 30_000;
+
+/**
+ * How long after the record of a fencing delay was written a failed fencing attempt is attributed to that
+ * delay rather than to the fence device, by the state of the delay.
+ */
+const REFUSES_MS = { held: FENCING_DELAY_PER_ATTEMPT_MS + 15_000, returned: 5_000, over: 0 } as const;
+
+const PREFIX = 'ganeti-ha-hold-';
+
+/**
+ * Returns the name of the cluster property that stores the fencing delay for a node, given by its Pacemaker
+ * name.
+ */
+export function formatFencingDelayPropertyName(node: string): string {
+  return PREFIX + node;
+}
+
+/** Formats the record of a fencing delay as the value of its cluster property. */
+export function formatFencingDelayRecord({
+  state,
+  reason,
+  writtenMs,
+  waitedMs,
+  ring,
+  failedMs,
+}: FencingDelayRecord): string {
+  return [state, reason, ...[writtenMs, waitedMs, ring, failedMs].map(Math.round)].join(' ');
+}
+
+/** Parses the cluster property that records a fencing delay. Returns undefined if the value is malformed. */
+export function parseFencingDelayRecord(value = ''): FencingDelayRecord | undefined {
+  if (!/^(held|returned|over) (pause|answers|restart)( \d+){4}$/.test(value)) return undefined;
+
+  const [state, reason, ...numbers] = value.split(' ') as [
+    FencingDelayRecord['state'],
+    FencingDelayReason,
+    ...string[],
+  ];
+  const [writtenMs = 0, waitedMs = 0, ring = 0, failedMs = 0] = numbers.map(Number);
+  return { state, reason, writtenMs, waitedMs, ring, failedMs };
+}
+
+/**
+ * Whether ganeti-ha is delaying a node's fencing now. A record of a delay that was not renewed recently is
+ * ignored.
+ */
+export function isFencingDelayActive(hold: FencingDelayRecord | undefined, nowMs: number): boolean {
+  return hold?.state === 'held' && Math.abs(nowMs - hold.writtenMs) <= REFUSES_MS.held;
+}
+
+/**
+ * Returns the records of fencing delays in the CIB on disk, by Pacemaker node name. The file is searched as
+ * text, because parsing XML is too slow for a resource agent's monitor action.
+ */
+export function readFencingDelayRecords(env: Env): ReadonlyMap<string, FencingDelayRecord | undefined> {
+  const pairs = readFileOrEmpty(env, CIB_FILE).matchAll(
+    new RegExp(` name="${PREFIX}(.*?)" value="(.*?)"`, 'g'),
+  );
+  return new Map([...pairs].map(([, node = '', value]) => [node, parseFencingDelayRecord(value)]));
+}
+
+/** The fields of a fencing history entry that `adjustFenceEventForDelay` reads or changes. */
+export interface FencingAttempt {
+  readonly status: 'success' | 'failed' | 'pending';
+  readonly client: string;
+  /** When the attempt ended, in milliseconds since the epoch, by the clock of the host that ran it. */
+  readonly completedMs?: number;
+  /** The reason why ganeti-ha is delaying this fencing, or has delayed it. */
+  readonly heldFor?: FencingDelayReason;
+}
+
+/**
+ * Pacemaker's default `stonith-timeout`: how long the fence device may take once ganeti-ha stops delaying the
+ * fencing.
+ */
+export const DEFAULT_STONITH_TIMEOUT_MS = 60_000;
+
+/**
+ * How long a fencing attempt that ganeti-ha has failed on purpose, to delay the fencing, is still shown as
+ * pending. This bridges the gap until Pacemaker's retry appears in the fencing history.
+ */
+const RETRY_MS = 3_000;
+
+/**
+ * Corrects an entry of the fencing history for a fencing delay, during which ganeti-ha makes Pacemaker's
+ * attempts fail on purpose.
+ *
+ * @returns An empty list for such a deliberate failure, because it says nothing about the fence device. Any
+ *   other attempt is returned, with the reason in `heldFor` if it is or was delayed.
+ */
+export function adjustFenceEventForDelay<T extends FencingAttempt>(
+  attempt: T,
+  hold: FencingDelayRecord | undefined,
+  nowMs: number,
+): readonly T[] {
+  if (hold === undefined || !attempt.client.startsWith('pacemaker-controld')) return [attempt];
+
+  const { status, completedMs = 0 } = attempt;
+  const afterMs = completedMs - hold.writtenMs;
+
+  if (status === 'failed') {
+    const isAwaitingRetry =
+      afterMs > 0 && isFencingDelayActive(hold, nowMs) && nowMs - completedMs < RETRY_MS;
+    if (isAwaitingRetry) return [{ ...attempt, status: 'pending', heldFor: hold.reason }];
+
+    const isOurRefusal = completedMs > hold.failedMs && afterMs <= REFUSES_MS[hold.state];
+    return isOurRefusal ? [] : [attempt];
+  }
+
+  const hasFollowedHold = hold.state === 'over' && Math.abs(afterMs) <= DEFAULT_STONITH_TIMEOUT_MS;
+  const isHeld = status === 'pending' ? isFencingDelayActive(hold, nowMs) : hasFollowedHold;
+  return [isHeld ? { ...attempt, heldFor: hold.reason } : attempt];
+}
+
+/**
+ * The value of `stonith-max-attempts` that ganeti-ha needs. It delays a fencing, for example during `gnt-ha
+ * pause`, by making the attempts fail. With the default of 10, Pacemaker would give up before the delay ends.
+ */
+export const STONITH_MAX_ATTEMPTS_SETTING = { property: 'stonith-max-attempts', value: 1_000_000 } as const;

@@ -1,0 +1,68 @@
+// Lets DRBD promote the outdated copies that a repair plan uses with the administrator's consent.
+
+import type { Env } from '../env/env.ts';
+import { giveUpUnreplicatedWrites } from '../instances/ahead-records.ts';
+import { describeUnusableDrbdCopy } from '../instances/rules/mirror.ts';
+import { withFailedNodesAsCause } from '../permissions/rules/table.ts';
+import { Reason } from '../problems/codes.ts';
+import type { InstanceEvent } from '../state/event-log.ts';
+import { publishOneTimeProblem } from '../state/problems.ts';
+import type { InstanceRepairPlan } from './facts.ts';
+import type { RepairSnapshot } from './load.ts';
+import { adviseBootAndReadmitNode } from './rules/guest-diagnosis.ts';
+import { findOutdatedDrbdCopyToPromote } from './rules/readmission-tags.ts';
+
+/**
+ * Lets DRBD promote each outdated copy on which a planned repair relies. The newer writes on the other node
+ * are thereby given up.
+ *
+ * @returns The snapshot, without the repairs whose outdated copy may not be used or could not be made
+ * promotable.
+ */
+export async function acceptOutdatedDrbdCopies(
+  env: Env,
+  snapshot: RepairSnapshot,
+  log: (event: InstanceEvent) => void,
+): Promise<RepairSnapshot> {
+  const { facts, plan } = snapshot;
+  const kept: InstanceRepairPlan[] = [];
+
+  for (const instancePlan of plan.instances) {
+    const { action, subject } = instancePlan;
+    const oldCopy =
+      action.kind === 'repair' ? findOutdatedDrbdCopyToPromote(action.step, subject) : undefined;
+    if (oldCopy === undefined) {
+      kept.push(instancePlan);
+      continue;
+    }
+
+    const { name, primary, secondary = '', mayUseOldCopy } = subject;
+    if (mayUseOldCopy !== true) continue;
+
+    const situation = withFailedNodesAsCause(facts.situation, primary, secondary);
+    const nodeAhead = oldCopy.node === primary ? secondary : primary;
+    const attempt = await giveUpUnreplicatedWrites(
+      snapshot.instancesSnapshot,
+      situation,
+      name,
+      oldCopy,
+      nodeAhead,
+    );
+    if (attempt.kind === 'failed') {
+      const text = `${name}: its old copy was not accepted: ${attempt.message}`;
+      publishOneTimeProblem(env, {
+        code: Reason.repairNotSubmitted,
+        topic: name,
+        text,
+        remedy: adviseBootAndReadmitNode(nodeAhead),
+      });
+      continue;
+    }
+
+    const text = `${describeUnusableDrbdCopy(oldCopy)}; these writes are given up`;
+    log({ event: 'instance', instance: name, did: 'writes-given-up', text });
+    kept.push(instancePlan);
+  }
+
+  return { ...snapshot, plan: { ...plan, instances: kept } };
+}

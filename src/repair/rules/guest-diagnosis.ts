@@ -1,0 +1,403 @@
+// Corrects the diagnosis that follows from the node states with what the nodes report about the guest itself.
+
+import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
+import { DOCS_DIR } from '../../env/paths.ts';
+import type { InstanceState, UnusableDrbdCopy } from '../../instances/facts.ts';
+import {
+  describeState,
+  formatStopDuplicateCommand,
+  isObservedHealthy,
+} from '../../instances/rules/health.ts';
+import {
+  describeAcceptedDataLoss,
+  describeUnusableDrbdCopy,
+  findUnusableDrbdCopy,
+  isUsableIfDataLossAccepted,
+} from '../../instances/rules/mirror.ts';
+import { advise, type Remedy } from '../../problems/remedy.ts';
+import {
+  GUEST_STATE_BLOCK_REASONS,
+  type InstanceDiagnosis,
+  type RepairBlockReason,
+  type RepairInstance,
+  type RepairNode,
+} from '../facts.ts';
+
+/** Whether a repair is blocked by what the nodes report about the guest or its mirror. */
+export function isBlockedByGuestState(diagnosis: InstanceDiagnosis): boolean {
+  return diagnosis.kind === 'blocked' && GUEST_STATE_BLOCK_REASONS.some((rule) => rule === diagnosis.rule);
+}
+
+/** Returns the diagnosis for an instance that cannot be repaired safely now. */
+export function toBlockedDiagnosis(
+  rule: RepairBlockReason,
+  because: string,
+  remedy: Remedy,
+): InstanceDiagnosis {
+  return { kind: 'blocked', rule, because, remedy };
+}
+
+/** Returns the advice to boot a failed node and bring its instances back. */
+export function adviseBootAndReadmitNode(node: string): Remedy {
+  return advise(`Boot ${node}, then run`, `gnt-ha readmit --bring-back ${node}`);
+}
+
+function adviseOldCopy(instance: string): Remedy {
+  return advise(
+    'If that node is lost for good, this gives up the newer writes',
+    `gnt-ha repair --accept-old-copy ${instance}`,
+  );
+}
+
+const AWAIT_RESYNC = advise('Wait for the resync to finish.');
+
+const CHECK_NODED = advise('Check that its nodes are up, and that ganeti-noded runs there.');
+
+const WAITS_FOR_MIRROR = toBlockedDiagnosis('resync', 'it moves when its mirror is in sync', AWAIT_RESYNC);
+
+/**
+ * Corrects a diagnosis with the observed state of the guest and its DRBD copies. No instance is healthy, and
+ * no step is planned, until the nodes have reported where the guest runs.
+ *
+ * @param expected The diagnosis if the guest ran where Ganeti expects it.
+ */
+export function refineDiagnosisByGuestState(
+  expected: InstanceDiagnosis,
+  instance: RepairInstance,
+  primary: RepairNode,
+): InstanceDiagnosis {
+  const { state } = instance.observed;
+  if (state.kind === 'twice') {
+    const copy = state.nodes.find((node) => node !== instance.primary) ?? instance.primary;
+    const remedy = advise(
+      `Ganeti expects it on ${instance.primary}. Kill the other copy at once, and then check its data`,
+      formatStopDuplicateCommand(instance.name, copy),
+    );
+    return toBlockedDiagnosis('runs-twice', state.because, remedy);
+  }
+
+  if (state.kind === 'interrupted') {
+    const remedy = advise('Do not migrate or start it by hand: ganeti-ha cleans this up.');
+    return toBlockedDiagnosis('migration', state.because, remedy);
+  }
+  if (expected.kind === 'blocked') return expected;
+
+  // Block the repair if the guest still has a process on a node that is marked offline. Ganeti would not stop
+  // that process, so a repair would start the guest a second time.
+  const hasProcess = state.kind === 'running' || state.kind === 'paused';
+  if (hasProcess && primary.state === 'dead') {
+    const remedy = advise('If that node is healthy, run', `gnt-ha readmit --bring-back ${primary.name}`);
+    return toBlockedDiagnosis(
+      'node-running',
+      `it still runs on ${primary.name}, which is marked offline`,
+      remedy,
+    );
+  }
+
+  if (state.kind === 'unknown') return blockUnknownState(state, primary);
+
+  const diagnosis = diagnoseByState(expected, instance, primary, state);
+  return checkPrimaryCopy(diagnosis, instance);
+}
+
+function blockUnknownState(
+  state: Extract<InstanceState, { kind: 'unknown' }>,
+  { name }: RepairNode,
+): InstanceDiagnosis {
+  if (state.isNodeOff) {
+    return toBlockedDiagnosis('node-off', state.because, [
+      ...advise(`Boot ${name}.`),
+      ...adviseFenceOrRecover(name),
+    ]);
+  }
+
+  const remedy = state.rejectedBy ? advise('Run', `gnt-ha readmit ${state.rejectedBy}`) : CHECK_NODED;
+  return toBlockedDiagnosis('not-observed', state.because, remedy);
+}
+
+function diagnoseByState(
+  expected: InstanceDiagnosis,
+  instance: RepairInstance,
+  primary: RepairNode,
+  state: Exclude<InstanceState, { kind: 'twice' | 'interrupted' | 'unknown' }>,
+): InstanceDiagnosis {
+  const isBroken = expected.kind === 'broken';
+
+  switch (state.kind) {
+    case 'busy': {
+      // Keep the diagnosis of an instance that needs a repair. The repair waits for the running job anyway,
+      // and with this diagnosis the resources on its target node stay reserved.
+      if (isBroken) return expected;
+
+      const remedy = advise('Wait for that job. To follow it, run', `gnt-job watch ${state.job}`);
+      return toBlockedDiagnosis('busy', state.because, remedy);
+    }
+    case 'paused': {
+      if (isBroken) return checkTargetCopy(expected, instance, primary);
+
+      const remedy = advise('Check its storage, then resume it. See', 'gnt-ha why GNH433');
+      return toBlockedDiagnosis('not-running', state.because, remedy);
+    }
+    case 'user-down':
+      return diagnoseUserDown(expected, instance, state);
+    case 'down':
+      if (isMove(expected) && mayMoveWhileDown(instance, primary)) {
+        return checkTargetCopy(expected, instance, primary);
+      }
+      return diagnoseDown(expected, instance, primary, state);
+    case 'stopped':
+    case 'running':
+      return isBroken ? checkTargetCopy(expected, instance, primary) : checkMirror(instance);
+  }
+}
+
+/** Whether a guest that is down may be moved off its primary node now. The move also starts the guest. */
+function mayMoveWhileDown({ observed }: RepairInstance, primary: RepairNode): boolean {
+  // Always allow the move off a dead node, even if ganeti-watcher is paused or a resync is reported. The DRBD
+  // peer may keep reporting a resync for some seconds after the node has died.
+  if (primary.state === 'dead') return true;
+
+  // Do not move the guest while ganeti-watcher is paused, because the move would start it. Do not move it
+  // during a resync either: that could mean hours of waiting, so it is started on its current node instead.
+  return primary.noStart?.kind !== 'watcher-paused' && observed.mirror !== 'syncing';
+}
+
+/**
+ * Blocks a repair that would use an outdated, incomplete or failed DRBD copy on the primary node.
+ *
+ * A manual failover, or a migration that has lost its job, can leave the outdated copy on the primary node. A
+ * start would run on that copy, and a new mirror would be made from it.
+ * Scenario: `an-old-copy-stays-old-after-a-failover-by-hand`.
+ */
+function checkPrimaryCopy(diagnosis: InstanceDiagnosis, instance: RepairInstance): InstanceDiagnosis {
+  const { name, primary, secondary, observed, mayUseOldCopy } = instance;
+  const badCopy = isToSecondary(diagnosis) ? undefined : findUnusableDrbdCopy(observed, primary);
+  if (badCopy === undefined) return diagnosis;
+
+  // The primary node depends on its peer if its own copy is unusable or still resyncing, because DRBD then
+  // reads from the peer's copy.
+  const dependsOnPeer = !isUsableIfDataLossAccepted(badCopy) || observed.mirror === 'syncing';
+  if (dependsOnPeer) return checkBadPrimaryCopy(diagnosis, instance, badCopy);
+
+  // Even with the administrator's consent, do not use the outdated copy while DRBD may still be reconnected,
+  // which would save the newer writes: see `decideMirrorJob`.
+  const isSplitBrain =
+    badCopy.kind === 'outdated' && findUnusableDrbdCopy(observed, secondary)?.kind === 'outdated';
+  const mayReconnect = !isSplitBrain && observed.apart !== undefined;
+  if (mayUseOldCopy === true && diagnosis.kind === 'broken' && !mayReconnect) return diagnosis;
+
+  // Scenario: `a-person-chooses-between-two-copies-with-writes-of-their-own`.
+  if (isSplitBrain) {
+    const remedy = advise(
+      `Save both copies, then choose one: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`,
+    );
+    return toBlockedDiagnosis('old-copy', 'each of its copies has writes that the other lacks', remedy);
+  }
+
+  const remedy = [
+    ...advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`),
+    ...adviseOldCopy(name),
+  ];
+  return toBlockedDiagnosis('old-copy', describeUnusableDrbdCopy(badCopy), remedy);
+}
+
+/**
+ * Blocks the repair of an instance whose primary node has a bad DRBD copy and depends on its peer's. Only a
+ * start during a resync is allowed, because DRBD then reads from the peer. A new mirror is not, because
+ * Ganeti would copy it from the primary node.
+ */
+function checkBadPrimaryCopy(
+  diagnosis: InstanceDiagnosis,
+  { name, secondary, observed }: RepairInstance,
+  badCopy: UnusableDrbdCopy,
+): InstanceDiagnosis {
+  if (diagnosis.kind !== 'broken') return diagnosis;
+
+  if (observed.mirror === 'syncing') {
+    if (diagnosis.step === 'start') return diagnosis;
+    return toBlockedDiagnosis(
+      'resync',
+      `${describeUnusableDrbdCopy(badCopy)}, and is catching up`,
+      AWAIT_RESYNC,
+    );
+  }
+
+  const remedy = advise(`When ${secondary} is online, run`, `gnt-instance failover ${name}`);
+  return toBlockedDiagnosis('bad-copy', describeUnusableDrbdCopy(badCopy), remedy);
+}
+
+function isToSecondary(diagnosis: InstanceDiagnosis): boolean {
+  return diagnosis.kind === 'broken' && (diagnosis.step === 'failover' || diagnosis.step === 'migrate');
+}
+
+function isMove(diagnosis: InstanceDiagnosis): boolean {
+  return diagnosis.kind === 'broken' && diagnosis.step !== 'replace-secondary';
+}
+
+/**
+ * Diagnoses a guest that its user has shut down. A move is blocked, as Ganeti would start it on the new node.
+ */
+function diagnoseUserDown(
+  expected: InstanceDiagnosis,
+  { name }: RepairInstance,
+  state: Extract<InstanceState, { kind: 'user-down' }>,
+): InstanceDiagnosis {
+  if (expected.kind === 'healthy') return { kind: 'healthy', because: describeState(state) };
+  if (!isMove(expected)) return expected;
+
+  const remedy = advise(
+    'To have it moved while it stays stopped, run',
+    `gnt-instance shutdown --ignore-offline ${name}`,
+  );
+  return toBlockedDiagnosis('user-down', `${expected.because}; ${describeState(state)}`, remedy);
+}
+
+/**
+ * Diagnoses a guest that is down and stays on its primary node. If it also needs a new DRBD mirror, it is
+ * started first, because copying the mirror may take hours.
+ */
+function diagnoseDown(
+  expected: InstanceDiagnosis,
+  instance: RepairInstance,
+  { name, noStart }: RepairNode,
+  { waitsFor, orderlyEnd }: Extract<InstanceState, { kind: 'down' }>,
+): InstanceDiagnosis {
+  const startByHand = advise('To start it now, run', `gnt-instance startup ${instance.name}`);
+  if (noStart !== undefined) {
+    const remedy =
+      noStart.kind === 'watcher-paused'
+        ? startByHand
+        : advise(`When ${name} is up and ready, run`, `gnt-ha readmit ${name}`);
+    return toBlockedDiagnosis('not-running', `it is not started, because ${noStart.because}`, remedy);
+  }
+
+  // Scenario: `a-guest-that-got-the-power-button-waits-for-the-reboot-of-its-node`.
+  if (orderlyEnd === 'power-off') {
+    return toBlockedDiagnosis('not-running', 'it was powered off, and has not crashed', startByHand);
+  }
+
+  // Every start would fail while the secondary node does not answer.
+  // Scenario: `a-killed-guest-waits-for-its-secondary-node`.
+  if (waitsFor !== undefined) {
+    const because = `it cannot start while its secondary node ${waitsFor} does not answer`;
+    return toBlockedDiagnosis('not-running', because, CHECK_NODED);
+  }
+
+  const type = expected.kind === 'broken' ? expected.type : 'fix-storage';
+  return { kind: 'broken', step: 'start', type, because: `it has stopped running on ${name}` };
+}
+
+/** Blocks the failover or migration of a DRBD instance unless the copy on its secondary node may be used. */
+function checkTargetCopy(
+  expected: InstanceDiagnosis,
+  instance: RepairInstance,
+  primary: RepairNode,
+): InstanceDiagnosis {
+  const { template, secondary, observed } = instance;
+  if (template !== 'drbd' || !isToSecondary(expected)) return expected;
+  if (primary.state === 'dead') return checkSurvivingCopy(expected, instance, primary);
+
+  // Wait for the resync to end. Ganeti refuses the move until then, and after three failed jobs the repair
+  // would be given up.
+  // Scenario: `a-drained-node-waits-for-a-long-resync`.
+  if (observed.mirror === 'syncing') return WAITS_FOR_MIRROR;
+
+  const badCopy = findUnusableDrbdCopy(observed, secondary);
+  if (badCopy === undefined) return expected;
+
+  // The primary node still has the current data, so the secondary's outdated copy is not used even if the
+  // administrator allows that.
+  const canCatchUp = isUsableIfDataLossAccepted(badCopy) && observed.state.kind === 'running';
+  return canCatchUp ? WAITS_FOR_MIRROR : blockByMirror(instance, badCopy);
+}
+
+/**
+ * Blocks the failover from a dead node unless the surviving copy is current, or its lost writes are accepted.
+ *
+ * Once the primary node is offline, Ganeti ignores the state of the mirror (instance_migration.py,
+ * _ExecFailover). The instance would start on old data, and the new mirror would be made from that.
+ * Scenario: `an-instance-does-not-fail-over-to-an-old-copy`.
+ */
+function checkSurvivingCopy(
+  expected: InstanceDiagnosis,
+  instance: RepairInstance,
+  primary: RepairNode,
+): InstanceDiagnosis {
+  const { name, secondary, mayUseOldCopy, observed } = instance;
+  const offline = `its primary node ${primary.name} is offline`;
+
+  const badCopy = findUnusableDrbdCopy(observed, secondary);
+  if (badCopy === undefined) {
+    if (observed.mirror !== 'unknown') return expected;
+
+    const because = `${offline}, and the state of its copy on ${secondary} is not known`;
+    return toBlockedDiagnosis('not-observed', because, CHECK_NODED);
+  }
+
+  // Block the failover to an incomplete or failed copy. Ganeti would change the primary node, and then fail
+  // to start the guest.
+  const fault = `${offline}, and ${describeUnusableDrbdCopy(badCopy)}`;
+  if (!isUsableIfDataLossAccepted(badCopy)) {
+    return toBlockedDiagnosis('bad-copy', fault, adviseBootAndReadmitNode(primary.name));
+  }
+
+  if (mayUseOldCopy === true) {
+    return { ...expected, because: `${fault}; a failover to that copy is accepted` };
+  }
+  return toBlockedDiagnosis('old-copy', fault, [
+    ...adviseBootAndReadmitNode(primary.name),
+    ...adviseOldCopy(name),
+  ]);
+}
+
+/** Diagnoses an instance whose nodes and guest are in order, by the state of its mirror. */
+function checkMirror(instance: RepairInstance): InstanceDiagnosis {
+  const { primary, secondary, observed } = instance;
+  const { state, mirror, badCopies = [], givenUp } = observed;
+
+  if (isObservedHealthy(state.kind, mirror)) {
+    if (state.kind === 'stopped') return { kind: 'healthy', because: 'it is stopped, as it should be' };
+
+    const mirrorText = mirror === 'in-sync' ? ', and its mirror is in sync' : '';
+    return { kind: 'healthy', because: `it runs on ${primary}${mirrorText}` };
+  }
+
+  const isSecondaryGivenUp = givenUp !== undefined && givenUp.node === secondary;
+  if (isSecondaryGivenUp && mirror !== 'syncing') {
+    const remedy = advise(
+      `Save what you need from that copy, then overwrite it: see "A split brain" in ${DOCS_DIR}/how-to/drbd.md`,
+    );
+    return toBlockedDiagnosis('mirror-behind', describeAcceptedDataLoss(givenUp), remedy);
+  }
+
+  const badCopy = badCopies.find(({ kind }) => kind === 'failed') ?? badCopies[0];
+  if (badCopy !== undefined) return blockByMirror(instance, badCopy);
+  if (mirror === 'syncing') {
+    return toBlockedDiagnosis('mirror-behind', 'its mirror is catching up', AWAIT_RESYNC);
+  }
+  return toBlockedDiagnosis(
+    'not-observed',
+    `${primary} and ${secondary} do not both report a working mirror`,
+    CHECK_NODED,
+  );
+}
+
+function blockByMirror(instance: RepairInstance, badCopy: UnusableDrbdCopy): InstanceDiagnosis {
+  const because = `${describeUnusableDrbdCopy(badCopy)}, so it has only one good copy`;
+  return toBlockedDiagnosis('mirror-behind', because, adviseOnBadCopy(instance, badCopy));
+}
+
+function adviseOnBadCopy({ name, observed }: RepairInstance, badCopy: UnusableDrbdCopy): Remedy {
+  if (badCopy.kind === 'failed') {
+    return advise('When that disk works again, run', `gnt-instance replace-disks --auto ${name}`);
+  }
+  if (observed.mirror === 'syncing') return AWAIT_RESYNC;
+
+  if (observed.state.kind !== 'running') {
+    return advise('To update that copy, run', `gnt-instance activate-disks ${name}`);
+  }
+  if (observed.apart === 'stand-alone') {
+    return advise('DRBD has stopped connecting. For the reason, run', 'dmesg | grep drbd', 'both nodes');
+  }
+  return advise(`Check that ${badCopy.node} is up, and that the replication network works.`);
+}

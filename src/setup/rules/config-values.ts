@@ -1,0 +1,173 @@
+// The parsed content of the configuration file, and the validation that involves more than one key.
+
+import type { Failure } from '../../env/attempt.ts';
+import { findUnsafeDevice, isNonSecretOption } from '../../fencing/rules.ts';
+import { resolveName } from '../../ganeti/names.ts';
+import {
+  type CONFIG_KEYS,
+  type FENCE_DEVICE_KEY_RULES,
+  splitConfigKey,
+  toFenceDeviceConfigKey,
+  VALIDATION_RULE_BY_CONFIG_KEY,
+} from './config-schema.ts';
+
+/** A map in the configuration file, from the name of a node or an option to its value. */
+export type ValuesByNodeOrOption = Readonly<Record<string, string>>;
+
+type ValuesOf<Rules> = {
+  readonly [Key in keyof Rules]?: Rules[Key] extends { mapOf: string }
+    ? ValuesByNodeOrOption
+    : Rules[Key] extends { type: 'list' }
+      ? readonly string[]
+      : string;
+};
+
+/** The settings of one fence device in the configuration file. */
+export type FenceDeviceSettings = ValuesOf<typeof FENCE_DEVICE_KEY_RULES>;
+
+/** The values of a valid configuration file, as strings. */
+export type ConfigFileValues = ValuesOf<typeof CONFIG_KEYS> & {
+  readonly devices: readonly FenceDeviceSettings[];
+};
+
+/**
+ * Edits to the configuration file: the new value for each dotted key, such as `corosync.token`. An empty
+ * value removes the key. A key that ends in `+` appends the value to a list.
+ */
+export type ConfigFileEdits = Readonly<Record<string, string | readonly string[]>>;
+
+/** An error in the configuration file or in the command-line options. */
+export interface ConfigMistake extends Failure {
+  /** The full key that causes the error, so that the message can name its line. */
+  readonly key?: string | undefined;
+}
+
+export function toConfigMistake(message: string, key?: string): ConfigMistake {
+  return { kind: 'failed', message, key };
+}
+
+/**
+ * Returns the key under which a map refers to a node, by its short or its full name.
+ *
+ * @param nodes The names of all nodes in Ganeti. `node` need not be among them.
+ */
+export function findMapKeyMatchingNodeName(
+  pairs: ValuesByNodeOrOption | undefined,
+  node: string,
+  nodes: readonly string[],
+): string | undefined {
+  const keys = Object.keys(pairs ?? {});
+  const full = [...keys, node].filter((name) => name.includes('.') && resolveName(name, nodes) === undefined);
+  const toName = (key: string): string =>
+    resolveName(key, nodes) ?? resolveName(key, [...new Set(full)]) ?? key;
+
+  return keys.find((key) => toName(key) === toName(node));
+}
+
+/** A fence device setting for a single node: its address, user name or password file. */
+export interface PerNodeFenceSetting {
+  readonly device: FenceDeviceSettings;
+  readonly map: 'nodes' | 'node-users' | 'node-password-files';
+  /** The node's name as the configuration file spells it. */
+  readonly node: string;
+  /** The dotted key of the setting, such as `fencing.devices.0.nodes.node1`. */
+  readonly key: string;
+}
+
+/** Lists all per-node settings of the fence devices. */
+export function listPerNodeFenceSettings({ devices }: ConfigFileValues): readonly PerNodeFenceSetting[] {
+  return devices.flatMap((device, index) =>
+    (['nodes', 'node-users', 'node-password-files'] as const).flatMap((map) =>
+      Object.keys(device[map] ?? {}).map((node) => ({
+        device,
+        map,
+        node,
+        key: toFenceDeviceConfigKey(index, map, node),
+      })),
+    ),
+  );
+}
+
+/**
+ * Rewrites the node name in a key such as `fencing.devices.0.nodes.node1` to the spelling, short or fully
+ * qualified, that the configuration file already uses for that node.
+ */
+export function normalizeNodeNameInKey(
+  key: string,
+  entries: ConfigFileValues,
+  nodes: readonly string[],
+): string {
+  const parts = splitConfigKey(key);
+  const group = parts.slice(0, -1).join('.');
+  const name = parts.at(-1) ?? '';
+  if (VALIDATION_RULE_BY_CONFIG_KEY.get(group)?.mapOf !== 'NODE') return key;
+
+  const pair = listPerNodeFenceSettings(entries).find((known) => known.key.startsWith(`${group}.`));
+  const spelling = findMapKeyMatchingNodeName(pair?.device[pair.map], name, nodes) ?? name;
+  return `${group}.${spelling}`;
+}
+
+/** Returns the first setting of a fence device that is unsafe or would have no effect. */
+export function findFenceDeviceConfigMistake(
+  entries: ConfigFileValues,
+  nodes: readonly string[],
+): ConfigMistake | undefined {
+  for (const { device, map, node, key } of listPerNodeFenceSettings(entries)) {
+    const first = findMapKeyMatchingNodeName(device[map], node, nodes);
+    if (first !== node) return toConfigMistake(`${node} and ${first} are the same node`, key);
+
+    const hasAddress = findMapKeyMatchingNodeName(device.nodes, node, nodes) !== undefined;
+    if (!hasAddress && resolveName(node, nodes) === undefined) {
+      return toConfigMistake(`${node} is not a node of this cluster, and has no address`, key);
+    }
+  }
+
+  return entries.devices.map(checkDevice).find((found) => found !== undefined);
+}
+
+/**
+ * The valid forms of a node's address: ADDRESS for the primary fence device, and one or more ADDRESS/PLUG
+ * joined by `+` for the fallback device.
+ */
+const ADDRESS_FORMS = [/^[^/]+$/, /^[^/+]+\/[^+]+(?:\+[^/+]+\/[^+]+)*$/];
+
+function checkDevice(device: FenceDeviceSettings, index: number): ConfigMistake | undefined {
+  if (device.agent === undefined) {
+    return toConfigMistake(
+      `is required${index === 0 ? '. Add: --fence AGENT' : ''}`,
+      toFenceDeviceConfigKey(index, 'agent'),
+    );
+  }
+
+  const unused = (['network', 'node-password-files'] as const).find((key) => index > 0 && key in device);
+  if (unused !== undefined) {
+    return toConfigMistake('only the first device can have this key', toFenceDeviceConfigKey(index, unused));
+  }
+
+  for (const [node, address] of Object.entries(device.nodes ?? {})) {
+    if (!ADDRESS_FORMS[index]?.test(address)) {
+      return toConfigMistake(
+        `must be ADDRESS[:PORT]${index > 0 ? '/PLUG' : ''}`,
+        toFenceDeviceConfigKey(index, 'nodes', node),
+      );
+    }
+  }
+
+  return checkOptions(device, index);
+}
+
+function checkOptions(device: FenceDeviceSettings, index: number): ConfigMistake | undefined {
+  for (const [name, value] of Object.entries(device.options ?? {})) {
+    const key = toFenceDeviceConfigKey(index, 'options', name);
+    const danger = findUnsafeDevice([{ node: '', agent: '', options: { [name]: value } }]);
+    if (danger !== undefined) return toConfigMistake(danger, key);
+
+    // Secrets must stay out of the configuration file. Fence agents have too many secret options to list, so
+    // reject every option that is not known to be free of secrets.
+    if (!isNonSecretOption(name)) {
+      return toConfigMistake(`${name} may be a secret. Move it to the device's options-file`, key);
+    }
+  }
+
+  return undefined;
+}

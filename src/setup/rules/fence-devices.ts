@@ -1,0 +1,480 @@
+// Decides which fence devices each node gets. They are built from the configuration file, or derived from the
+// devices that Pacemaker already has.
+
+import { failure } from '../../env/attempt.ts';
+import {
+  BMC_PASSWORD_FILE,
+  BMC_PASSWORD_SCRIPT_PATH,
+  FENCE_OPTIONS_FILE,
+  SECOND_FENCE_OPTIONS_FILE,
+  SECOND_FENCE_PASSWORD_FILE,
+  SECOND_FENCE_PASSWORD_SCRIPT_PATH,
+} from '../../env/paths.ts';
+import {
+  buildPasswordFileOptions,
+  type FenceDevice,
+  findUnsafeDevice,
+  needsPasswordFile,
+  sharesPowerWithNode,
+} from '../../fencing/rules.ts';
+import { isWrittenBySetup } from '../../pacemaker/corosync-conf.ts';
+import type { XmlElement } from '../../pacemaker/xml.ts';
+import { advise, formatWithRemedy } from '../../problems/remedy.ts';
+import { readManagedFenceDevices, toFenceDeviceId, usesFenceDevices } from '../cib.ts';
+import { toFenceDeviceConfigKey } from './config-schema.ts';
+import {
+  type ConfigFileValues,
+  type ConfigMistake,
+  type FenceDeviceSettings,
+  findMapKeyMatchingNodeName,
+  toConfigMistake,
+  type ValuesByNodeOrOption,
+} from './config-values.ts';
+import { planCorosyncConf } from './corosync.ts';
+import type { SetupFacts, SetupStep } from './facts.ts';
+import { isConfiguredAsRemote, isNameOfNode } from './remote.ts';
+import type { SharedFiles } from './shared-files.ts';
+import { hasQuorumDevice } from './watchdog.ts';
+
+export type FenceDevicePlan =
+  | { readonly kind: 'planned'; readonly devices: readonly FenceDevice[] }
+  | ConfigMistake;
+
+export const EMPTY_FENCE_DEVICE_PLAN = { kind: 'planned', devices: [] } as const;
+
+/** The configuration file, and the secrets that it names. */
+interface DeviceInput {
+  readonly entries: ConfigFileValues;
+  readonly copies: SharedFiles;
+}
+
+/**
+ * The paths at which each member stores the secrets of the primary fence device (index 0) and of the fallback
+ * device (index 1). `script` is the program that prints the password for the fence agent.
+ */
+export const DEVICE_SECRET_FILES = [
+  { password: BMC_PASSWORD_FILE, script: BMC_PASSWORD_SCRIPT_PATH, options: FENCE_OPTIONS_FILE },
+  {
+    password: SECOND_FENCE_PASSWORD_FILE,
+    script: SECOND_FENCE_PASSWORD_SCRIPT_PATH,
+    options: SECOND_FENCE_OPTIONS_FILE,
+  },
+] as const;
+
+/** Returns the program name of a device's fence agent, such as `fence_ipmilan`. */
+export function toFenceAgentName({ agent = '' }: FenceDeviceSettings): string {
+  return agent === 'ganeti-oob' ? 'fence_ganeti' : agent.replace(/^(?!fence_)/, 'fence_');
+}
+
+/** Parses ADDRESS or ADDRESS:PORT into agent options. An IPv6 address has several colons, and no port. */
+function parseAddress(address: string): ValuesByNodeOrOption {
+  const [, ip, ipport] = /^([^:]+):(\d+)$/.exec(address) ?? [];
+  return ip === undefined || ipport === undefined ? { ip: address } : { ip, ipport };
+}
+
+/** Formats a device's `ip` and `ipport` options as ADDRESS or ADDRESS:PORT. */
+function formatAddress({ ip, ipport }: ValuesByNodeOrOption): string | undefined {
+  return ipport === undefined || ip?.includes(':') !== false ? ip : `${ip}:${ipport}`;
+}
+
+/**
+ * Lists the files that may hold one BMC's own password, in the search order of agents/fencing/bmc-password.
+ */
+export function listBmcPasswordFiles(address: string | undefined): readonly string[] {
+  const names = address === undefined ? [] : [address, parseAddress(address).ip];
+  return [...new Set(names)].map((name) => `${BMC_PASSWORD_FILE}.${name}`);
+}
+
+/** Lists the files in which a device looks for its password. The device uses the first one that exists. */
+export function listDevicePasswordFiles(device: FenceDevice): readonly string[] {
+  if (!needsPasswordFile(device)) return [];
+  if (device.cord !== undefined) return [SECOND_FENCE_PASSWORD_FILE];
+  return [...listBmcPasswordFiles(formatAddress(device.options)), BMC_PASSWORD_FILE];
+}
+
+/** Parses lines of the form NAME=VALUE, skipping comments. Returns undefined if any line has another form. */
+export function parseOptionsFile(text = ''): ValuesByNodeOrOption | undefined {
+  const lines = text.split('\n').filter((line) => !/^\s*(?:#|$)/.test(line));
+  const pairs = lines.map((line) => /^(\w+)=(.*)$/s.exec(line)?.slice(1));
+  return pairs.every((pair) => pair !== undefined) ? Object.fromEntries(pairs) : undefined;
+}
+
+/**
+ * Returns an error if the fence agent is unsafe, is a BMC agent that is listed as the fallback device, or is
+ * given an address or login that it does not use.
+ */
+function findAgentMistake(entry: FenceDeviceSettings, index: number): ConfigMistake | undefined {
+  const agent = toFenceAgentName(entry);
+  const unsafe = findUnsafeDevice([{ node: '', agent, options: {} }]);
+  if (unsafe !== undefined) return toConfigMistake(unsafe, toFenceDeviceConfigKey(index, 'agent'));
+
+  if (index > 0 && sharesPowerWithNode({ agent })) {
+    return toConfigMistake(
+      `${agent} talks to a BMC, which loses its power with the node`,
+      toFenceDeviceConfigKey(index, 'agent'),
+    );
+  }
+
+  const login = (['nodes', 'user', 'password-file'] as const).find((key) => key in entry);
+  if (agent === 'fence_ganeti' && login !== undefined) {
+    return toConfigMistake(
+      'ganeti-oob needs no address and no login. Remove this key',
+      toFenceDeviceConfigKey(index, login),
+    );
+  }
+
+  return undefined;
+}
+
+/**
+ * Returns an error if two settings would set the same agent option, or the `options-file` has an unsafe
+ * option.
+ *
+ * @param secretOptions The options in the device's `options-file`.
+ */
+function findOptionMistake(
+  entry: FenceDeviceSettings,
+  index: number,
+  secretOptions: ValuesByNodeOrOption,
+): ConfigMistake | undefined {
+  const taken: string[] = [];
+  if (entry.nodes !== undefined) taken.push('ip');
+  if (entry.nodes !== undefined && index > 0) taken.push('plug');
+  if (entry.user ?? entry['node-users']) taken.push('username', 'login');
+
+  const duplicate = Object.keys(entry.options ?? {}).find(
+    (name) => taken.includes(name) || name in secretOptions,
+  );
+  if (duplicate !== undefined) {
+    return toConfigMistake(
+      `another key also sets ${duplicate}`,
+      toFenceDeviceConfigKey(index, 'options', duplicate),
+    );
+  }
+
+  const misplaced = [...taken, 'password', 'passwd'].find((name) => name in secretOptions);
+  const message = misplaced
+    ? `remove ${misplaced} from that file, because it has a key of its own`
+    : findUnsafeDevice([{ node: '', agent: toFenceAgentName(entry), options: secretOptions }]);
+  return message === undefined
+    ? undefined
+    : toConfigMistake(message, toFenceDeviceConfigKey(index, 'options-file'));
+}
+
+/**
+ * Lists the nodes that have reported their host name. Offline nodes have not, so setup leaves their fence
+ * devices unchanged.
+ */
+function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; readonly hostname: string }[] {
+  return nodes
+    .map(({ name, report }) => report && { name, hostname: report.hostname })
+    .filter((node) => node !== undefined);
+}
+
+/** Returns a node's value in a per-node map, by its Ganeti name. */
+function findValue(
+  pairs: ValuesByNodeOrOption | undefined,
+  node: string,
+  { nodes }: SetupFacts,
+): string | undefined {
+  const names = nodes.map(({ name }) => name);
+  return pairs?.[findMapKeyMatchingNodeName(pairs, node, names) ?? ''];
+}
+
+/** Returns the `gnt-ha setup` option that sets a node's address for item `index` of `fencing.devices`. */
+function adviseAddress(index: number, node: string, address = 'ADDRESS'): string {
+  return index === 0
+    ? `--bmc ${node}=${address}`
+    : `--set ${toFenceDeviceConfigKey(index, 'nodes', node)}=ADDRESS/PLUG`;
+}
+
+/**
+ * Plans the Pacemaker resources for one item of the setting `fencing.devices`. The primary device (index 0)
+ * gets one resource per node. The fallback device (index 1), such as a PDU, gets one per power plug.
+ *
+ * @param present Pacemaker's configuration, or undefined if the cluster does not exist yet.
+ */
+export function planDevices(
+  { entries, copies }: DeviceInput,
+  facts: SetupFacts,
+  present: XmlElement | undefined,
+  index: 0 | 1 = 0,
+): FenceDevicePlan {
+  const entry = entries.devices[index];
+  if (entry === undefined) return EMPTY_FENCE_DEVICE_PLAN;
+
+  const secretOptions = parseOptionsFile(copies.get(DEVICE_SECRET_FILES[index].options)?.content) ?? {};
+  const error = findAgentMistake(entry, index) ?? findOptionMistake(entry, index, secretOptions);
+  if (error !== undefined) return error;
+
+  const lacking = listOnline(facts).filter(({ name }) => !findValue(entry.nodes, name, facts));
+  const needsAddresses = index > 0 || entry.nodes !== undefined || entry['node-password-files'] !== undefined;
+  if (lacking.length > 0 && needsAddresses) {
+    const advice = lacking.map(({ name }) => adviseAddress(index, name)).join(' ');
+    return toConfigMistake(
+      `each node needs an address. Add: ${advice}`,
+      toFenceDeviceConfigKey(index, 'nodes'),
+    );
+  }
+
+  const devices = listOnline(facts).flatMap(({ name, hostname }) => {
+    const targets = (findValue(entry.nodes, name, facts) ?? '').split('+');
+    const username = findValue(entry['node-users'], name, facts) ?? entry.user;
+    const delay = index === 0 ? planHeadStart(facts, name, present) : undefined;
+
+    return targets.map((target, position) => {
+      const options = buildOptions({ entry, index, copies, secretOptions }, target, username);
+      const device = { node: hostname, agent: toFenceAgentName(entry), options: { ...delay, ...options } };
+      return index === 0 ? device : { ...device, cord: position + 1 };
+    });
+  });
+
+  return { kind: 'planned', devices };
+}
+
+/** One item of `fencing.devices`, with its secrets. */
+interface DeviceTemplate {
+  readonly entry: FenceDeviceSettings;
+  readonly index: 0 | 1;
+  readonly copies: SharedFiles;
+  readonly secretOptions: ValuesByNodeOrOption;
+}
+
+/** Returns the agent options for one target, which has the form ADDRESS[:PORT][/PLUG] or is empty. */
+function buildOptions(
+  { entry, index, copies, secretOptions }: DeviceTemplate,
+  target: string,
+  username: string | undefined,
+): ValuesByNodeOrOption {
+  const agent = toFenceAgentName(entry);
+  const [, address, plug] = /^([^/]+)(?:\/(.+))?$/.exec(target) ?? [];
+
+  const options: Record<string, string> = {};
+  if (agent === 'fence_ipmilan') options.lanplus = '1';
+  if (username) options.username = username;
+  Object.assign(options, secretOptions, entry.options);
+  if (address) Object.assign(options, parseAddress(address));
+  if (plug) options.plug = plug;
+
+  const { script } = DEVICE_SECRET_FILES[index];
+  const hasOwnPassword = index === 0 && listBmcPasswordFiles(address).some((path) => copies.has(path));
+  if (hasOwnPassword) return { ...options, ...buildPasswordFileOptions(agent, `${script} ${address}`) };
+
+  return entry['password-file'] ? { ...options, ...buildPasswordFileOptions(agent, script) } : options;
+}
+
+/**
+ * Returns the key in the configuration file that defines a fence device or one of its options, so that an
+ * error message can name the line.
+ */
+export function findDeviceConfigKey(
+  entries: ConfigFileValues,
+  facts: SetupFacts,
+  device: FenceDevice,
+  option?: string,
+): string {
+  const index = device.cord === undefined ? 0 : 1;
+  const { options = {}, nodes } = entries.devices[index] ?? {};
+  if (option !== undefined) {
+    return option in options
+      ? toFenceDeviceConfigKey(index, 'options', option)
+      : toFenceDeviceConfigKey(index, 'options-file');
+  }
+
+  const names = facts.nodes.map(({ name }) => name);
+  const node = listOnline(facts).find(({ hostname }) => hostname === device.node)?.name ?? '';
+  const key = findMapKeyMatchingNodeName(nodes, node, names);
+  return key === undefined
+    ? toFenceDeviceConfigKey(index, 'agent')
+    : toFenceDeviceConfigKey(index, 'nodes', key);
+}
+
+/** The difference between a planned fence device and the one that Pacemaker has. */
+export interface FenceDeviceChange {
+  /** The device after setup, including the options that an administrator has added. */
+  readonly device: FenceDevice;
+  readonly isChanged: boolean;
+  /** The steps that delete obsolete options, which `cibadmin --modify` would leave in place. */
+  readonly removals: readonly SetupStep[];
+}
+
+/**
+ * Compares a planned fence device with the one in the CIB. Options that an administrator has added in the CIB
+ * are kept, except that a change of the fence agent drops all but the generic `pcmk_*` options.
+ *
+ * @param optionNames The options that the configuration file has ever set, and that setup therefore manages.
+ */
+export function compareFenceDeviceWithCib(
+  planned: FenceDevice,
+  present: XmlElement | undefined,
+  optionNames: readonly string[],
+): FenceDeviceChange {
+  const id = toFenceDeviceId(planned);
+  const level = planned.cord === undefined ? 'first' : 'second';
+  const old = readManagedFenceDevices(present, level, true).find((device) => toFenceDeviceId(device) === id);
+
+  const isObsolete = ([name, value]: readonly [string, string]): boolean => {
+    if (name in planned.options || ADDED_BY_LEVELS.test(name)) return false;
+
+    const isManaged = [...optionNames, 'ip', 'ipport', 'username'].includes(name);
+    const isPasswordScript = needsPasswordFile({ options: { [name]: value } });
+    const isReplacedPassword = needsPasswordFile(planned) && ['password', 'passwd'].includes(name);
+    const isForOldAgent = old?.agent !== planned.agent && !name.startsWith('pcmk_');
+    return isManaged || isPasswordScript || isReplacedPassword || isForOldAgent;
+  };
+  const oldOptions = Object.entries(old?.options ?? {});
+  const removed = oldOptions.filter(isObsolete);
+  const kept = oldOptions.filter((option) => !isObsolete(option));
+
+  const isSame =
+    old?.agent === planned.agent &&
+    Object.entries(planned.options).every(([name, value]) => old.options[name] === value);
+  return {
+    device: { ...planned, options: { ...Object.fromEntries(kept), ...planned.options } },
+    isChanged: !isSame || removed.length > 0 || readManagedFenceDevices(present, level).length === 0,
+    removals: removed.map(([name]) => ({
+      text: `remove the option ${name} from ${id}`,
+      program: 'crm_resource',
+      args: ['-r', id, '--delete-parameter', name],
+    })),
+  };
+}
+
+/**
+ * Matches the timeout and retry options that `planFencingLevels` adds to fence devices. Setup never treats
+ * them as obsolete, because its next run would only add them again.
+ */
+const ADDED_BY_LEVELS = /^pcmk_(?:off|reboot)_(?:retries|timeout)$/;
+
+/**
+ * Returns the option that delays the fencing of the master in a two-node cluster without a quorum device.
+ *
+ * Without a delay, two nodes that lose contact would fence each other at the same moment. If either node's
+ * device already has a delay, none is added. Otherwise a setup after a master failover would delay both
+ * nodes.
+ */
+function planHeadStart(
+  facts: SetupFacts,
+  name: string,
+  present: XmlElement | undefined,
+): ValuesByNodeOrOption | undefined {
+  const isDelayed = readManagedFenceDevices(present, 'first', true).some(
+    ({ node, options }) =>
+      'pcmk_delay_base' in options && facts.nodes.some((known) => isNameOfNode(node, known)),
+  );
+  const isMasterOfTwo = facts.nodes.length === 2 && name === facts.self;
+  if (!isMasterOfTwo || isDelayed) return undefined;
+
+  return hasQuorumDevice(planCorosyncConf(facts)) ? undefined : { pcmk_delay_base: '5s' };
+}
+
+/**
+ * Plans fence devices for new nodes, and leaves the existing devices alone except for `pcmk_delay_base` in a
+ * two-node cluster. Setup uses this plan when a Ganeti hook has started it, or when the configuration file
+ * lists no fence device.
+ *
+ * @param described The devices that the configuration file asks for.
+ */
+export function planDevicesForNewNodes(
+  facts: SetupFacts,
+  present: XmlElement | undefined,
+  described: readonly FenceDevice[] = [],
+): FenceDevicePlan {
+  if (!usesFenceDevices(present)) return EMPTY_FENCE_DEVICE_PLAN;
+
+  const ownDevices = readManagedFenceDevices(present);
+  const devices: FenceDevice[] = [];
+  for (const { name, hostname } of listOnline(facts)) {
+    const kept = findOrDeriveNodeFenceDevice(ownDevices, hostname);
+    const wanted = described.find(({ node }) => node === hostname);
+
+    // A new machine under an old name may have another BMC. The old address could switch off the wrong
+    // machine.
+    const isReplaced =
+      ownDevices.some(({ node }) => node === hostname) && isNewOrReinstalledNode(facts, name);
+    const differs = wanted !== undefined && compareFenceDeviceWithCib(wanted, present, []).isChanged;
+    const device = isReplaced && differs ? wanted : (kept ?? wanted);
+    if (device === undefined) {
+      return failure(
+        formatWithRemedy(
+          `The fence device of ${name} is not known`,
+          advise('Run', `gnt-ha setup --bmc ${name}=ADDRESS`),
+        ),
+      );
+    }
+
+    const delay = planHeadStart(facts, name, present);
+    if (!ownDevices.includes(device) || delay !== undefined) {
+      devices.push({ ...device, options: { ...delay, ...device.options } });
+    }
+  }
+
+  return { kind: 'planned', devices };
+}
+
+/** What a hook knows about the BMC of a new node. */
+export interface ReportedBmcAddress {
+  readonly address?: string;
+  /** Whether setup may use the node's reported address without confirmation. */
+  readonly isAccepted: boolean;
+}
+
+/**
+ * Lists the `gnt-ha setup` options, such as `--bmc NODE=ADDRESS`, with which an administrator must supply the
+ * missing addresses of a node's fence devices. If the list is empty, a hook can create the devices itself.
+ *
+ * @param applied The devices in the configuration file that setup has applied.
+ * @param node The node's name in Pacemaker, or its Ganeti name if it is new.
+ */
+export function listMissingFencingCliOptions(
+  applied: ConfigFileValues['devices'],
+  present: XmlElement | undefined,
+  node: string,
+  bmc?: ReportedBmcAddress,
+): readonly string[] {
+  if (!usesFenceDevices(present)) return [];
+
+  const [firstEntry, secondEntry] = applied;
+  const first = readManagedFenceDevices(present);
+  const second = readManagedFenceDevices(present, 'second');
+  const isIn = (pairs: ValuesByNodeOrOption | undefined): boolean =>
+    findMapKeyMatchingNodeName(pairs, node, [node]) !== undefined;
+  const hasAddress = isIn(firstEntry?.nodes) || bmc?.isAccepted === true;
+  const hasFirst = findOrDeriveNodeFenceDevice(first, node) !== undefined || (first.length > 0 && hasAddress);
+  const hasSecond = secondEntry === undefined || second.length === 0 || isIn(secondEntry.nodes);
+
+  const options: string[] = [];
+  if (!hasFirst) options.push(adviseAddress(0, node, bmc?.address));
+  if (!hasSecond) options.push(adviseAddress(1, node));
+  return options;
+}
+
+/** Whether a node is new or reinstalled: it has no corosync.conf from setup, and is not a remote node. */
+export function isNewOrReinstalledNode(facts: SetupFacts, name: string): boolean {
+  return facts.nodes.some(
+    (node) =>
+      node.name === name &&
+      !isWrittenBySetup(node.report?.corosyncConf) &&
+      !isConfiguredAsRemote(facts, node),
+  );
+}
+
+/**
+ * Returns a node's fence device. If the node has none, returns a copy of the other nodes' device, provided
+ * that there are several and all have the same options. That condition rules out node-specific options such
+ * as a BMC address, whose copy would power off the wrong machine.
+ */
+export function findOrDeriveNodeFenceDevice(
+  devices: readonly FenceDevice[],
+  node: string,
+): FenceDevice | undefined {
+  const existing = devices.find((device) => device.node === node);
+  if (existing !== undefined) return existing;
+
+  const copies = devices.map((device) => {
+    const { pcmk_delay_base: _, ...options } = device.options;
+    return { node, agent: device.agent, options };
+  });
+  const areAlike = copies.length > 1 && new Set(copies.map((copy) => JSON.stringify(copy))).size === 1;
+  return areAlike ? copies[0] : undefined;
+}

@@ -1,0 +1,163 @@
+// Whether the fencing of the lost node `b` goes on, waits, or ends.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  computeElapsedFencingDelayMs,
+  decideFencingDelay,
+  type FencingDelayFacts,
+  isNodeAbsentSinceQuorumFormed,
+} from '../../../../src/cluster/rules/fencing-delay.ts';
+import type { ResourceAgentInstance } from '../../../../src/pacemaker/cib.ts';
+import type { ClusterState, PacemakerNode } from '../../../../src/pacemaker/crm-mon.ts';
+import {
+  FENCING_DELAY_PER_ATTEMPT_MS,
+  type FencingDelayRecord,
+} from '../../../../src/pacemaker/fencing-delays.ts';
+import { clusterStateOf, pacemakerNode } from './small-snapshot.ts';
+
+const ASKED: ClusterState['fenceEvents'][number] = {
+  id: '',
+  target: 'b',
+  action: 'off',
+  status: 'pending',
+  client: 'pacemaker-controld.7',
+  origin: 'a',
+};
+const BY_HAND = { ...ASKED, client: 'stonith_admin.9' };
+
+interface Given extends Partial<Omit<FencingDelayFacts, 'state'>>, Partial<ClusterState> {
+  readonly b?: Partial<PacemakerNode>;
+}
+
+const PAUSED = { isPaused: true };
+const HELD = { ...PAUSED, isHeld: true };
+const REMOTE = { type: 'remote' };
+
+describe('the fencing of a lost node', () => {
+  const cases: readonly (readonly [string, Given, string])[] = [
+    ['goes on', {}, 'fence'],
+    ['waits for a pause, however long', { ...PAUSED, hasTimeLeft: false }, 'pause'],
+    ['waits after a restart', { isAfterRestart: true, isAnswering: true }, 'restart'],
+    ['waits while the node answers', { isAnswering: true }, 'answers'],
+    ['goes on when that time is over', { isAnswering: true, hasTimeLeft: false }, 'fence'],
+    ['does not wait for a remote node, which cannot return', { isAnswering: true, b: REMOTE }, 'fence'],
+    ['goes on for a node that Pacemaker does not list', { ...PAUSED, nodes: [] }, 'fence'],
+    ['goes on if a person asks for it, too', { ...PAUSED, fenceEvents: [ASKED, BY_HAND] }, 'fence'],
+    ['goes on if nobody is known to ask', { ...PAUSED, fenceEvents: [] }, 'fence'],
+    [
+      'waits although a person asks for something else',
+      {
+        ...PAUSED,
+        fenceEvents: [
+          ASKED,
+          { ...BY_HAND, target: 'c' },
+          { ...BY_HAND, status: 'failed' },
+          { ...BY_HAND, action: 'on' },
+        ],
+      },
+      'pause',
+    ],
+    ['ends when the node is online', { b: { online: true, unclean: false } }, 'returned'],
+    ['ends when the node joins', { b: { pending: true, unclean: false } }, 'returned'],
+    ['goes on for a node that is online, but unclean', { b: { online: true } }, 'fence'],
+    [
+      'goes on for a remote node that looks online',
+      { isHeld: true, b: { ...REMOTE, online: true, unclean: false } },
+      'fence',
+    ],
+    ['goes on at first although the node is not unclean', { b: { unclean: false } }, 'fence'],
+    ['waits on if nothing has changed', HELD, 'pause'],
+    ['waits on while a DC is elected', { ...HELD, quorum: false, dc: undefined }, 'pause'],
+    ['is outdated after a loss of quorum', { ...HELD, quorum: false }, 'outdated'],
+    ['is outdated if the node is no longer unclean', { ...HELD, b: { unclean: false } }, 'outdated'],
+    ['is outdated in maintenance mode', { ...HELD, maintenanceMode: true }, 'outdated'],
+    ['is outdated if fencing was switched off', { ...HELD, stonithEnabled: false }, 'outdated'],
+  ];
+  for (const [title, given, expected] of cases) {
+    it(title, () => {
+      const nodes = [pacemakerNode('a'), pacemakerNode('b', { online: false, unclean: true, ...given.b })];
+      const state = clusterStateOf({ nodes, fenceEvents: [ASKED], ...given });
+      const flags = { isPaused: false, isAnswering: false, isAfterRestart: false, isHeld: false };
+      const decision = decideFencingDelay({ node: 'b', state, ...flags, hasTimeLeft: true, ...given });
+      assert.equal(decision.kind === 'hold' ? decision.reason : decision.kind, expected);
+    });
+  }
+});
+
+describe('a node', () => {
+  const AGENT: ResourceAgentInstance = {
+    id: '',
+    type: 'ganeti-node',
+    role: '',
+    disabled: false,
+    containers: [],
+    nodes: [],
+  };
+  const STOPPED = [AGENT];
+  const ON_A = [AGENT, { ...AGENT, nodes: ['a'] }];
+  const cases: readonly (readonly [
+    string,
+    Partial<PacemakerNode>[],
+    ResourceAgentInstance[] | undefined,
+    boolean,
+  ])[] = [
+    ['that the DC has never seen is missing since a restart', [{}, { expectedUp: false }], ON_A, true],
+    ['that dies beside running agents is not', [{}, {}, {}], ON_A, false],
+    [
+      'is not, because of another node that was never seen',
+      [{}, {}, { unclean: true, expectedUp: false }],
+      ON_A,
+      false,
+    ],
+    ['that has left cleanly is not', [{}, { unclean: false, expectedUp: false }], ON_A, false],
+    ['is if no agent runs', [{}, {}], STOPPED, true],
+    [
+      'is if only the master role runs',
+      [{}, {}],
+      [AGENT, { ...AGENT, type: 'ganeti-master', nodes: ['a'] }],
+      true,
+    ],
+    ['is if the only agent is in maintenance mode', [{ maintenance: true }, {}, {}], ON_A, true],
+    ['is if the only agent is on a remote node', [REMOTE, {}, {}], ON_A, true],
+    ['is not if the agents are disabled', [{}, {}], [{ ...AGENT, disabled: true }], false],
+    ['is not if all members are in standby', [{ standby: true }, {}], STOPPED, false],
+    ['is not if the resources are unknown', [{}, {}], undefined, false],
+  ];
+  for (const [title, flags, instances, expected] of cases) {
+    it(title, () => {
+      const lost = { online: false, unclean: true };
+      const nodes = flags.map((own, index) =>
+        pacemakerNode('abc'.charAt(index), { ...(index === 1 && lost), ...own }),
+      );
+      const placement = instances && { instances, bans: [], brokenDevices: [] };
+      assert.equal(isNodeAbsentSinceQuorumFormed('b', clusterStateOf({ nodes }), placement), expected);
+    });
+  }
+});
+
+describe('the time that was waited for a node', () => {
+  const HOLD: FencingDelayRecord = {
+    state: 'held',
+    reason: 'answers',
+    writtenMs: 500_000,
+    waitedMs: 7,
+    ring: 8,
+    failedMs: 0,
+  };
+  for (const [title, hold, ring, nowMs, expected] of [
+    ['is unknown without a record', undefined, 8, 0, undefined],
+    ['starts again after its return', { ...HOLD, state: 'returned' }, 8, 500_000, undefined],
+    ['grows while it is held', HOLD, 12, 501_000, 1_007],
+    [
+      'grows by one attempt in the same ring, whatever the clock says',
+      HOLD,
+      8,
+      0,
+      FENCING_DELAY_PER_ATTEMPT_MS + 7,
+    ],
+    ['starts again in another ring', HOLD, 12, 900_000, undefined],
+  ] as const) {
+    it(title, () => assert.equal(computeElapsedFencingDelayMs(hold, ring, nowMs), expected));
+  }
+});

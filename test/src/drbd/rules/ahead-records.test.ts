@@ -1,0 +1,70 @@
+// The form of the records about DRBD in the CIB, and what the other nodes may conclude from them.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  EMPTY_DRBD_CIB_STATE,
+  EXEMPT_VOLUMES_PROPERTY,
+  FENCE_PEER_HANDLER_PROPERTY,
+  formatAheadRecord,
+  mustRecordBeforeWritingAlone,
+  parseDrbdCibState,
+  toWriteGuardPropertyName,
+} from '../../../../src/drbd/rules/ahead-records.ts';
+import { aheadOn, VOLUME } from '../devices.ts';
+
+describe('the records in the CIB', () => {
+  it('are read as they were written, and two nodes do not overwrite each other', () => {
+    const ahead = [aheadOn('a'), aheadOn('b', true), aheadOn('a', false, 'odd+name')];
+    assert.deepEqual(parseDrbdCibState(Object.fromEntries(ahead.map(formatAheadRecord))).ahead, ahead);
+  });
+
+  it('have the same form in all versions', () => {
+    assert.deepEqual(formatAheadRecord(aheadOn('a')), [
+      'ganeti-ha-drbd-ahead-web.disk0_data-a',
+      'ahead 2023-11-14T22:13:20Z web.disk0_data a',
+    ]);
+  });
+
+  it('still make the other copy outdated if their state and time cannot be read', () => {
+    const { ahead } = parseDrbdCibState({ 'ganeti-ha-drbd-ahead-x': `later soon ${VOLUME} a` });
+    assert.deepEqual(ahead, [{ ...aheadOn('a'), sinceMs: 0 }]);
+  });
+
+  it('are not confused with a pause', () =>
+    assert.deepEqual(parseDrbdCibState({ 'ganeti-ha-pause-1': 'x' }), EMPTY_DRBD_CIB_STATE));
+});
+
+describe('the other nodes', () => {
+  const HANDLER = { [FENCE_PEER_HANDLER_PROPERTY]: '/bin/true' };
+  const GUARDED = { [toWriteGuardPropertyName('a')]: 'guarded' };
+
+  for (const [title, properties, expected] of [
+    ['rely on a node that has promised', { ...HANDLER, ...GUARDED }, true],
+    [
+      'do not rely on a node without a promise',
+      { ...HANDLER, [toWriteGuardPropertyName('b')]: 'guarded' },
+      false,
+    ],
+    [
+      'do not rely on a promise that is being withdrawn',
+      { ...HANDLER, [toWriteGuardPropertyName('a')]: 'releasing' },
+      false,
+    ],
+    [
+      'do not rely on a promise of an unknown kind',
+      { ...HANDLER, [toWriteGuardPropertyName('a')]: 'later' },
+      false,
+    ],
+    ['do not rely on a promise after setup has removed the handler', GUARDED, false],
+    [
+      'do not rely on a promise for a volume that prefers availability',
+      { ...HANDLER, ...GUARDED, [EXEMPT_VOLUMES_PROPERTY]: `other ${VOLUME}` },
+      false,
+    ],
+  ] as const) {
+    it(title, () =>
+      assert.equal(mustRecordBeforeWritingAlone(parseDrbdCibState(properties), VOLUME, 'a'), expected),
+    );
+  }
+});

@@ -1,0 +1,33 @@
+// What the trial of a fence device says.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { queryFenceDeviceStatus } from '../../../src/fencing/power-status.ts';
+import { scopedMachine } from '../ganeti/on-machine.ts';
+
+const machine = scopedMachine();
+
+it('a device that does not answer is quoted with its error, and without the warnings before it', async () => {
+  const stderr = `fence_ipmilan:5: DeprecationWarning: 'pipes' is deprecated
+2026-12-27 12:42:40,101 WARNING: Parse error: Ignoring unknown option 'pcmk_host_list=h2'
+
+2026-12-27 12:42:44,202 ERROR: Connection timed out
+`;
+  const run = async () => ({ kind: 'exited', code: 1, stdout: '', stderr, durationMs: 4_000 }) as const;
+  const device = { node: 'h2', agent: 'fence_ipmilan', options: {} };
+  assert.deepEqual(await queryFenceDeviceStatus({ ...machine.env, run }, device, 10_000), {
+    kind: 'no-answer',
+    message: 'fence_ipmilan: exit code 1 (Connection timed out)',
+  });
+});
+
+it('an agent that crashes is quoted with its exception, and without the traceback', async () => {
+  const error = 'pexpect.exceptions.ExceptionPexpect: The command was not found: /usr/bin/telnet.';
+  const stderr = `Traceback (most recent call last):\n  File "/usr/sbin/fence_apc", line 263\n${error}\n`;
+  const run = async () => ({ kind: 'exited', code: 1, stdout: '', stderr, durationMs: 100 }) as const;
+  const device = { node: 'h2', agent: 'fence_apc', options: {} };
+  assert.deepEqual(await queryFenceDeviceStatus({ ...machine.env, run }, device, 10_000), {
+    kind: 'no-answer',
+    message: `fence_apc: exit code 1 (${error})`,
+  });
+});
