@@ -27,19 +27,19 @@ const TAGS = TAG_GROUPS.flatMap(({ tags }) => tags).map((tag) => ({
 }));
 const SETTINGS = TAGS.filter(({ setBy }) => setBy === 'you' || setBy === 'setup, or you');
 
-/** A tag that is written out, up to its value. `ocf:ganeti:` begins the name of an agent, and is no tag. */
+/** A tag that is written out, up to its value. `ocf:ganeti:` and `ocf:pacemaker:` begin names of agents. */
 const WHOLE_TAG =
-  /(?<![\w:-])((?:ocf:(?!ganeti:)|ganeti:watcher:|maintd:|htools:)[a-z:-]*[a-z:])(?![a-z:-])/g;
+  /(?<![\w:-])((?:ocf:(?!ganeti:|pacemaker:)|ganeti:watcher:|maintd:|htools:)[a-z:-]*[a-z:])(?![a-z:-])/g;
 
 /** Where the code joins a prefix and a word to a tag, and how it writes the word there. */
 const JOINED_TAGS: readonly (readonly [prefix: string, files: string, word: RegExp])[] = [
   [AUTOREPAIR_PREFIX, 'src/**/*.ts', /\$\{AUTOREPAIR_PREFIX\}([a-z]+)/g],
   ['ocf:node-offline:', 'src/ganeti/node-roles.ts', /\breadNewest\('(\w+)'\)/g],
-  ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{PREFIX\}([a-z-]+)/g],
+  ['ocf:maintenance:', 'src/state/maintenance-tags.ts', /\$\{MAINTENANCE_TAG_PREFIX\}([a-z-]+)/g],
   [
     'ocf:maintenance:',
     'src/maintenance/**/*.ts',
-    /(?:\$\{PREFIX\}|formatRollingMaintenanceTag\(')([a-z-]+)/g,
+    /(?:\$\{MAINTENANCE_TAG_PREFIX\}|formatRollingMaintenanceTag\(')([a-z-]+)/g,
   ],
   ['maintd:', 'src/state/incident-tags.ts', /(?:\$\{PREFIX\}|^ {2}(?=repair))([a-z]+)/gm],
   ['htools:', 'src/placement/**/*.ts', /readPrefixes\(cluster\.tags, '(\w+)'\)/g],

@@ -40,14 +40,14 @@ const PASSES = write(
 const RUNNER = write(
   'runner.ts',
   `import { openLog } from '${join(import.meta.dirname, 'log.ts')}';
-  import { conclude, failedFiles, repeatableFiles } from '${join(import.meta.dirname, 'results.ts')}';
+  import { printSummary, listFailedFiles, listRepeatableFiles } from '${join(import.meta.dirname, 'results.ts')}';
   import { runFiles } from '${join(import.meta.dirname, 'run-files.ts')}';
   const [options, ...files] = process.argv.slice(2);
   const log = openLog('${LOG}');
   const results = await runFiles(files, { name: 'drills', concurrency: 1, ...JSON.parse(options) }, log);
-  conclude(results, log);
-  console.log('repeatable:', repeatableFiles(results).join());
-  console.log(JSON.stringify(failedFiles(results)));`,
+  printSummary(results, log);
+  console.log('repeatable:', listRepeatableFiles(results).join());
+  console.log(JSON.stringify(listFailedFiles(results)));`,
 );
 
 /** Returns what is printed. The last line has the files with a failure. */

@@ -207,8 +207,13 @@ export function describeNodeNotMarkedOffline(
 ): Problem {
   const remedy =
     rule === 'name' ? findNode(cluster, node).unmapped?.remedy : adviseOnFencing(rule, node, cluster);
-  const state = cluster.states.find((entry) => entry.node === node)?.state;
-  const cause = rule === 'name' ? undefined : [rule, state, remedy?.[0]?.text].join(' ');
+
+  // Without quorum the advice names the node, but is otherwise the same for all nodes.
+  const advice = hasQuorum(cluster) ? remedy?.[0]?.text : undefined;
+  const { state, fencings } = findNode(cluster, node);
+  const [lastFencing] = fencings;
+  const causeKey = [rule, state, lastFencing?.status, lastFencing?.heldFor, advice].join(' ');
+  const cause = rule === 'name' ? undefined : causeKey;
   const problem = { code: BLOCKER_CODES[rule], node, cause, text, remedy };
 
   const isSimulated = cluster.evidence.get(node)?.some(({ source }) => source === 'simulation') === true;

@@ -168,18 +168,21 @@ function toInstanceCause(plan: InstanceRepairPlan, remedy: Remedy): string {
     remedy.map(({ text }) => text),
   ];
 
-  // Leave the repair policy out of the grouping key of a blocked instance, because its message shows only the
-  // diagnosis.
-  const isOnlyBlocked = diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear';
-  if (isOnlyBlocked) return JSON.stringify([common, diagnosis.because]);
-
   // Group instances on which a job works by their primary node. Their diagnoses may contain different job
   // IDs, and would then never match.
   const fault = observed.kind === 'busy' ? subject.primary : diagnosis.because;
-  const badTag = state === 'unclear' ? plan.because : undefined;
+
+  // Leave the repair policy out of the grouping key of a blocked instance, because its message shows only the
+  // diagnosis.
+  const isOnlyBlocked = diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear';
+  if (isOnlyBlocked) return JSON.stringify([common, fault]);
+
+  // These explanations name a bad tag, or warn of empty disks. That of a slow retry differs by its job ID.
+  const hasOwnExplanation = state === 'unclear' || (state === 'failed' && plan.action.kind !== 'wait');
+  const explanation = hasOwnExplanation ? plan.because : undefined;
   const suspension = policy.kind === 'suspended' ? [policy.from.object, policy.tag] : undefined;
 
-  return JSON.stringify([common, state, fault, badTag, policy.kind, suspension, lack]);
+  return JSON.stringify([common, state, fault, explanation, policy.kind, suspension, lack]);
 }
 
 /** Merges the problems that have the same code and cause into one that lists all their instances. */

@@ -100,6 +100,16 @@ describe('the reasons of a pass contain', () => {
     assert.match(shared, /^GNH433 .* no repair policy is set.* and 17 more\. .*repairs.policy=failover$/);
   });
 
+  it('the warning of empty disks only for the instance whose reinstallation has failed', () => {
+    const instances = ['failover', 'reinstall'].map((type) =>
+      instance(`web-${type}`, { template: 'plain', tags: [`${P}result:${type}:x:1600000000:failure:4`] }),
+    );
+    const warnings = reasonsOf(passOf(clusterOf(instances))).filter((text) => text.includes('may be empty'));
+
+    assert.match(warnings.join(), /web-reinstall/);
+    assert.doesNotMatch(warnings.join(), /web-failover/);
+  });
+
   it('that a remedy which protects the data of one instance is needed for each', () => {
     const instances = ['a', 'b'].map((name) =>
       instance(`web-${name}`, { template: 'plain', tags: [`${P}reinstall`] }),
