@@ -167,7 +167,7 @@ const CHANGES: readonly [string, (machine: Machine) => unknown][] = [
   ['if the membership changes', (machine) => machine.put(RING, Buffer.alloc(8, 2))],
   ['if the configuration of Pacemaker changes', (machine) => machine.put(CIB, '<cib admin_epoch="1"/>')],
   ['if the configuration of Pacemaker cannot be read', ({ env }) => env.files.remove(CIB)],
-  ['after forgetUnchanged', ({ env }) => invalidateNodePassCache(env)],
+  ['after invalidateNodePassCache', ({ env }) => invalidateNodePassCache(env)],
 ];
 for (const [when, change] of CHANGES) {
   afterPass(`the result expires ${when}`, (machine) => {
