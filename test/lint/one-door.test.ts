@@ -113,7 +113,7 @@ it('only these files test the mode themselves, to describe it or to choose what 
   );
 });
 
-it('only assessSituation makes a situation, so no caller can invent one without conditions', () => {
+it('only buildPermissionContext makes a context, so no caller can invent one without conditions', () => {
   const found = [...CODE].flatMap(([file, code]) =>
     /\bconditions: \[|\bexamined: \{/.test(code) ? [file] : [],
   );
