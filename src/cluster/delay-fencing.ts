@@ -37,9 +37,10 @@ const TIMEOUT_MS = 4_000;
 const POLL_MS = 1_000;
 
 /**
- * The timeouts for asking whether noded on a lost node still answers. They are short, because the fencing of
- * a dead node has to wait until they expire. The longer `again` applies to a node that answered the previous
- * check.
+ * The timeouts for checking whether noded on a lost node still answers. `again` replaces `first` once the
+ * node has answered.
+ *
+ * They are short, because they delay the fencing of a dead node.
  */
 const ANSWER_MS = { connect: 200, first: 700, again: 2_000 } as const;
 
@@ -77,8 +78,9 @@ export async function delayFencingAttempt(env: Env, node: string): Promise<HoldO
     if (!isRecordCurrent) {
       const isRecorded = await recordHold(env, node, assessment, 'held');
 
-      // The total delay over all fencing attempts is kept in the CIB. If it cannot be stored, its limit would
-      // never be reached, so fence now. A delay for a pause needs no total, because it ends with the pause.
+      // Fence now if the time waited so far could not be saved in the CIB. Each retry would count from zero,
+      // and the delay would never end. While ganeti-ha is paused, keep waiting: that delay ends with the
+      // pause.
       const wouldWaitForever = !isRecorded && next.reason !== 'pause';
       if (wouldWaitForever) return 'fence';
     }
@@ -92,8 +94,10 @@ export async function delayFencingAttempt(env: Env, node: string): Promise<HoldO
 }
 
 /**
- * Lets the fencing proceed or cancels it, as decided, and marks the fencing delay in the CIB as ended. After
- * an `outdated` request the stored delay is left open, because Pacemaker may request the fencing again.
+ * Stops delaying this fencing attempt, and returns whether the node is to be fenced.
+ *
+ * The delay's record in the CIB is closed if the node is to be fenced or has rejoined. Otherwise it stays
+ * open, because Pacemaker may request the fencing again.
  */
 async function endHold(env: Env, node: string, assessment: HoldAssessment): Promise<HoldOutcome> {
   const { decision, previous } = assessment;

@@ -31,8 +31,8 @@ interface ChangeMarks {
 }
 
 /**
- * Returns the cached problems of the last node pass (the full check of the cluster), if that pass had nothing
- * to do and the membership and the CIB are unchanged. `monitor` can then answer without starting a process.
+ * Returns the cached problems from the last full check of the cluster (the node pass). The cache is valid
+ * until it expires, or until the membership or the CIB changes.
  *
  * @returns Undefined if a full pass is needed.
  */
@@ -71,8 +71,8 @@ function readConfigurationMark(env: Env): string | undefined {
 const CATCH_UP_MS = 10_000;
 
 /**
- * Returns fingerprints of the current Corosync membership and CIB, with which the result of a node pass is
- * cached. Take them before the pass, so that a change during the pass invalidates the cache.
+ * Returns fingerprints of the Corosync membership and the CIB, which serve as the cache key. Call this before
+ * checking the cluster, so that a change during the check invalidates the cache.
  *
  * @param trigger The OCF action. A monitor just after a membership change gets no fingerprints, because
  *   Pacemaker may still show the old membership.

@@ -41,8 +41,8 @@ const CRM_MON_TIMEOUT_MS = 5_000;
 interface ClusterRequest
   extends Pick<NodeStateInput, 'ganetiNodes' | 'notifiedFenced' | 'simulatedUnproven'> {
   /**
-   * Whether to store the fencing observations. `gnt-ha` commands pass false, because the resource agents base
-   * their decisions on the stored ones.
+   * Whether to save the membership and the fencing events to this host's state file. `gnt-ha` commands pass
+   * false, so that they cannot influence the resource agents, which rely on that file.
    */
   readonly remember: boolean;
 }
@@ -69,7 +69,7 @@ export async function observeCluster(env: Env, request: ClusterRequest): Promise
   return { observedMs, ring, answer, states, notInGaneti: names.notGanetis, evidence };
 }
 
-/** The inputs for the node states that come from other sources than crm_mon. */
+/** The facts that are needed, besides crm_mon's output, to determine each node's state. */
 type RecordedInput = Pick<
   NodeStateInput,
   'corosyncMembers' | 'observations' | 'notifiedFenced' | 'brokenWatchdogs'
@@ -82,8 +82,8 @@ const NOTHING_RECORDED: RecordedInput = {
 };
 
 /**
- * Updates this host's fencing observations from the output of crm_mon. If any node is not online, Corosync's
- * member list is queried and used too.
+ * Adds the membership and the fencing events from crm_mon to this host's own fencing history. Also queries
+ * Corosync's member list if any node is not online.
  */
 async function recordAnswer(
   env: Env,
@@ -124,8 +124,8 @@ async function recordAnswer(
 }
 
 /**
- * Updates the stored observations under a lock. Without it, a notify and a monitor at the same time could
- * overwrite each other's observations. If the lock is not free after 1 s, the update continues without it.
+ * Updates this host's file of fencing events. A lock keeps concurrent agent actions from overwriting each
+ * other's changes. After 1 s of waiting, the update proceeds without the lock.
  */
 async function updateObservations(
   env: Env,
@@ -189,12 +189,10 @@ const MIN_CLOCK_STEP_MS = 1_000;
 const REWRITE_AFTER_MS = 60_000;
 
 /**
- * Returns by how many milliseconds this host's clock was set forward within `OFFLINE_LIMIT_WINDOW_MS`, or 0
- * if unknown.
+ * Returns how far this host's clock has jumped forward within `OFFLINE_LIMIT_WINDOW_MS`, or 0 if unknown.
  *
- * Only a limited number of nodes may be marked offline within that window. A forward jump makes earlier
- * entries in the event log and in Ganeti look older, which would lift the limit too early. A backward jump
- * only prolongs the limit, and is ignored.
+ * `nodes.max-offline` limits how many nodes are marked offline within that window. After a forward jump,
+ * recent failures look old and would no longer count. A backward jump is harmless, and is ignored.
  * Scenario: `a-master-clock-set-forward-does-not-lift-the-offline-limit`.
  */
 export function measureForwardClockStep(env: Env): { readonly ms: number; remember(): void } {
@@ -254,7 +252,7 @@ export function observeClusterForAgent(
   });
 }
 
-/** Observes the cluster for a command, without changing the observations that the agents have stored. */
+/** Takes a snapshot of the cluster for a `gnt-ha` command. The agents' state files are not changed. */
 export function observeClusterForCli(env: Env, ganetiNodes: readonly string[]): Promise<ClusterSnapshot> {
   return observeCluster(env, {
     ganetiNodes,

@@ -46,7 +46,7 @@ export async function observePermissionContext(
   return withConditions(situation, { ...master, ...examineQueueDrainFlag(env) });
 }
 
-/** Examines the file by which luxid decides whether the queue is drained. */
+/** Checks whether Ganeti's job queue is drained, by looking for the drain file as luxid does. */
 export function examineQueueDrainFlag({ files }: Env): ConditionFindings<'queue-drained'> {
   const { kind } = files.stat(DRAIN_FLAG_FILE);
   return toQueueDrainedCondition(kind === 'unreadable' ? undefined : kind !== 'missing');

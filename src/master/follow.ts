@@ -32,9 +32,11 @@ import type { OwnNodeIdentity } from './rules/role.ts';
 const PACEMAKER_TIMEOUT_MS = 5_000;
 
 /**
- * Makes this node accept the master that Pacemaker runs, if `mustFollowPacemakersMaster` requires it: writes that
- * master's name to the local ssconf, and stops the local master daemons. This node then votes for that
- * master, and neither a boot nor ganeti-watcher can start a master here. config.data is not changed.
+ * Makes this node yield to the node on which Pacemaker runs the master role, if it must (see
+ * `mustFollowPacemakersMaster`).
+ *
+ * Writes that node's name to the local ssconf, and stops the local master daemons. Neither a boot nor
+ * ganeti-watcher can then start them again. config.data is not changed.
  *
  * @returns Whether the name was changed and no master daemon is left.
  */
@@ -75,9 +77,10 @@ export async function followWorkingMaster(
 }
 
 /**
- * Sets or deletes the node attribute which declares that neither guests nor master daemons run here. The
- * master relies on the attribute when the two configurations have diverged, because the local noded then
- * rejects the master's certificate and cannot be queried.
+ * Sets or deletes the node attribute that tells the master that neither guests nor master daemons run here.
+ *
+ * The master needs it when this node's Ganeti configuration has diverged from its own. It cannot ask the
+ * local noded then, because noded rejects its certificate.
  *
  * @param ownNode This node's entry in Pacemaker, if it is known.
  */
@@ -97,8 +100,8 @@ export async function publishYieldedToMaster(
 }
 
 /**
- * Updates the node attribute which declares that neither guests nor master daemons run here, during a probe.
- * A probe is the only action that Pacemaker calls in standby or maintenance mode.
+ * Lets a probe set the node attribute that says that neither guests nor master daemons run here. In standby
+ * or maintenance mode, Pacemaker calls no other action that could set it.
  * Scenario: `a-forked-node-that-boots-in-standby-keeps-no-guest-down`.
  */
 export async function publishYieldedToMasterInProbe(context: ActionContext): Promise<void> {

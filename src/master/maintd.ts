@@ -45,8 +45,9 @@ export async function replaceMaintenanceDaemon(
   stopMaintenanceDaemon(env);
   const started = await startMaintenanceDaemon(context);
 
-  // Count this start as a restart after a failure, unless there was no pid file and the daemon now runs. A
-  // missing pid file alone could mean a deliberate stop, but also a daemon that crashes before writing it.
+  // Count restarts, to detect a daemon that keeps crashing. A missing pid file suggests a deliberate stop,
+  // which is not counted. But if the daemon is still not running, it may be crashing before it writes that
+  // file.
   const isRegularStart = progress.kind === 'none' && isMaintenanceDaemonRunning(env);
   if (!isRegularStart) recordDaemonRestart(env);
 

@@ -70,9 +70,11 @@ export function recordSwitchoverStart(env: Env): void {
 }
 
 /**
- * Undrains the previous master's job queue after a failed promote here. The previous master may be in
- * standby, where no agent runs to undrain it. If a third node can still take the role, the queue stays
- * drained for up to 5 minutes, so that the next failover interrupts no new jobs.
+ * Undrains the previous master's job queue after a failed promote here. That node may be in standby, where no
+ * agent runs to undrain it.
+ *
+ * Does nothing while a third node can still take over and the switchover has not timed out. That node's
+ * failover would interrupt any new jobs.
  */
 export async function undrainAfterFailedPromote(context: ActionContext): Promise<void> {
   if (!hasBegunSwitchover(context.env)) return;
@@ -222,8 +224,8 @@ function reportRunningJobs(env: Env, running: readonly UnfinishedJob[]): void {
 const SWITCHOVER_CRM_MON_TIMEOUT_MS = 5_000;
 
 /**
- * The duration of a wait for running jobs beyond which the switchover timeout is restarted. The timeout runs
- * from the draining of the queue, so a long wait would leave the next master too little time to take over.
+ * If the wait for running jobs takes longer than this, the switchover timeout starts again from zero.
+ * Otherwise the wait would use up the time that the next master needs to take over.
  */
 const LONG_WAIT_MS = 20_000;
 

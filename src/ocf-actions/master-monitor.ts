@@ -17,9 +17,10 @@ import { isVotingDisabled, readMasterRoleRunState } from '../state/run-state.ts'
 const FULL_CHECK_RESERVE_MS = 7_000;
 
 /**
- * Reports whether this node has the master role. A recurring monitor needs no network if the role is recorded
- * as started here and ssconf names this node as master. Otherwise, and in a probe, it asks the other nodes.
- * If their answers are inconclusive, the result is an error, never 0 (running) or 7 (not running).
+ * Reports whether this node has the master role.
+ *
+ * On an established master, a recurring monitor decides that from local files. In all other cases it asks the
+ * other nodes who is master. Inconclusive answers yield an error, never "running" or "not running".
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;

@@ -54,8 +54,8 @@ export async function stop(context: ActionContext): Promise<ActionResult> {
   }
 
   if (fullStop === undefined) {
-    // Log why the daemons keep running. If stopping them is forbidden, as in observe mode, quorum was never
-    // checked, so the message must not cite it.
+    // Log why the master daemons keep running: either stopping them is forbidden, as in observe mode, or this
+    // partition has quorum.
     const refusal = findPermissionRefusal(readPermissionContextFromTags(env), 'control-master-daemons');
     const because = refusal?.text ?? 'this partition has quorum';
     logStepDown(`${because}; ${outcome || 'the daemons run until the next failover stops them'}`);

@@ -206,8 +206,8 @@ function recordRunningRole({ env }: ActionContext, ssconf: Ssconf): void {
 /**
  * Whether luxid runs here although this node has no quorum.
  *
- * No successor can stop such a luxid after this node has stepped down. The probe of a restarted Pacemaker
- * must then report the role as active, whoever is master, so that Pacemaker calls `stop`.
+ * A new master in the other partition cannot reach this luxid to stop it. A probe must therefore report the
+ * master role as active, so that Pacemaker calls `stop` here.
  * Scenario: `a-master-whose-successor-died-is-stopped-when-pacemaker-restarts-without-quorum`.
  */
 async function isIsolated({ env }: ActionContext): Promise<boolean> {
@@ -344,9 +344,8 @@ async function attemptStart(context: ActionContext, deadline: Deadline): Promise
   saveMasterIpState(env, address.kind === 'ok');
   await beginRole(env, readSsconf(env.files).value ?? master.ssconf);
 
-  // Failing to record the start is fatal only if the node is still recorded as stepped down. With nothing
-  // recorded, monitors find the master by asking other nodes, so even a node with a full /run can hold the
-  // role.
+  // Record that the master role has started. A failed write, as on a full /run, is normally harmless:
+  // monitors then ask other nodes who is master. It is fatal only if an old `stepped-down` record remains.
   // Scenario: `the-role-returns-to-a-sick-master-if-its-successors-fail`.
   const marked = markMasterStarted(env);
   if (marked.kind === 'failed' && readMasterRoleRunState(env) === 'stepped-down') {

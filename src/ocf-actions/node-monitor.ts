@@ -53,11 +53,11 @@ async function checkOwnDaemons(context: ActionContext, deadline: Deadline): Prom
 const MARGIN_MS = 4_000;
 
 /**
- * Reports whether `ganeti-node` is started here, and runs the node pass (the full check of the cluster)
- * unless its cached result is still valid.
+ * Reports whether `ganeti-node` is started here. Also checks the whole cluster, unless the cached result of
+ * the last check is still valid.
  *
- * With `agents.node-mode: partial`, the monitor fails only if it cannot read its own state files, and reports
- * other problems as degraded. With a valid cache, it then starts no process and loads no other module.
+ * With `agents.node-mode: partial`, the monitor fails only if it cannot read its own state files. Other
+ * problems yield "degraded".
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;

@@ -196,8 +196,8 @@ async function catchUpWithMaster(pass: NodePass): Promise<NodePass> {
 }
 
 /**
- * Publishes whether this node has a local fault, such as an unwritable disk. On the master, also starts or
- * continues handing the master role over to a healthy node.
+ * Updates the node attribute that reports a local fault, such as an unwritable disk. A faulty master also
+ * hands its role over to a healthy node.
  */
 async function handleSickness(
   pass: NodePass,
@@ -266,8 +266,8 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
     ...notifyProblems,
   ];
 
-  // The offline flag, ConfD and remote nodes can change without invalidating the cached result of this pass.
-  // If any of them is involved, the next monitor must check again.
+  // Do not cache the result if this node is offline, ConfD has a problem, or the cluster has remote nodes.
+  // Changes to those would not invalidate the cache.
   const mayChangeUnnoticed =
     offline.length > 0 || confdProblems.length > 0 || hasRemoteNodes(cluster?.answer);
   const needsRecheck = mayChangeUnnoticed || [outcome, missing, sick].some((part) => part.needsRecheck);
@@ -275,7 +275,8 @@ async function runFullPass(pass: NodePass): Promise<NodePassReport> {
 }
 
 /**
- * Whether this node is a master candidate whose configuration is current, or accepted by an administrator.
+ * Whether this node is a master candidate with a current Ganeti configuration. An outdated one suffices if an
+ * administrator has used `--accept-old-config`.
  * Scenario: `an-administrator-keeps-the-other-side-of-a-fork`.
  *
  * @param offline The result of `checkLocalNodeOffline`.
@@ -290,9 +291,10 @@ function isUsableCandidate(
 }
 
 /**
- * Whether Pacemaker may start the master role on this node, which is not the master now. Observe mode
- * normally forbids that. A node with an unwritable disk is eligible only if no other node is, because a
- * failed start there would leave the cluster without a master for minutes.
+ * Whether Pacemaker may move the master role to this node. Observe mode normally forbids that.
+ *
+ * A node with an unwritable disk is only a last resort. A failed start there would leave the cluster without
+ * a master for minutes.
  * Scenario: `a-sick-candidate-leaves-the-role-of-a-dead-master-to-another`.
  */
 async function mayTakeRole({ env, me, ssconf }: NodePass, cluster?: ClusterSnapshot): Promise<boolean> {
@@ -357,8 +359,8 @@ async function handleMissingNodes(
     await recordMasterNodeFailure(env, pass, cluster);
   }
 
-  // Only the monitor requests fencing and waits for it. The exception is `start` while the master is absent:
-  // Pacemaker starts the master role next, which needs the old master to be fenced.
+  // Fencing is slow, so normally only `monitor` requests it. `start` does so too if the master is absent,
+  // because the old master must be fenced before Pacemaker starts the master role.
   const mayWaitForFencing = trigger === 'monitor' || (trigger === 'start' && masterState !== 'member');
   if (!mayWaitForFencing) {
     const isAnyNodeMissing = cluster.states.some(({ state }) => state !== 'member');
@@ -389,10 +391,7 @@ async function runRemotePass(pass: NodePass): Promise<readonly Problem[]> {
   return await checkLocalNodeOffline(pass);
 }
 
-/**
- * Returns the problem that the local ssconf wrongly names this node as master. It is omitted if the node is
- * already reported as offline and runs no working luxid.
- */
+/** Returns a problem if the local ssconf wrongly names this node as master. */
 function describeStaleMaster(status: EffectiveMasterRole, offline: readonly Problem[]): readonly Problem[] {
   if (status.kind !== 'stale') return [];
 
@@ -448,8 +447,8 @@ async function reconcileRole(pass: NodePass): Promise<MasterDaemonCleanupPlan> {
 }
 
 /**
- * Runs the node pass on a node that does not act as master. Reports problems with fencing or replacing a lost
- * master, since there is then no master to report them.
+ * Checks the cluster from a node that is not the master. Reports a lost master that cannot be fenced or
+ * replaced, because no master is left to report that.
  */
 async function runNonMasterPass(
   pass: NodePass,

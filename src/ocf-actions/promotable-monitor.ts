@@ -10,10 +10,11 @@ import { isPromotableStarted, markPromotableStarted, readMasterRoleRunState } fr
 import { monitor as monitorMaster } from './master-monitor.ts';
 
 /**
- * Reports whether this clone instance is promoted, unpromoted or stopped. It is promoted if the monitor of
- * `ganeti-master` finds the master role here. Unpromoted and stopped are told apart by the agent's own state
- * file, because Pacemaker does not pass the role that it expects. A recurring monitor also updates the
- * promotion score, and undrains the job queue after an interrupted switchover.
+ * Reports whether this clone instance is promoted, unpromoted or stopped. It is promoted if this node has the
+ * master role. Otherwise the agent's state file tells whether it is started.
+ *
+ * A recurring monitor also updates the promotion score, and undrains the job queue after an interrupted
+ * switchover.
  */
 export async function monitor(context: ActionContext): Promise<ActionResult> {
   const { env, call, simulations } = context;
@@ -91,9 +92,8 @@ async function toPromotableResult(
 }
 
 /**
- * Undrains the job queue if our agent drained it, and returns the monitor's result for a promoted instance.
- * The queue is undrained even if `found` is degraded, because the drained queue may be the very problem
- * reported.
+ * Undrains the job queue if this agent drained it, and returns the monitor's result for a promoted instance.
+ * If `found` is degraded because of that drain, a successful undrain clears the warning.
  */
 async function undrainThenAnswer(context: ActionContext, found: ActionResult): Promise<ActionResult> {
   const mayUndrain = !context.call.probe && hasDrainRecord(context);

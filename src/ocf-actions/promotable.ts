@@ -52,9 +52,10 @@ import { stop as stopOfMaster } from './master-stop.ts';
 import { reportStopStateWriteFailure } from './publish.ts';
 
 /**
- * Starts this clone instance as unpromoted, with a promotion score if the node is a master candidate. On
- * Ganeti's current master, the node is recorded as stepped down, so that monitors report it as unpromoted.
- * Its master daemons keep running, ready for a later promote.
+ * Starts this clone instance as unpromoted, and sets a promotion score if the node is a master candidate.
+ *
+ * Even Ganeti's current master must start unpromoted, so its state is recorded as `stepped-down`. Its master
+ * daemons keep running, ready for a later promote.
  */
 export async function start(context: ActionContext): Promise<ActionResult> {
   const { env, simulations } = context;
@@ -69,8 +70,8 @@ export async function start(context: ActionContext): Promise<ActionResult> {
     return toActionFailure(describeIdentityLookupFailure(role, 'the resource was not started'));
   }
 
-  // Record a step-down only if this node may really be the master. On a replaced master with a stale ssconf,
-  // a recorded step-down would keep `ganeti-node` from reporting that problem.
+  // Record the state `stepped-down` only if this node may really be the master. On a replaced master, that
+  // state would keep `ganeti-node` from reporting the stale ssconf.
   if (role.kind === 'other') {
     deleteDrainRecord(env);
   } else if (role.kind !== 'stale') {
@@ -107,9 +108,10 @@ const SCORE_TIMEOUT_MS = 400;
 const STOP_UNDRAIN_TIMEOUT_MS = 3_000;
 
 /**
- * Stops this clone instance: steps down if demote has not done so, and deletes the promotion score. A job
- * queue that demote drained is undrained now, because no later monitor here could do it. The exception is a
- * node that leaves while another can take over: the queue is then left for that node's failover to undrain.
+ * Stops this clone instance: gives up the master role if necessary, and deletes the promotion score.
+ *
+ * Also undrains a job queue that `demote` drained, because no later monitor here could. If this node is going
+ * to standby or shutting down and has a successor, the successor's failover undrains it instead.
  */
 export async function stop(context: ActionContext): Promise<ActionResult> {
   const { env, call } = context;

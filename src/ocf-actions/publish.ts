@@ -15,14 +15,14 @@ const PUBLISHED_ACTIONS = ['start', 'stop', 'monitor', 'promote', 'demote'];
 const FAILURE_MS = 600_000;
 
 /**
- * The minimum time before published problems expire. It is long enough for the next monitor to renew them,
- * even on a busy node.
+ * The minimum time for which `gnt-ha` shows a stored problem. It is long enough for the next monitor to store
+ * the problem again, even on a busy node.
  */
 const MIN_VALID_MS = 90_000;
 
 type ResultPublisher = (env: Env, call: OcfCall, result: ActionResult) => void;
 
-/** Returns the function that publishes the results of a resource's actions, other than probes. */
+/** Returns a function that stores the problems found by an OCF action, for `gnt-ha`. It ignores probes. */
 export function createResultPublisher(resource: 'ganeti-node' | 'ganeti-master'): ResultPublisher {
   const problemSource = `own-${resource}` as const;
   const failureSource = `own-${resource}-failed` as const;
@@ -37,8 +37,8 @@ export function createResultPublisher(resource: 'ganeti-node' | 'ganeti-master')
       return;
     }
 
-    // On a stop, withdraw the resource's ordinary problems but keep a published failure. Pacemaker stops a
-    // resource after every failure, so the failure would otherwise vanish at once.
+    // When the resource stops, delete its stored warnings but keep the record of a failed action. Pacemaker
+    // stops a resource after every failure, so nobody would otherwise see that record.
     const isStopped = action === 'stop' || action === 'demote' || result.code === ExitCode.notRunning;
     if (isStopped) {
       withdrawProblems(env, problemSource);
@@ -51,7 +51,7 @@ export function createResultPublisher(resource: 'ganeti-node' | 'ganeti-master')
   };
 }
 
-/** Reports that a role has stopped, but that the stop could not be written to the run state. */
+/** Reports that a resource has stopped, but could not record that in its state file. */
 export function reportStopStateWriteFailure(env: Env, message: string): void {
   publishOneTimeProblem(env, {
     code: Reason.runStateUnwritable,

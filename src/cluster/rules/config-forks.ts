@@ -14,25 +14,29 @@ import type { NodesSnapshot } from './snapshot.ts';
 import type { ConfigNamingOtherMaster } from './votes.ts';
 
 /**
- * Whether the master in the local ssconf is missing from the candidate list, so that the local noded rejects
- * its requests. Ganeti itself never writes such an ssconf. It arises when ganeti-ha points this node at a
- * master that is not a candidate in this node's forked configuration.
+ * Whether the local ssconf names a master that is not in its list of master candidates. The local noded then
+ * rejects that master's requests.
+ *
+ * Ganeti never writes such an ssconf. It can arise after a fork, when ganeti-ha changes only the master's
+ * name.
  */
 export function isMasterMissingFromCandidates({ masterNode, masterCandidates }: Ssconf): boolean {
   return masterCandidates.length > 0 && !masterCandidates.includes(masterNode);
 }
 
 /**
- * Whether the node declares, in a node attribute, that it accepts one of `masters` as master and runs no
- * guest.
+ * Whether a node has yielded to one of `masters`. It announces that in a Pacemaker node attribute, once it
+ * runs neither guests nor master daemons.
  */
 export function hasGivenWayToMaster({ pacemaker }: ClusterNode, ...masters: readonly string[]): boolean {
   return masters.some((master) => pacemaker?.attributes[YIELDED_TO_MASTER_ATTRIBUTE] === master);
 }
 
 /**
- * Whether a node that rejects this master's certificate might be running guests that another master started.
- * A fenced node is not: the fencing stopped its guests, and ganeti-ha's gate on that node refuses new starts.
+ * Whether `node` might be running guests that a rival master started. Call it for a node that rejects this
+ * master's certificate, and so cannot be asked for its guests.
+ *
+ * False for a fenced node: the fencing stopped its guests, and ganeti-ha blocks new starts there.
  * Scenario: `no-guest-starts-while-the-other-side-of-a-fork-may-run-it`.
  * Scenario: `a-fenced-node-that-missed-new-certificates-blocks-no-failover`.
  *
@@ -57,8 +61,8 @@ export function mayRunGuestsOfOtherMaster(
     return role.value.role === 'offline';
   }
 
-  // The node reports no configuration, so there is no evidence of a fork: it may only have missed
-  // `gnt-cluster renew-crypto`. Such a node would stay suspect forever, so suspect only an unfenced member
+  // Without the node's configuration, a fork cannot be told from a missed `gnt-cluster renew-crypto`. Always
+  // assuming a fork would block instance failovers forever. So assume one only for an unfenced cluster member
   // that is offline in Ganeti.
   return isMember && isOffline && !wasFenced;
 }
@@ -105,7 +109,7 @@ export function listConfigForkProblems(
 
   const forked = rivals.filter(isFork);
 
-  // If Pacemaker runs the master role elsewhere, this node is a former master, so report its own
+  // If Pacemaker runs the master role on another node, that node's configuration wins. Report the local
   // configuration as the diverged one.
   const [holder] = holders;
   if (forked.length > 0 && holder !== undefined && !hasRole) {

@@ -6,8 +6,8 @@ import { advise, type Remedy } from '../../problems/remedy.ts';
 import { hasNodeStateReason, type ObservedNodeState } from './node-state.ts';
 
 /**
- * The time allowed after a fencing for the Ganeti jobs that mark the node offline, and their follow-up jobs.
- * A later modification of the node is not attributed to that fencing.
+ * The longest expected time from fencing a node until the Ganeti jobs that mark it offline have finished. If
+ * the node's entry in Ganeti changes later, something else changed it, such as a readmission.
  */
 export const MAX_FENCING_TO_OFFLINE_MS = 120_000;
 
@@ -18,8 +18,8 @@ export interface UnresponsiveNodeFacts {
   /** Whether the node is marked offline in Ganeti. */
   readonly isOffline: boolean;
   /**
-   * Whether the node's entry in Ganeti is unchanged since an agent marked it offline after a fencing. If so,
-   * Ganeti cannot have started a guest there since.
+   * Whether the node was fenced, was then marked offline by ganeti-ha, and has not been modified in Ganeti
+   * since. In that case Ganeti cannot have started a guest on it.
    */
   readonly isOfflineSinceProof?: boolean | undefined;
   /**
@@ -51,8 +51,10 @@ export function isDead({
 }
 
 /**
- * Whether the node is fenced, other than by a power cycle through noded. A power-cycled node boots again and
- * could be given guests by Ganeti, so before each repair it must itself confirm that it runs none.
+ * Whether a node is fenced. A power cycle through Ganeti's noded does not count.
+ *
+ * A power-cycled node boots again, and Ganeti could start guests on it. It must therefore be asked for its
+ * running guests before each instance repair.
  * Scenario: `a-node-that-falls-silent-after-its-power-cycle-is-not-dead`.
  */
 export function isPoweredOffByFencing(state: ObservedNodeState | undefined): boolean {

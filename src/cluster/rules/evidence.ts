@@ -12,9 +12,10 @@ import {
 } from './node-state.ts';
 
 /**
- * How long a fencing is still listed for a node that has rejoined. The value equals
- * `OFFLINE_LIMIT_WINDOW_MS`, so that a new master can count the nodes that its predecessor marked offline
- * against `nodes.max-offline`.
+ * How long a node's fencing is still listed as evidence after the node has rejoined.
+ *
+ * A new master needs these entries to enforce `nodes.max-offline`, so the value equals that limit's window,
+ * `OFFLINE_LIMIT_WINDOW_MS`.
  */
 const REJOIN_EVIDENCE_MS = 600_000;
 
@@ -71,7 +72,11 @@ function listKnownEvents({ fencing }: NodeFacts): readonly RememberedFencing[] {
   return fencing.kind === 'none' ? [] : fencing.events;
 }
 
-/** Returns the fencings of a node that this host remembers, and all attempts since the last success. */
+/**
+ * Selects the entries of Pacemaker's fencing history to show for one node:
+ * - the successful fencings that this host has on record;
+ * - the failed or pending attempts since the last successful fencing.
+ */
 function listRelevantEvents(
   name: string,
   history: readonly FenceHistoryEntry[],

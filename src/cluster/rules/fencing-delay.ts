@@ -28,8 +28,11 @@ export interface FencingDelayFacts {
 }
 
 /**
- * What happens to a pending fencing. It is canceled if the node has `returned`, or if Pacemaker requested it
- * on facts that are now `outdated`. Pacemaker asks again if it still wants the fencing.
+ * What to do with a pending fencing:
+ * - `hold`: delay it.
+ * - `fence`: let it proceed.
+ * - `returned`: cancel it, because the node has rejoined.
+ * - `outdated`: cancel it, because the cluster has changed since the request. Pacemaker may ask again.
  */
 export type FencingDelayDecision =
   | { readonly kind: 'hold'; readonly reason: FencingDelayReason }
@@ -89,11 +92,11 @@ function isOnlyPacemakerAsking({ node, state }: FencingDelayFacts): boolean {
 }
 
 /**
- * Whether the node has been missing ever since the cluster started or regained quorum.
+ * Whether `node` has been missing ever since the cluster started or regained quorum.
  *
- * Regained quorum is recognized by `ganeti-node` running on no member: Pacemaker stops it when quorum is
- * lost, and starts it again only after the pending fencing. Unlike a time window, this test does not match a
- * node that rejoined and then died.
+ * If `ganeti-node` runs on no member, quorum has only just returned: Pacemaker stops that resource when
+ * quorum is lost, and restarts it only after fencing the missing nodes. A test by elapsed time would wrongly
+ * include a node that rejoined and then died.
  */
 export function isNodeAbsentSinceQuorumFormed(
   node: string,
@@ -118,9 +121,11 @@ export function isNodeAbsentSinceQuorumFormed(
 }
 
 /**
- * Returns how long the fencing has already been delayed in the node's current outage, or undefined if no
- * delay is stored for this outage. A delay stored in the current Corosync ring is attributed to this outage
- * whatever its timestamp, so that a wrong clock cannot restart the delay forever.
+ * Returns how long a node's fencing has been delayed so far, or undefined if there is no record for the
+ * current outage.
+ *
+ * A record from the current Corosync ring counts even if its timestamp looks old. Otherwise a wrong clock
+ * could restart the delay forever.
  */
 export function computeElapsedFencingDelayMs(
   hold: FencingDelayRecord | undefined,

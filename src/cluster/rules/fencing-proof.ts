@@ -51,13 +51,13 @@ export const POWER_CYCLE_ACTION = 'power cycle';
 /** A successful fencing, as this host remembers it. */
 export interface RememberedFencing extends Pick<FenceEvent, 'id' | 'action'> {
   readonly firstSeenMs: number;
-  /** When the fencing ended by the fencer's clock, if that is before `firstSeenMs`. Only messages use it. */
+  /** When the fencing ended, by the fencer's clock. For display only; unset unless before `firstSeenMs`. */
   readonly completedMs?: number;
   /** Whether this host can rule out that the node has rejoined unnoticed since the fencing. */
   readonly wasObserved: boolean;
   /** Why this fencing does not prove that the node is off. Set only if `wasObserved` is false. */
   readonly doubt?: string;
-  /** Whether the node has been seen outside the membership since the event was first seen. */
+  /** Whether this host has seen the node absent from the cluster since it learned of this fencing. */
   readonly goneSince: boolean;
   /**
    * When the node answered over the network after this fencing. The event then no longer proves that the node
@@ -162,12 +162,9 @@ function describeEvent({ action, firstSeenMs, completedMs }: RememberedFencing):
 const SEQUENCE_STEP = 4;
 
 /**
- * The longest gap between two observations of the cluster in which a fenced node cannot have rejoined and
- * left again unnoticed, given that the fastest boot takes 6 s.
+ * A time too short for a fenced node to boot, rejoin and leave again. The fastest boot takes 6 s.
  *
- * After a longer gap, a fencing is trusted only if there were too few membership changes for a rejoin, or if
- * a Pacemaker notification names the node. The notification covers the failure of more than two nodes at
- * once.
+ * If two checks of the cluster are at most this far apart, no rejoin can have been missed between them.
  */
 const HARMLESS_UNOBSERVED_MS = 5_000;
 
@@ -179,13 +176,14 @@ const HARMLESS_UNOBSERVED_MS = 5_000;
 const OLD_EVENT_MS = 300_000;
 
 /**
- * Returns why a fenced node may have rejoined and left again since the last observation, or undefined if it
- * cannot have.
+ * Checks whether a fenced node could have rejoined and left again since this host last checked the cluster.
+ * Returns an explanation if so, and otherwise undefined.
  *
- * Long gaps between observations are normal in a quiet cluster, so Corosync's membership changes are counted.
- * Leaving, rejoining and leaving again takes three changes, or two if the node was already absent. A reboot
- * within Corosync's timeout (6.6 s by default) takes one change less and goes undetected, but the fencing has
- * still stopped the node's instances.
+ * The check counts Corosync's membership changes. Leaving, rejoining and leaving again takes three, or two if
+ * the node was already absent.
+ *
+ * A reboot within Corosync's timeout (6.6 s by default) takes one change less, and is missed. Even then, the
+ * fencing has stopped the node's instances.
  */
 function findUnobservedInterval(
   previous: FencingObservations | undefined,
@@ -209,8 +207,10 @@ function findUnobservedInterval(
 }
 
 /**
- * Returns why a current member may already have rejoined after its fencing, or undefined if the membership is
- * unchanged since the last observation. If such a node leaves later, the old fencing must not count as proof.
+ * Checks a node that was fenced but is listed as a cluster member. If the membership has changed since the
+ * last check, the node may have rebooted and rejoined. Returns an explanation in that case.
+ *
+ * If such a node leaves later, the old fencing does not prove that it is off.
  * Scenario: `a-node-that-returns-during-its-fencing-needs-a-second-one`.
  */
 function findPossibleRejoin(
@@ -252,9 +252,10 @@ function countRingChanges(before: number | undefined, after: number | undefined)
 }
 
 /**
- * The time after its fencing from which a member counts as having rejoined. Until then, Corosync may not have
- * noticed the fencing: `pcs stonith fence` of a live node creates the event at once, but the membership
- * changes only after the token timeout.
+ * A node that is a cluster member this long after its fencing is assumed to have rejoined.
+ *
+ * Before that, Corosync may not have noticed that the node is gone. `pcs stonith fence` creates the fencing
+ * event at once, but the membership changes only after the token timeout.
  */
 const REJOINED_AFTER_MS = 60_000;
 
@@ -298,9 +299,10 @@ function determinePresence(name: string, snapshot: FencingSnapshot): Presence {
 }
 
 /**
- * Updates the observations when the fencer did not supply its history. `atMs`, `ring` and `member` keep their
- * values, so that a fencing that shows up later is checked against all membership changes since the history
- * was last read. The events of a rejoined node still move to `olderEvents`. New nodes are not added.
+ * Updates this host's fencing records when Pacemaker's fencing history could not be read.
+ *
+ * `atMs`, `ring` and `member` keep their old values. A fencing that shows up later is then checked against
+ * all membership changes since the history was last read.
  */
 function updateWithoutHistory(
   previous: FencingObservations | undefined,
@@ -327,8 +329,8 @@ function updateNode(
   const presence = determinePresence(name, snapshot);
   const isRemote = snapshot.nodes.some((node) => node.name === name && node.type === 'remote');
 
-  // A fencing does not prove that the node is off if it may have rejoined since. Rejoins are detected by
-  // Corosync's ring number, which Pacemaker Remote nodes do not affect; `limitRemoteEvidence` checks those.
+  // A fencing does not prove that a node is off if the node may have rejoined since. Corosync's ring number
+  // reveals rejoins. Pacemaker Remote nodes are not in Corosync, so `limitRemoteEvidence` checks them.
   const unobserved = findUnobservedInterval(previous, memory, snapshot.ring, nowMs);
   const possibleRejoin = presence === 'member' ? findPossibleRejoin(previous, snapshot.ring) : undefined;
   const rejoinDoubt = isRemote && memory !== undefined ? undefined : (unobserved ?? possibleRejoin);
@@ -353,9 +355,8 @@ function updateNode(
       return toKnownEvent(event, doubt, nowMs);
     });
 
-  // Pacemaker's notification shows that the fencing has just happened, which clears any doubt about its age.
-  // It does not show that a watchdog has reset the node, because Pacemaker also notifies when the watchdog
-  // timeout has merely expired.
+  // Trust a fencing that the current clone notification reports, because it has only just happened. Doubts
+  // about the watchdog remain: Pacemaker also notifies when it has merely waited out the watchdog timeout.
   const isNotified = presence !== 'member' && snapshot.notifiedFenced?.includes(name) === true;
   const events = [...keptEvents, ...newEvents].map((event) =>
     isNotified && event.doubt !== UNPROVEN_WATCHDOG_FENCING_TEXT ? withoutDoubt(event) : event,
@@ -373,8 +374,9 @@ function updateNode(
 }
 
 /**
- * Moves the fencing events of a rejoined node to `olderEvents`, or sets `goneSince` on those of an absent
- * node.
+ * Updates a node's stored fencing events according to its membership:
+ * - If the node is absent, notes that in each event.
+ * - If it has rejoined, moves the events to `olderEvents`, where they no longer prove that it is off.
  */
 function updateEvents(memory: NodeObservations, presence: Presence, nowMs: number): NodeObservations {
   switch (presence) {
@@ -415,10 +417,7 @@ function toKnownEvent(event: FenceEventSummary, doubt: string | undefined, nowMs
   };
 }
 
-/**
- * Marks a fencing event as no proof that the node is off, with `doubt` as the reason. An event that is
- * already marked keeps its first reason.
- */
+/** Marks a fencing event as untrusted, if `doubt` gives a reason. An earlier reason is not replaced. */
 function withDoubt(event: RememberedFencing, doubt: string | undefined): RememberedFencing {
   return doubt === undefined || !event.wasObserved ? event : { ...event, wasObserved: false, doubt };
 }

@@ -18,7 +18,7 @@ function readMark<Word>(value: string | undefined, words: readonly Word[]): Node
   return word === undefined ? undefined : { atMs: 1_000 * Number(seconds), word };
 }
 
-/** Returns the directory or daemon that a node's attribute reports as broken, and since when, if any. */
+/** Returns the fault that a node reports, if any: which directory or daemon is broken, and since when. */
 export function readHostFaultAttribute(
   node: PacemakerNode | undefined,
 ): NodeMark<HostFaultLocation> | undefined {
@@ -34,8 +34,10 @@ export function findUnwritableDirectory(node: PacemakerNode | undefined): string
 }
 
 /**
- * Returns the node attribute that says when a node last gave up the master role or was offered it. Its value
- * is `open` while an offer stands and Pacemaker still has time to move the role there, and `over` otherwise.
+ * Reads the node attribute that tracks a handover of the master role away from a faulty master. Its time is
+ * when the node gave up the role or was offered it.
+ * - `open`: the node has been offered the role, and Pacemaker may still move it there.
+ * - `over`: no offer to the node is pending.
  */
 export function readMasterHandoverAttribute(
   node: PacemakerNode | undefined,

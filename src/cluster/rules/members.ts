@@ -24,7 +24,7 @@ export function isGoingDown(node: ClusterNode | undefined): boolean {
   return node?.pacemaker?.attributes[SHUTTING_DOWN_ATTRIBUTE] !== undefined;
 }
 
-/** Since when each node has been healthy, as this host saw it. Plain JSON, lost with a reboot. */
+/** This host's record of when each node became healthy. It is stored as JSON and lost at a reboot. */
 export interface HealthySinceRecord {
   /** When this host last observed the cluster, in milliseconds, by its own clock. */
   readonly atMs: number;
@@ -35,8 +35,8 @@ export interface HealthySinceRecord {
 }
 
 /**
- * The longest gap between two observations of the cluster across which a node is assumed to have stayed
- * healthy: nine monitor intervals of 20 s.
+ * If this host has not checked the cluster for this long, it no longer assumes that the nodes stayed healthy
+ * meanwhile. The value is nine monitor intervals of 20 s.
  */
 const MAX_UNOBSERVED_MS = 180_000;
 

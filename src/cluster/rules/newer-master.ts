@@ -7,9 +7,11 @@ import { type ConfigSerialPoll, checkPeerAgreement } from './votes.ts';
 /**
  * Checks whether another node has replaced `master`. `peers` is undefined if the candidates were not asked.
  *
- * With `any-claim`, one candidate that names another master in a newer configuration is enough: it may be in
- * the middle of a master failover, and its configuration would miss any instance moved now. The node pass
- * asks for `proof` instead, because it must remain able to stop a candidate that has merely appointed itself.
+ * `needs` sets how much evidence is required:
+ * - `any-claim`: one candidate with a newer configuration names another master. A master failover may be
+ *   under way, and the new master would not learn of an instance that is moved now.
+ * - `proof`: the stricter test `isReplaced`. `ganeti-node` uses it, so that the real master can still stop a
+ *   candidate that has made itself master.
  */
 export function checkForNewerMaster(
   master: string,

@@ -149,8 +149,8 @@ function determineFenced(
 ): ObservedNodeState {
   const { node } = facts;
 
-  // A fenced node should be neither unclean nor expected up, because the controller sets expected=down. If it
-  // is, the state is unknown: Pacemaker may be lagging, or the node rejoined and was lost again.
+  // Pacemaker clears `unclean` and `expected_up` after fencing a node. If either is still set, Pacemaker is
+  // lagging, or the node has rejoined and been lost again.
   if (seen.unclean || seen.expectedUp) {
     const flag = seen.unclean ? 'unclean' : 'expected to be running';
     const text = `${proof.text}, but Pacemaker still reports ${seen.name} as ${flag}`;
@@ -240,8 +240,8 @@ function determineLost(facts: NodeFacts, seen: CrmMonNode, cluster: ClusterOptio
   // Pacemaker truncates long exit reasons, so the problem with the fencing must come early in the text.
   const text = `${seen.name} is gone without a clean shutdown; ${explainMissingFencing(facts, seen, cluster)}`;
 
-  // An administrator may switch a node off during maintenance. Report `unknown` instead of `lost`, so that
-  // the node is not marked offline even in a cluster that does so without fencing.
+  // In maintenance mode, an administrator may have switched the node off on purpose. Report `unknown`,
+  // because some clusters are configured to mark `lost` nodes offline.
   if (cluster.maintenanceMode || seen.maintenance) return unknownState(node, 'maintenance', text);
 
   if (!cluster.quorum) {
@@ -305,8 +305,8 @@ export function isLostOrFenced(state: NodeStateName | undefined): boolean {
 }
 
 /**
- * The reasons for a node's state that only repeat a Pacemaker flag for display. `hasNodeStateReason` excludes them,
- * because code should read the flags from `ClusterNode`.
+ * The state reasons that merely display a Pacemaker flag, such as standby. `hasNodeStateReason` does not
+ * accept them: read the flag from `ClusterNode` instead.
  */
 type FlagRule = 'online' | 'pending' | 'standby' | 'shutting-down' | 'going-down' | 'unclean-online';
 
@@ -398,8 +398,8 @@ export function collectNodeFacts(node: string, input: NodeStateInput): NodeFacts
 }
 
 /**
- * Rejects the proof for a remote node unless Pacemaker confirms that the fencing came after its last
- * connection. Such a node can rejoin and leave between two observations without a trace in Corosync.
+ * Distrusts the fencing of a Pacemaker Remote node, unless Pacemaker shows that the node has not reconnected
+ * since. Remote nodes are not in Corosync, so this host could have missed a rejoin.
  * Scenario: `an-old-fencing-of-a-remote-node-is-no-proof-after-it-rejoined`.
  */
 function limitRemoteEvidence(fencing: FencingEvidence, seen: CrmMonNode | undefined): FencingEvidence {
@@ -461,12 +461,11 @@ export interface NodeLivenessAnswer {
 }
 
 /**
- * Changes the state of a fenced or lost node to `unknown` if the node shows signs of life on the network.
- *
- * An answer with the cluster's key overrides both states: the fencing did not work or the node has booted, so
- * it may run instances. An answer without the key overrides only `lost`: it may come from the hanging node,
- * whereas a fenced node's address may have passed to another host. The answers `shunned` and `rebooted` also
- * override only `lost`.
+ * Changes the state of a fenced or lost node to `unknown` if it answers on the network, since it may be
+ * running instances.
+ * - For a lost node, any answer counts. Even one without the cluster's key may come from the hung node.
+ * - For a fenced node, only `answers: true` counts, which requires the cluster's key. Another host may have
+ *   taken over the address.
  */
 export function markAnsweringNodesUnknown<Node extends ObservedNodeState>(
   states: readonly Node[],

@@ -60,7 +60,8 @@ export function filterTagsOfSetting(tags: readonly string[], key: RowKey): reado
   const matching = tags.filter((tag) => (row.type === 'flag' ? tag === row.tag : tag.startsWith(row.tag)));
   if (key !== 'repairs.policy') return matching;
 
-  // Keep only valid policy values, because Ganeti's tags for suspending repairs share the policy's prefix.
+  // The tags of the repair policy share their prefix with Ganeti's tags for suspending repairs. Tell them
+  // apart by their values.
   return matching.filter((tag) => isValidValue(row, tag.slice(row.tag.length)));
 }
 
@@ -95,8 +96,8 @@ export function findSettingsDrift(
 }
 
 function formatValues(tags: readonly string[], key: SettingKey): string {
-  // If tags set conflicting values, show them all. Only the safest applies, but the next one takes effect as
-  // soon as that tag is removed.
+  // If several tags give this setting different values, show them all. The safest value applies now, but
+  // removing its tag would activate another.
   const choices = SETTINGS[key].type === 'choice' ? listValues(tags, key, 1) : [];
   if (choices.length > 0) return choices.join(' and ');
 
@@ -138,7 +139,7 @@ function readFraction(text: string): number | undefined {
   return match === null ? undefined : Number(match[1]) / Number(match[2]);
 }
 
-/** Returns the valid values of a setting in the tags, safest first. The order of the tags never matters. */
+/** Returns all valid values that the cluster tags give one setting, sorted with the safest first. */
 function listValues(tags: readonly string[], key: RowKey, nodeCount: number): readonly string[] {
   const row: Setting = ROWS[key];
   const risk = (text: string): number => {

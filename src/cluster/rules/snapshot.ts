@@ -37,7 +37,7 @@ export interface GanetiSnapshot extends MasterNameAndDrainFlag {
   readonly jobs: readonly UnfinishedJob[];
 }
 
-/** What a rejoined node and Ganeti answered before the node is set online. */
+/** The results of checking a rejoined node before its offline flag is cleared in Ganeti. */
 export interface RejoinedNodeCheck {
   /** The node's name in Ganeti. */
   readonly node: string;
@@ -85,8 +85,8 @@ export interface NodesSnapshot {
   /** What ConfD on the other candidates answered. Only the master asks them. */
   readonly peers?: ConfigSerialPoll;
   /**
-   * The configurations on other nodes that name another master, and so may have diverged from the local one.
-   * Only the health check on the master fetches them.
+   * The nodes whose Ganeti configuration names another master, and so may have diverged from the local one.
+   * Only the health check on the master sets this field.
    */
   readonly rivals?: readonly ConfigNamingOtherMaster[];
   /**
@@ -100,9 +100,7 @@ export interface NodesSnapshot {
   readonly checks: readonly RejoinedNodeCheck[];
 }
 
-/**
- * Builds the permission context, which determines what actions are allowed now, from a snapshot of the nodes.
- */
+/** Extracts from a snapshot the facts that decide which actions are allowed, such as quorum and pauses. */
 export function permissionContextFromSnapshot(
   { ssconf, cluster, overrides, nowMs }: Pick<NodesSnapshot, 'ssconf' | 'cluster' | 'overrides' | 'nowMs'>,
   purpose: ActionInitiator = 'automatic',

@@ -170,8 +170,8 @@ function findPlacementObstacle(
 
 /** Returns advice on how to make one of the nodes in `unable` eligible for the master role. */
 function remedyFor(unable: readonly Obstacle[], deadMaster: string | undefined): Remedy {
-  // Ignore bans by the location rule that keeps the role on master candidates. `gnt-ha resume` is not needed
-  // for them, because the node's own agent updates the attribute that the rule tests.
+  // Advise `gnt-ha resume` if Pacemaker bans the master role from a node. That does not help if the node is
+  // banned for not being a master candidate: `ganeti-node` lifts such a ban once the node is eligible.
   const isHeldBack = unable.some(({ ban }) => ban !== undefined && !isCandidateBan(ban));
   if (isHeldBack) return RUN_GNT_HA_RESUME_REMEDY;
 

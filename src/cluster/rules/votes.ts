@@ -10,9 +10,7 @@ export interface PeerConfdAnswer {
   /** Node name of the candidate. */
   readonly peer: string;
   readonly report: ConfdMasterAnswer;
-  /**
-   * Whether the candidate has never named this node as master since Pacemaker started the master role here.
-   */
+  /** Set if the candidate has yet to recognize this node as master since the master role started here. */
   readonly isReturning?: true;
 }
 
@@ -41,14 +39,12 @@ export type ConfigSerialPoll = Pick<PeerAgreementInput, 'peerAnswers' | 'mySeria
 /** The answers of other nodes, together with this node's configuration serial. */
 export type PeerRepliesWithOwnSerial = ConfigSerialPoll & PeerReplies;
 
-/**
- * A cluster member whose Ganeti configuration names another master, and has never been updated by this one.
- */
+/** A cluster member whose Ganeti configuration names another master than this node. */
 export interface ConfigNamingOtherMaster {
   readonly node: string;
-  /** How far the rival's configuration serial is above the local one; negative if it is below. */
+  /** That node's configuration serial minus the local one. */
   readonly lead: number;
-  /** The role of this master in the rival's configuration. */
+  /** The local node's role (such as `offline`) according to that node's configuration. */
   readonly role: ConfdNodeRoleAnswer;
 }
 
@@ -61,9 +57,7 @@ export function findMasterNamedByNoded(
   return answer?.kind === 'names' ? answer.master : undefined;
 }
 
-/**
- * Returns the remedy for nodes whose ConfD is silent, and a clause with the cause if clock skew was found.
- */
+/** Returns advice for nodes whose ConfD did not reply. If clock skew is to blame, `cause` describes it. */
 export function explainSilentConfd(silent: readonly PeerConfdAnswer[]): { cause?: string; remedy: Remedy } {
   const causes: string[] = [];
 
@@ -101,7 +95,9 @@ interface MasterVotes {
   readonly unresponsive: readonly string[];
   /** Whether all answers agree, and the master itself is among those that answered. */
   readonly isUnanimous: boolean;
-  /** The candidates that name another master without a newer configuration, having missed the failover. */
+  /**
+   * The candidates that missed a master failover: they name another master, and their serial is no higher.
+   */
   readonly outdated: readonly MasterReport[];
   /**
    * The candidates that name another master, with a configuration that is or may be newer than the local one.
@@ -121,7 +117,7 @@ export type PeerAgreement = MasterVotes &
       })
   );
 
-/** The nodes that name another master, and the master in the newest of their configurations. */
+/** The nodes (`by`) that name another master. If they disagree, `master` is from the newest configuration. */
 export interface VotesForOtherMaster {
   readonly by: readonly string[];
   readonly master: string;
@@ -134,10 +130,14 @@ interface MasterReport {
 }
 
 /**
- * Checks whether the other candidates agree with this node's ssconf, which is outdated if the node missed a
- * failover. A newer configuration outweighs any number of older ones, because the master sends every change
- * to all candidates. Otherwise the majority decides. The result is `undecided` for a tie, missing answers, or
- * a majority that has only older configurations.
+ * Checks whether the other master candidates name the same master as the local ssconf.
+ *
+ * The newest configuration wins, even against a majority, because the master sends every change to all
+ * candidates. Otherwise the majority decides.
+ *
+ * The result is `undecided` if:
+ * - the vote is tied, or too few candidates answer;
+ * - a majority names another master, but has only older configurations.
  */
 export function checkPeerAgreement(input: PeerAgreementInput): PeerAgreement {
   const others = input.peerAnswers.filter(({ peer }) => peer !== input.me);
@@ -200,9 +200,11 @@ function countVotes(
   };
 }
 
-// `isMasterPossiblyReplaced`, `isReplaced` and `isOfflineInNewerConfig` all test whether another node has become master. They
-// demand increasing evidence, because their consequences grow: refusing one job, submitting no more jobs, and
-// stopping the master daemons.
+// The next three functions test whether another node has become master. The more drastic the consequence, the
+// more evidence they require:
+// - `isMasterPossiblyReplaced`: one job is refused.
+// - `isReplaced`: no more jobs are submitted.
+// - `isOfflineInNewerConfig`: the master daemons are stopped.
 
 /**
  * Whether another node might have replaced this master. The suspicion alone is enough to refuse a Ganeti job.
@@ -215,19 +217,19 @@ export function isMasterPossiblyReplaced(
   role: PeerReplies['role'],
   mySerial = 0,
 ): boolean {
-  // A local serial that is equal or higher does not prove that this node is still master. A replaced master
-  // reaches an equal serial when it is set online, and a higher one through its own jobs.
+  // Serials alone cannot show that this node is still master. A replaced master catches up with the new
+  // master's serial when it is set online, and can overtake it by running jobs of its own.
   const isAnyRivalCurrent = rivals.some(({ serial }) => serial >= mySerial);
   const isOfflineThere = role.kind === 'ok' && role.value.role === 'offline';
   return isAnyRivalCurrent || isOfflineThere;
 }
 
 /**
- * Whether this master has been replaced, and must submit no more jobs.
+ * Whether this master has been replaced, and must submit no more jobs. That is normally so if any candidate
+ * names another master in a newer configuration.
  *
- * A single candidate that names itself in a newer configuration is not enough if another candidate confirms
- * this master: it may have appointed itself while isolated. Nor is it listed as outdated, since its failover
- * may still be running.
+ * The exception is a single candidate that names itself, while another candidate still names this node. The
+ * single one may have made itself master while it was isolated.
  * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 function isReplaced(newer: readonly MasterReport[], isConfirmed: boolean): boolean {
@@ -248,8 +250,8 @@ export function isOfflineInNewerConfig({
 /**
  * Returns the master and the configuration serial that each answering node reported.
  *
- * A candidate that has never named this node as master (`isReturning`) gets serial 0. Its configuration
- * cannot descend from this master's, so a higher serial there does not mean that it is newer.
+ * The serial is replaced by 0 for a candidate that has yet to recognize this node as master. Its
+ * configuration did not come from this master, so a higher serial would not mean that it is newer.
  * Scenario: `the-working-master-keeps-its-role-against-a-returning-master-that-is-still-online`.
  */
 export function listReportedMasters(peerAnswers: readonly PeerConfdAnswer[]): readonly MasterReport[] {
@@ -335,8 +337,10 @@ export function describeVotesForOtherMaster({ by, master }: VotesForOtherMaster)
 }
 
 /**
- * Returns the master candidates, other than the master, that are online in Ganeti. Nodes that Pacemaker has
- * lost are included: they may come back in standby, where Ganeti's daemons run but none of our agents does.
+ * Returns the master candidates, other than the master, that are online in Ganeti.
+ *
+ * Pacemaker's state is ignored on purpose. A lost node may come back in standby, and then runs Ganeti's
+ * daemons without any ganeti-ha agent.
  */
 export function listOtherOnlineCandidates({
   masterCandidates,

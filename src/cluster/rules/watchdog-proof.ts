@@ -50,13 +50,11 @@ export function updateKnownWatchdogState(
 const MONITOR_MS = 25_000;
 
 /**
- * Returns the watchdog state of an absent node that this host last saw as a member. Unless the node left
- * recently, its watchdog is regarded as unarmed.
+ * Decides whether to still trust the watchdog of a node that has left since this host last checked. It is
+ * trusted only if the node left recently. Within the watchdog timeout, only a real fence device can succeed.
  *
- * The node may have stopped Pacemaker cleanly, which disarms sbd, without this host noticing: no monitor runs
- * in maintenance mode, and when that mode ends, Pacemaker fences the node before any monitor runs. A node
- * that left less than the watchdog timeout ago is exempt, because only a real fence device succeeds that
- * fast.
+ * A node that left earlier may have stopped Pacemaker cleanly, which disarms sbd. This host can miss such a
+ * stop, because no monitor runs in maintenance mode.
  */
 export function assessWatchdogOfAbsentNode(
   before: LastKnownWatchdogState | undefined,
@@ -87,14 +85,15 @@ export const UNPROVEN_WATCHDOG_FENCING_TEXT =
   'Pacemaker may only have waited for a watchdog, and sbd did not watch that node';
 
 /**
- * How far the timestamp of a fencing observation can lag behind the state that it describes. The timestamp is
- * taken after the queries of Pacemaker and Corosync, which take up to 5 s each.
+ * How old the cluster state can already be when this host timestamps it. The queries of Pacemaker and
+ * Corosync come first, and take up to 5 s each.
  */
 const LATE_MS = 10_000;
 
 /**
- * Returns why a successful fencing may be only Pacemaker's assumption about a node that sbd did not watch, or
- * undefined if the fencing can be trusted.
+ * Returns why a successful fencing cannot be trusted, or undefined if it can.
+ *
+ * Pacemaker reports success once the watchdog timeout has passed, even if sbd was not watching the node.
  * Scenario: `the-wait-for-a-watchdog-proves-nothing-after-a-clean-stop`.
  */
 export function explainUnprovenWatchdogFencing(

@@ -9,8 +9,8 @@ import { listReportedMasters, type PeerReplies } from '../../cluster/rules/votes
 import type { OwnNodeIdentity } from './role.ts';
 
 /**
- * Why this node looks for the working master.
- * - `claim`: Pacemaker probes the master role here, and Ganeti's files would let this node claim it.
+ * The occasion on which this node checks whether it has missed a master failover:
+ * - `claim`: a probe is about to report the master role as active here.
  * - `join`: this node has just joined the cluster, or an administrator readmits it.
  * - `routine`: any later check of the cluster by `ganeti-node`.
  */
@@ -44,8 +44,8 @@ export function mustFollowPacemakersMaster(
   const noded = holder.noded.get(holder.node);
   const [configuration] = listReportedMasters(holder.peerAnswers);
 
-  // Do not follow a node that itself names another master. After a manual failover, Pacemaker shows the role
-  // on the previous master until its next monitor.
+  // Do not accept a node as master if that node itself names another master. After a manual failover,
+  // Pacemaker still shows the role on the previous master until the next monitor.
   const namedMaster = noded?.kind === 'names' ? noded.master : configuration?.master;
   const hasHandedOver = namedMaster !== undefined && namedMaster !== holder.node;
   if (hasHandedOver) {
@@ -56,8 +56,8 @@ export function mustFollowPacemakersMaster(
     return true;
   }
 
-  // Follow Pacemaker's master only if its noded answers. Without noded, it would not have learned of a manual
-  // failover, and may no longer be the master.
+  // Accept the node that holds the role in Pacemaker only if its noded answers. With noded down, it could
+  // have been replaced by a manual failover without knowing.
   const isNodedUp = noded !== undefined && noded.kind !== 'no-reply';
   const isRival = occasion === 'claim' && ssconf.masterNode === me;
   const hasBeenAway = occasion !== 'routine' || isMasterMissingFromCandidates(ssconf);

@@ -27,7 +27,7 @@ const SICK_FOR_MS = 35_000;
  */
 const WAIT_FOR_JOBS_MS = 600_000;
 
-/** How long a node is not offered the master role after it has given the role up or last been offered it. */
+/** After a node has given up the master role or been offered it, it gets no new offer for this long. */
 const REST_MS = 900_000;
 
 /**
@@ -72,9 +72,9 @@ export function decideHandover(facts: HandoverFacts, successors: MasterSuccessor
   const obstacle = findHandoverObstacle(facts, successors);
   if (obstacle !== undefined) return stay(obstacle);
 
-  // Skip the nodes that recently had the master role or were offered it. While the maintenance daemon keeps
-  // crashing, they stay excluded: only a master runs the daemon, so nothing shows that it would now work
-  // there.
+  // Skip the nodes that recently had the master role or were offered it. If the fault is a crashing
+  // ganeti-maintd, skip them for as long as the fault lasts. That daemon runs only on the master, so there is
+  // no way to tell whether it would now work on those nodes.
   // Scenario: `a-daemon-that-crashes-on-every-node-moves-the-role-only-twice`.
   const sinceMs = (sick.word === 'ganeti-maintd' ? sick.atMs : nowMs) - REST_MS;
   const tried = cluster.states
@@ -127,8 +127,10 @@ export function describeBlockedHandover(master: string, why: string): Problem {
 }
 
 /**
- * Returns the problems of nodes with unwritable disks, and of a faulty master that cannot hand its role over.
- * They are derived from node attributes, because a node with a full /run cannot publish its own problems.
+ * Reports each node with an unwritable disk, and a faulty master that cannot hand its role over.
+ *
+ * The faults are read from Pacemaker's node attributes, because a node with a full /run cannot write its own
+ * problem files.
  */
 export function listHostFaultProblems(
   facts: HandoverFacts,

@@ -28,15 +28,13 @@ import type { OwnNodeIdentity } from './role.ts';
 export type NoVotingDecision =
   | { readonly kind: 'not-needed' }
   /**
-   * Ganeti's vote must be skipped. Before that, the `strayVoters` (running nodes that are offline or outdated
-   * in Ganeti) must be made to name this node as master.
+   * Ganeti's vote must be skipped. `strayVoters` are running nodes that may still name an earlier master.
+   * Their ssconf must first be changed to name this node.
    */
   | { readonly kind: 'needed'; readonly because: string; readonly strayVoters?: readonly string[] }
   | { readonly kind: 'refused'; readonly reason: Problem };
 
-/**
- * A preliminary decision on skipping the vote, from Pacemaker's state and ssconf, before any node is asked.
- */
+/** A preliminary decision on `--no-voting`, based only on Pacemaker's state and the local ssconf. */
 export type PreliminaryNoVotingDecision =
   | Exclude<NoVotingDecision, { kind: 'needed' }>
   | (Extract<NoVotingDecision, { kind: 'needed' }> & NodesWithoutVote);
@@ -85,8 +83,8 @@ export function decideNoVoting(
     .filter(({ node, state }) => node !== me && state !== 'member' && state !== 'fenced')
     .map(({ node }) => node);
 
-  // Do not query a member whose node attribute already declares that it runs no master. Its configuration has
-  // diverged from ours, so its noded would reject our certificate.
+  // Skip the members that have announced in a node attribute that they run no master daemons. Their
+  // configuration has diverged, so their noded would reject this node's certificate.
   // Scenario: `the-working-master-of-a-fork-can-restart-its-daemons`.
   const toAsk = nonVoters.filter(
     (node) => !hasGivenWayToMaster(findNode(cluster, node), me, ssconf.masterNode),
@@ -97,15 +95,14 @@ export function decideNoVoting(
 }
 
 /**
- * Whether a node might be running as master without our being able to find out by asking it. Such a node must
- * be fenced before Ganeti's vote is skipped.
+ * Whether a node could be acting as master unnoticed. It must then be fenced before `--no-voting` is used.
  */
 function mayBeHiddenMaster({ node, state }: ClusterNode, ssconf: Ssconf): boolean {
   if (state === 'fenced') return false;
   if (node === ssconf.masterNode) return true;
 
-  // A node that is offline in Ganeti cannot be master, and so need not be fenced. Requiring that could block
-  // forever, because the node may have been removed from Pacemaker.
+  // A node that is offline in Ganeti cannot be master. Waiting for its fencing could take forever, because it
+  // may have been removed from Pacemaker.
   return state !== 'member' && state !== 'left' && !ssconf.offlineNodes.includes(node);
 }
 
@@ -125,11 +122,11 @@ function refuse(text: string, remedy?: Remedy): Extract<NoVotingDecision, { kind
 }
 
 /**
- * Returns those of `nodes` that would vote for a new master.
+ * Returns those of `nodes` that would vote for a new master. `me` always does.
  *
- * Ganeti sends no updates to offline nodes, and a node with a full or read-only /var/lib cannot store them.
- * Such nodes still name an earlier master, and an old master names itself. They therefore count in the total,
- * but not as votes for `me`.
+ * Two kinds of nodes keep voting for an earlier master:
+ * - offline nodes, to which Ganeti sends no updates;
+ * - nodes with a full or read-only /var/lib, which cannot store updates.
  * Scenario: `the-successor-of-a-master-with-a-read-only-disk-dies`.
  */
 export function filterVotersForNewMaster(
@@ -145,8 +142,8 @@ export function filterVotersForNewMaster(
 /** The nodes that cannot be counted on to vote for this node, but may still run Ganeti's master daemons. */
 interface NodesWithoutVote {
   /**
-   * The cluster members that would not vote for this node (see `filterVotersForNewMaster`). They must be queried, because
-   * one of them may be the master if the local ssconf is outdated.
+   * The cluster members that would vote for an earlier master, such as offline nodes. If the local ssconf is
+   * outdated, one of them may be the real master.
    */
   readonly nonVoters: readonly string[];
   /** Those of `nonVoters` that cannot store the name of a new master. */
@@ -160,7 +157,7 @@ interface NodesWithoutVote {
   readonly living: ReadonlySet<string>;
 }
 
-/** The answers of ConfD and noded on a node that is not counted as a voter for this node. */
+/** What ConfD and noded on an offline, outdated or absent node say about who is master. */
 interface VoterReport extends PeerConfdAnswer {
   /** The master that the node's noded names. */
   readonly noded: MasterNameAnswer;
@@ -179,16 +176,14 @@ const BRING_NEWEST = advise('Bring the newest master back.');
 const NON_MEMBER_TIMEOUT_MS = 1_000;
 
 /**
- * Returns the nodes that are not counted as voters for this node but may be up. Before Ganeti's vote is
- * skipped, they must be asked who is master.
+ * Returns the nodes to ask who is master before `--no-voting` is used. These are the members that would not
+ * vote for this node, and the unfenced nodes outside the Pacemaker cluster.
  */
 export function listNonVotersToQuery(proposal: PreliminaryNoVotingDecision): readonly string[] {
   return proposal.kind === 'needed' ? [...proposal.nonVoters, ...proposal.nonMembers] : [];
 }
 
-/**
- * Returns the ConfD and noded queries that check whether a node not counted as a voter is acting as master.
- */
+/** Returns the ConfD and noded queries that look for a second master before `--no-voting` is used. */
 export function listQueriesForNonVoters(proposal: PreliminaryNoVotingDecision): readonly PeerQuestion[] {
   if (proposal.kind !== 'needed') {
     return [];
@@ -201,13 +196,14 @@ export function listQueriesForNonVoters(proposal: PreliminaryNoVotingDecision): 
   ];
 }
 
-/** The answers of the nodes that are not counted as voters, collected before Ganeti's vote is skipped. */
+/** The replies to the queries that look for a second master before `--no-voting` is used. */
 export type NonVoterReplies = Omit<PeerRepliesWithOwnSerial, 'role'>;
 
 /**
- * Makes the final decision on `--no-voting`, from the preliminary one and the answers of the nodes that are
- * not counted as voters. The vote is skipped only if every running offline node accepts RPCs from this node.
- * Both the start of the master role and its prediction in `gnt-ha check` use this function.
+ * Makes the final decision on `--no-voting`, once the offline, outdated and absent nodes have been queried.
+ *
+ * Refuses if their replies point to a second master or a newer configuration. Also refuses if a running
+ * offline node does not accept RPCs from this node.
  * Scenario: `a-candidate-that-missed-a-readmit-does-not-start-without-ganetis-vote`.
  */
 export function finalizeNoVotingDecision(
@@ -247,9 +243,11 @@ function toVoterReport(peer: string, { peerAnswers, noded }: NonVoterReplies): V
 }
 
 /**
- * Returns the answers of ConfD, except from nodes whose ssconf names this node or its master while their
- * config.data names a different one. Such a node has abandoned its diverged configuration, whose serial must
- * not be compared with the local one.
+ * Removes the ConfD answers of nodes that have abandoned a diverged configuration, because their serials are
+ * not comparable with the local one.
+ *
+ * On such a node, config.data still names the rival master, while ssconf already names this node or this
+ * node's master.
  */
 export function dropSupersededConfdAnswers(
   poll: NonVoterReplies,
@@ -327,8 +325,10 @@ function findVoterObjection(
 }
 
 /**
- * Returns a reason not to skip Ganeti's vote if a member names another running node as master and does not
- * report its configuration serial. Its configuration could be newer than the local one.
+ * Returns why a cluster member makes `--no-voting` unsafe, or undefined if it does not.
+ *
+ * It does if it names another running node as master but reports no serial. Its configuration could then be
+ * newer than the local one.
  */
 function findMemberObjection(voter: VoterReport, living: ReadonlySet<string>): string | undefined {
   const master = masterNamedIn(voter);
@@ -340,12 +340,12 @@ function findMemberObjection(voter: VoterReport, living: ReadonlySet<string>): s
 }
 
 /**
- * Returns why a node outside the Pacemaker cluster prevents skipping Ganeti's vote, or undefined if it does
- * not.
- *
- * Silence is accepted, because most such nodes are switched off. An answer that names a non-member as master
- * is an obstacle even with a lower serial, since this node may have raised its own serial while isolated. The
- * exception is an offline node whose ConfD and noded both answer, because its master daemons will be stopped.
+ * Returns why a node outside the Pacemaker cluster makes `--no-voting` unsafe, or undefined if it does not.
+ * - A silent node is accepted, because it is most likely switched off.
+ * - An offline node whose ConfD answers is accepted only if noded answers too. Its master daemons can then be
+ *   stopped.
+ * - Any other node is unsafe if it names itself or a node in `inService` as master. Serials are ignored,
+ *   because this node may have raised its own while isolated.
  */
 function findNonMemberObjection(voter: VoterReport, inService: readonly string[]): string | undefined {
   const { peer, report, noded } = voter;
@@ -369,8 +369,8 @@ function masterNamedIn({ report, noded }: VoterReport): string | undefined {
 }
 
 /**
- * Returns a reason not to skip Ganeti's vote if a dead former master would win that vote when it boots. Its
- * votes would come from members that still name it as master because their /var/lib is unwritable.
+ * Objects to `--no-voting` if a dead former master could boot and win Ganeti's vote. That can happen when
+ * nodes with an unwritable /var/lib still name it as master.
  * Scenario: `a-full-disk-of-a-voter-ends-the-protection-on-the-master`.
  */
 function findPossibleWinner(

@@ -81,14 +81,11 @@ export interface OnDemandRoleFacts {
   readonly recentCandidates: PeerRepliesWithOwnSerial;
   /** The answers of noded on all other nodes. */
   readonly allNodes: PeerRepliesWithOwnSerial;
-  /**
-   * The answers of the nodes that are checked for another master or a newer configuration before the role
-   * starts.
-   */
+  /** The replies of other nodes to the check for a second master or a newer configuration during `start`. */
   readonly objectors: PeerRepliesWithOwnSerial;
   /**
-   * The answers of the nodes that would not vote for this node. They are asked in a second round, if some
-   * members turn out to have missed the last master failover.
+   * The replies to a repeated check for a second master. The check is repeated to include candidates that
+   * turn out to have missed the last master failover.
    */
   readonly outdatedVoters: PeerRepliesWithOwnSerial;
 }
@@ -137,8 +134,8 @@ export interface StaleMaster extends VotesForOtherMaster {
 export type OwnMasterStatus = (MasterStatus & OwnNodeIdentity) | OwnIdentityLookupFailure;
 
 /**
- * Builds the permission context, which determines what may be done to the master role. It omits an
- * administrator's pauses and the current time, because neither restricts that role.
+ * Collects the facts that decide whether the agents may start or stop master daemons. Pausing ganeti-ha does
+ * not restrict that, so pauses and the current time are left out.
  */
 export function permissionContextFromRoleFacts({
   clusterTags,

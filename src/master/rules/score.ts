@@ -28,9 +28,10 @@ const UNKNOWN_SERIAL_SCORE = 1;
 const PREVIOUS_MASTER_BONUS = 10;
 
 /**
- * Returns the promotion score of this node, or undefined if Pacemaker must not promote it. A
- * node with an older configuration or an unknown serial gets a small score, as a last resort. Its promote
- * still fails as long as a newer configuration can be reached.
+ * Returns the promotion score of this node, or undefined if Pacemaker must not promote it.
+ *
+ * A node with an older configuration or an unknown serial gets a small score, as a last resort. That is safe:
+ * `promote` fails if any reachable node has a newer configuration.
  */
 export function computePromotionScore(candidacy: CandidacyFacts): number | undefined {
   const { isCandidate, wasMaster, mySerial, newestOther, isHealthy } = candidacy;

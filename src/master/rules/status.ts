@@ -49,11 +49,11 @@ export function requestPollOfAllNodes({ me, ssconf }: OwnNodeIdentity): MissingR
 }
 
 /**
- * Checks whether a later master has marked this node offline. Such a node is not master even if it wins
- * Ganeti's vote, because nodes that were down together with it still vote for it.
+ * Checks whether a newer master has marked this node offline. If so, this node is not master, even if it wins
+ * Ganeti's vote with the help of other nodes that missed the failover.
  *
- * Always false while Pacemaker runs the master role here, since the other master may then have appointed
- * itself.
+ * Returns false while Pacemaker runs the master role here. The rival may then be a node that made itself
+ * master while it was isolated.
  * Scenario: `an-old-master-that-boots-with-its-voter-starts-nothing`.
  * Scenario: `two-candidates-that-boot-together-do-not-take-the-role-back`.
  */
@@ -76,9 +76,10 @@ export function wouldProbeReportRoleActive(role: OwnMasterStatus): role is Maste
 }
 
 /**
- * Whether a probe on a freshly booted master without master daemons must report "not running", so that
- * Pacemaker calls `start` with its safety checks. That is needed for a sole master candidate, which no other
- * node can confirm, and when too few nodes are online for the daemons to win Ganeti's vote.
+ * Whether a freshly booted master needs the `start` action to bring up its master daemons safely. The probe
+ * then reports "not running". There are two cases:
+ * - There is no other master candidate to verify that this node is still master.
+ * - Too few nodes are online to win Ganeti's vote.
  * Scenario: `the-survivor-of-two-nodes-gets-its-luxid-back-after-a-boot`.
  */
 export function needsStartAfterBoot(ssconf: Ssconf, hasDaemons: boolean): boolean {
@@ -89,9 +90,7 @@ export function needsStartAfterBoot(ssconf: Ssconf, hasDaemons: boolean): boolea
   return !hasDaemons && (isSoleCandidate || !hasEnoughVoters);
 }
 
-/**
- * Decides whether this node is really the master, after requesting its name and ssconf. See `decideMasterStatus`.
- */
+/** Decides whether this node is really the master, for callers that have not yet read ssconf. */
 export function decideOwnMasterStatus(
   facts: RoleFacts,
   isThorough: boolean,
@@ -105,9 +104,11 @@ export function decideOwnMasterStatus(
 }
 
 /**
- * Decides whether this node is really the master. The local ssconf is not enough, because it still names this
- * node after a failover in its absence (Ganeti issue 1018). The other candidates are asked first. If their
- * answers are inconclusive, a working local luxid confirms this node, because it has won Ganeti's vote.
+ * Decides whether this node is really the master. The local ssconf may be wrong if the node missed a master
+ * failover (Ganeti issue 1018).
+ *
+ * The other candidates are asked who is master. If that is inconclusive, a working local luxid settles the
+ * question, because it had to win Ganeti's vote to start.
  *
  * @param isThorough Whether to ask noded on all nodes before trusting luxid.
  */
@@ -126,9 +127,8 @@ export function decideMasterStatus(
   if (candidates === undefined) return requestPollOfCandidates(self);
   const agreement = checkPeerAgreement({ me, ssconfMaster: me, ...candidates });
 
-  // The candidates in the local ssconf may all have missed a failover, so also ask the nodes that may have
-  // become candidates since. A running luxid has won Ganeti's vote and makes that unnecessary, but answers
-  // that were already fetched are still evaluated.
+  // All candidates in the local ssconf may have missed a master failover. So also ask the other nodes, which
+  // may have become candidates since. A running luxid makes that query unnecessary: it has won Ganeti's vote.
   const isVoteEnough = daemons.includes('ganeti-luxid') && facts.recentCandidates === undefined;
   if (agreement.kind !== 'contradicted' && !isVoteEnough) {
     const objection = checkRecentCandidates(facts, self, candidates);
@@ -141,7 +141,7 @@ export function decideMasterStatus(
   return decideUnconfirmed(facts, self, agreement, isThorough);
 }
 
-/** Decides, with the help of the local luxid, about a master that the other candidates have not confirmed. */
+/** Decides whether this node is master when the other candidates disagree or are silent. Asks luxid too. */
 function decideUnconfirmed(
   facts: RoleFacts,
   self: OwnNodeIdentity,
@@ -182,9 +182,11 @@ export function listOnlineNonCandidates({
 }
 
 /**
- * Checks whether nodes that became master candidates while this node was down know of a newer master. Without
- * this check, two old candidates that boot together would confirm each other. A ConfD answer is ignored if
- * the same node's noded names this node as master, because former candidates keep an obsolete config.data.
+ * Looks for a newer master by asking the nodes that may have become candidates while this node was down.
+ * Otherwise two outdated candidates that boot together would agree on the old master.
+ *
+ * Former candidates keep an obsolete config.data. A node's ConfD is therefore ignored if its noded names this
+ * node as master.
  * Scenario: `two-old-candidates-that-rejoin-together-do-not-make-each-other-master`.
  */
 function checkRecentCandidates(
@@ -220,11 +222,13 @@ function checkRecentCandidates(
 }
 
 /**
- * Decides whether this node is a stale master, given that other candidates name a different master.
+ * Decides whether this node has been replaced, given that other candidates name a different master.
  *
- * A single candidate that names itself may be an old master that raised its serial while isolated. It is
- * ignored if luxid works here and another candidate confirms this node, unless most nodes name that rival or
- * a newer configuration marks this node offline.
+ * The rival may just be an old master that raised its serial while isolated. This node stays master if all of
+ * these hold:
+ * - Only the rival itself objects, and it has no majority among all nodes.
+ * - luxid works here, and another candidate names this node as master.
+ * - No newer configuration marks this node offline.
  * Scenario: `a-candidate-that-made-itself-master-while-isolated-does-not-stop-the-master`.
  */
 function checkContradiction(
@@ -280,8 +284,8 @@ function checkLuxid(
     (majority === undefined ? undefined : { by: ['the vote of most nodes'], master: majority });
   if (against === undefined) return CONFIRMED;
 
-  // Ignore the other master if its ConfD has answered. Had its configuration been newer than the local one,
-  // `checkPeerAgreement` would already have found this node stale.
+  // If the rival master's ConfD has answered, `checkPeerAgreement` has already compared the serials. The
+  // rival's configuration was not newer, so this node stays master.
   const hasRivalAnswered = agreement.contradicting.includes(against.master);
   const isRivalClaimingRole = findMasterNamedByNoded(allNodes, against.master) === against.master;
   if (hasRivalAnswered || !isRivalClaimingRole) return CONFIRMED;
@@ -296,8 +300,8 @@ function checkLuxid(
 }
 
 /**
- * Returns another master if it has more votes among the candidates than this node, including this node's own
- * vote. Configuration serials are not compared, because some votes come from noded, which reports none.
+ * Returns the rival master if most answering candidates vote against this node, which votes for itself.
+ * Serials are not compared, because some votes come from noded, which reports no serial.
  */
 function findOtherMajority(
   { unresponsive, confirming, contradicting }: PeerAgreement,
