@@ -73,7 +73,7 @@ export interface NodeLoad {
   readonly vcpus: number;
   /** The number of instances on this node with each exclusion tag. */
   readonly exclusionTags: ReadonlyMap<string, number>;
-  /** The memory that this node needs as a DRBD secondary if another node fails, by the name of that node. */
+  /** The memory that this node needs to take over the DRBD instances of each peer, by the peer's name. */
   readonly peers: ReadonlyMap<string, number>;
 }
 
@@ -146,9 +146,7 @@ export interface PlacementRequest {
    * move, so only nodes whose free resources we know are considered.
    */
   readonly isCopied?: boolean;
-  /**
-   * The nodes on which this repair or move has already failed. They are a last resort, used in this order.
-   */
+  /** The nodes on which earlier attempts have failed. They are chosen last, in the order of this list. */
   readonly tried?: readonly string[] | undefined;
 }
 
@@ -162,9 +160,10 @@ export interface FoundPlacement {
   readonly node: string | undefined;
   readonly broken: readonly BrokenRule[];
   /**
-   * The nodes that the job must name explicitly, one for each entry of the request's `needs`. Set only if
-   * Ganeti's allocator might choose a node that lacks a bridge, file or storage, or on which an earlier
-   * attempt has failed.
+   * The target nodes that the job must name, instead of leaving the choice to Ganeti's allocator. There is
+   * one for each entry of the request's `needs`.
+   *
+   * The field is set only if the allocator might choose badly, for example a node without the right bridge.
    */
   readonly named?: readonly string[];
   /**

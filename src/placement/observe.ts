@@ -16,10 +16,10 @@ import { formatHailInput, parseHailAdvice } from './rules/hail.ts';
 import { buildClusterLayout, type ClusterLayoutInputs } from './rules/layout.ts';
 
 /**
- * Queries luxid for the free resources of nodes, and builds the layout of the cluster.
+ * Asks luxid for the free resources of `nodes`, and computes the load of every node in the cluster. Also
+ * checks the instances in `moving` against the instance policy.
  *
- * Only `nodes` are asked, and they must be running. Only the `moving` instances are compared with the
- * instance policy.
+ * Pass only running nodes in `nodes`.
  *
  * @throws LuxiError
  */

@@ -48,8 +48,10 @@ const TIMEOUT_MS = 30_000;
 const LONG_WAIT_MS = 15_000;
 
 /**
- * How long a job that has made its change may still block a recovery before the job is killed. The delay
- * gives Ganeti time to launch the job's post hooks, which survive the kill.
+ * How long a Ganeti hook may delay the recovery of guests before it counts as slow.
+ *
+ * A job that only waits for its post hooks may then be killed. By that time Ganeti has launched the hooks,
+ * and they survive the kill.
  */
 const HOOKS_MS = 5_000;
 
@@ -109,7 +111,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   readonly #sourceNodes = new Map<number, string>();
   /** When a recovery was last under way. */
   #recoveringMs = 0;
-  /** The time since which luxid could have started a job of the recovery, but has not. */
+  /** Since when luxid has left our jobs queued although one of them is ready to run. */
   #stalledSinceMs: number | undefined;
   /** The time since which each job has blocked the recovery, by job ID. */
   #blockingSinceMs: ReadonlyMap<number, number> = new Map();
@@ -130,10 +132,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     return this.#recovery.jobs.size > 0;
   }
 
-  /**
-   * Whether a failover has succeeded recently, while the starts or failovers of other guests are still
-   * unfinished.
-   */
+  /** Whether one of our failovers has succeeded recently, and more guests still wait for their jobs. */
   get isMakingProgress(): boolean {
     return isRecoveryProgressing(this.#pass?.facts.jobs ?? [], this.#env.clock.now());
   }
@@ -162,8 +161,9 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   }
 
   /**
-   * Whether the task should run now. It runs if unrelated jobs, a slow hook or a stalled queue may delay a
-   * recovery, or if it has to follow up on an earlier run, for example to remove its job filter.
+   * Whether the task should run now. It runs in two cases:
+   * - Another job, a slow hook or a stalled queue may be delaying the recovery of guests.
+   * - An earlier run has left work to do, such as removing the job filter that pauses backups.
    */
   isDue({ sinceEndMs }: LastRunTiming): boolean {
     const pass = this.#pass;
@@ -198,8 +198,8 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   }
 
   /**
-   * Whether a job is unrelated to the recovery. Jobs from our resource agents are related, because they mark
-   * the failed nodes offline.
+   * Whether a job plays no part in the recovery of guests. The jobs of our resource agents do play a part:
+   * they mark the failed nodes offline.
    */
   #isUnrelated(id: number, source: string | undefined): boolean {
     return !this.#recovery.jobs.has(id) && !isOcfAgentJobSource(source);
@@ -229,7 +229,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     await this.#cleanUpEndedBackups(context);
     await this.#refreshStalledQueue(context);
 
-    // A job that blocks because of a hook is reported only once, with the name of that hook.
+    // Both checks below may report the same job. In that case, keep the problem that names the slow hook.
     const jobProblems = await this.#handleObstacles(context);
     const hookProblems = await this.#handleSlowHooks(context);
     const otherProblems = jobProblems.filter(
@@ -267,15 +267,17 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
     const isHeldTooLong = nowMs - this.#heldSinceMs > MAX_HOLD_MS;
     if (!isRecoveryOver && !isHeldTooLong) return;
 
-    // Forgetting the job filter first is safe: if its removal fails, the next repair pass finds the filter in
-    // the configuration, and this task tries again.
+    // It is safe to clear this field before the job filter is deleted. If the deletion fails, the next repair
+    // pass sees the filter in Ganeti's configuration, and this task tries again.
     this.#heldSinceMs = undefined;
     await deleteJobPauseFilter(call, FILTER_ID);
   }
 
   /**
-   * Makes luxid reread its queue, by writing the job filter, if the recovery has stalled. luxid notices the
-   * end of a job from before its own start only every 307 s, or when a filter changes (JQScheduler.hs).
+   * Makes luxid reread its queue if it does not start our jobs.
+   *
+   * A restarted luxid does not see the end of a job that was already running. It checks such jobs only every
+   * 307 s, or when a job filter changes (JQScheduler.hs). This method therefore writes a job filter.
    * Scenario: `a-failover-starts-although-a-restarted-luxid-misses-the-end-of-a-job`.
    */
   async #refreshStalledQueue(context: RunContext): Promise<void> {
@@ -300,8 +302,9 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   }
 
   /**
-   * Postpones a waiting backup, or cancels a waiting migration. A job that has begun in the meantime is left
-   * alone; if it is a backup, the next run ends its transfer.
+   * Gets a waiting job out of the way of a recovery. A backup is postponed, and a migration is canceled.
+   *
+   * A job that has begun in the meantime is left alone. The next run of this task deals with running backups.
    */
   async #removeWaitingJob(job: OpenJob, context: RunContext): Promise<void> {
     let text: string;
@@ -412,8 +415,7 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
    * Scenario: `a-failover-that-waits-for-a-lock-is-planned-again`.
    */
   async #replanFailover({ job, obstacle, instances }: BlockedJob, context: RunContext): Promise<void> {
-    // Taking the first instance is enough: only a job with Ganeti's own failover opcode can get another
-    // target node, and such a job has a single instance.
+    // Only an ordinary Ganeti failover can be planned again, and its job has just one instance.
     const [instance = ''] = instances;
     if (this.#replanned.has(instance) || !canFailOverToOtherNode(job, obstacle, context.queue)) return;
 
@@ -426,9 +428,11 @@ export class UnblockRecoveryTask implements PeriodicTask<RepairPassReport> {
   }
 
   /**
-   * Handles the slow hooks on this master that delay the recovery's jobs, or the jobs for which those wait. A
-   * job that has marked a node offline and only waits for its post hooks is killed. Any other slow hook is
-   * returned as a problem.
+   * Finds the slow Ganeti hooks on this master that delay the recovery of guests, and returns them as
+   * problems.
+   *
+   * One case is solved instead: if a job has marked a node offline and only waits for its post hooks, that
+   * job is killed.
    * Scenario: `a-slow-hook-before-a-job-is-named-and-not-skipped`.
    */
   async #handleSlowHooks({ call, queue, recovery, facts }: RunContext): Promise<readonly Problem[]> {

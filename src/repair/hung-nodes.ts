@@ -13,8 +13,8 @@ import type { RepairSnapshot } from './load.ts';
 const CONNECT_MS = 5_000;
 
 /**
- * The time allowed for nft to load the firewall rule against a hung noded. The rule's timeout starts only
- * once it is loaded, so the rule may expire this much later.
+ * The time that nft may need to load the firewall rule which rejects calls to a hung noded. It is added to
+ * the rule's lifetime to estimate when the rule expires.
  */
 const LOAD_MS = 1_000;
 
@@ -98,8 +98,10 @@ export class BlockHungNodedTask implements PeriodicTask<RepairSnapshot> {
   }
 
   /**
-   * Whether a node has just dropped out of the cluster unexpectedly. This announces a recovery some seconds
-   * before a job marks the node offline. A change of Corosync's ring without a lost node is not enough.
+   * Whether a node has just dropped out of the cluster unexpectedly. This is an early sign that failovers
+   * will follow: the node is marked offline only some seconds later.
+   *
+   * A new Corosync ring counts only if Pacemaker also reports a node as lost or fenced.
    * Scenario: `a-ring-that-keeps-changing-is-reported-and-is-no-recovery`.
    */
   #hasNodeJustFailed(): boolean {

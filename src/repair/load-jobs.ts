@@ -1,5 +1,4 @@
-// Loads the Ganeti jobs that a repair plan depends on, and the tag changes that those jobs have left for
-// later jobs to write.
+// Loads the Ganeti jobs that the repair planner needs, and finds the repair tags that are not written yet.
 
 import type { Env } from '../env/env.ts';
 import {
@@ -46,10 +45,7 @@ const STEP_BY_OPCODE: Readonly<Record<string, RepairStepKind>> = {
   OP_INSTANCE_STARTUP: 'start',
 };
 
-/**
- * The Ganeti jobs that a repair plan depends on, and the tag changes that those jobs have left for later jobs
- * to write.
- */
+/** The Ganeti jobs that the repair planner needs, and the repair tags that are not written yet. */
 export interface LoadedJobs {
   /** The unfinished jobs, and all jobs of pending repairs. */
   readonly jobs: readonly RepairJob[];
@@ -178,8 +174,10 @@ const MAX_CLOCK_SKEW_MS = 1_000;
 export const LUXID_CONFIG_RELOAD_MS = 500;
 
 /**
- * Treats a job as unfinished if the loaded configuration may not show its result yet. This applies to a job
- * that ended after the query, and to a tag job that ended shortly before it.
+ * Reports a job that has just ended as unfinished, because our copy of Ganeti's configuration may not show
+ * its result yet.
+ *
+ * @param askedMs When luxid was asked for that configuration.
  */
 function hideRecentEnd(job: InstanceJob, askedMs: number, nowMs: number): InstanceJob {
   const { endedMs = 0, tagsOnly } = job;

@@ -78,12 +78,12 @@ function loadForPlan(env: Env, input: PlanningInput, plan: RepairPlan): Promise<
 }
 
 /**
- * Adds to the repair facts the free resources of the running nodes, and whether those nodes have what the
- * `moving` instances need, such as bridges and storage. The resources are missing if luxid does not answer in
- * time.
+ * Adds two things about the running nodes to the repair planner's input:
+ * - their free resources, if luxid reports them in time
+ * - whether they have the bridges, files and storage that the instances in `moving` need
  *
- * The query uses a separate connection to luxid, which answers the requests of one connection in order. On a
- * shared connection, a slow node would delay all later queries.
+ * The query gets its own connection, because luxid answers the requests of a connection in order. A slow node
+ * would otherwise delay all later queries.
  */
 export async function loadPlacementFacts(
   env: Env,

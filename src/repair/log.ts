@@ -31,18 +31,16 @@ import { parseRepairTag } from './tags.ts';
 /** The time after which a repair that is still blocked for the same reason is logged again. */
 const LOG_AGAIN_MS = 6 * 3_600_000;
 
-/**
- * The reasons for a waiting repair that are not logged, because the wait is short or ends when one of our own
- * jobs finishes.
- */
+/** A repair that waits for one of these reasons is not logged as blocked. Such waits end by themselves. */
 const SHORT_WAITS = ['jobs-running', 'retry-later', 'limit-cluster', 'limit-node'];
 
 /** The most instances that one event names, so that a power failure of the cluster does not fill the log. */
 const MAX_NAMED_INSTANCES = 20;
 
 /**
- * Logs the jobs that a repair pass has submitted, and the repairs that are newly blocked. A submission that
- * luxid did not confirm is logged too: the job may exist, and later passes log only their own submissions.
+ * Logs the jobs that a repair pass has submitted, and the repairs that are newly blocked.
+ *
+ * A job is logged even if luxid did not answer its submission. It may exist, and no later pass would log it.
  *
  * @param canceled The events for the jobs that the pass has ended or canceled.
  */
@@ -81,9 +79,9 @@ export function logEvents(env: Env, trigger: string, events: readonly LogEvent[]
 
 /** The plan for an instance whose job was submitted, or may have been. */
 interface SubmittedPlan extends InstanceRepairPlan {
-  /** A clause to append to the event if luxid has not confirmed the job, and otherwise an empty string. */
+  /** A warning to append to the log message if luxid did not answer the submission. Otherwise it is empty. */
   readonly caveat: string;
-  /** The ID of the job, or undefined if luxid has not confirmed it or it only changes tags. */
+  /** The ID of the job. It is undefined if luxid returned none, or if the job only changes tags. */
   readonly job: number | undefined;
 }
 
@@ -109,7 +107,7 @@ function listSubmittedPlans(
   return submitted;
 }
 
-/** Returns the events for the repairs that begin, which are those that get a `pending` tag without jobs. */
+/** Returns the `repair-started` events. A repair is new if its `pending` tag lists no job IDs yet. */
 function listStartedEvents(submitted: readonly SubmittedPlan[]): readonly LogEvent[] {
   const messages: InstanceMessage<RepairType>[] = [];
 

@@ -13,8 +13,8 @@ import { adviseBootAndReadmitNode } from './rules/guest-diagnosis.ts';
 import { findOutdatedDrbdCopyToPromote } from './rules/readmission-tags.ts';
 
 /**
- * Lets DRBD promote each outdated copy on which a planned repair relies. The newer writes on the other node
- * are thereby given up.
+ * Makes an outdated DRBD copy promotable if a planned repair needs it and the administrator allows that. The
+ * newer writes on the other node are lost.
  *
  * @returns The snapshot, without the repairs whose outdated copy may not be used or could not be made
  * promotable.

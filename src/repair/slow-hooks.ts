@@ -42,8 +42,8 @@ export async function killOfflineJobInPostHooks(
   const { done } = await endJob(call, env, nodeSituation, id, 'kill');
   if (!done) return false;
 
-  // Ganeti lists the killed job as failed, although the node is marked offline. Log a success, or the next
-  // check of the nodes would report a failure and repeat the job.
+  // Log the killed job as a success: it has marked the node offline, although Ganeti lists it as failed.
+  // ganeti-ha would otherwise report a failure and submit the job again.
   const text = `${node} is offline, but the hook ${hook.path} held up its failovers. Job ${id} was ended, and the hook goes on`;
   const log = (event: LogEvent): void => logEvents(env, 'maintd', [event]);
   log({ event: 'job-ended', node, job: id, what: 'offline', outcome: 'success', text });

@@ -108,9 +108,9 @@ function buildPlainOpcodes(
     case 'migrate':
       return buildMigration(action, instance, destination, why);
     case 'failover': {
-      // If the primary node cannot close the disks, change the primary in the configuration instead of
-      // failing over. That does not stop the guest, so it is allowed only if the nodes report that the guest
-      // has no process.
+      // A failover fails if the primary node cannot close the disks. In that case, just change the primary
+      // node in Ganeti's configuration. This would not stop a running guest, so the guest must be known to be
+      // down.
       const mayReassign = retry?.isStuck === true && instance.observed.state.kind === 'down';
       if (mayReassign && target !== undefined) return changePrimaryIfStillOnNode(name, primary, target, why);
       return failOverIfPrimaryUnchanged(name, primary, destination, why);

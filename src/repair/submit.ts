@@ -47,8 +47,8 @@ export interface JobRequest {
   readonly of: Omit<SubmittedRepairJob, 'job'>;
   readonly situation: PermissionContext;
   /**
-   * A token that merges requests: all requests with the same object here become one job. They must have equal
-   * permission contexts.
+   * Requests that have the same object in this field are merged into one Ganeti job. Their `situation` fields
+   * must be equal.
    */
   readonly shares?: object;
   readonly writesTags?: boolean;
@@ -164,8 +164,8 @@ async function submitPriorityClass(
 ): Promise<boolean> {
   const higherJobIds = [...after, ...listJobIds(submission.results)];
 
-  // Submit the starts and ordinary failovers first. The parallel failovers depend on the first failover from
-  // their node, and so need its job ID.
+  // Submit the starts and ordinary failovers first. Each parallel failover needs the job ID of an ordinary
+  // one as its dependency.
   const plainRequests = plain
     .map((step) => requestStepJob(submission, step, higherJobIds))
     .flatMap((request) => splitIfContended(request, submission.facts));
@@ -201,15 +201,17 @@ async function submitFollowers(
     return requestStepJob(submission, { ...step, isInSteps: true }, after);
   };
 
-  // Instances can share a job if they write no tags, leave the same node and need the same permission.
+  // Failovers can share a job if they write no tags, leave the same node and have an equal `situation`.
   const jobs = batchFailoversIntoJobs([...leaders.keys()], facts.limits, (step) => {
     const { writesTags, situation } = requestFollower(step);
     return writesTags ? undefined : JSON.stringify([step.instance.primary, situation]);
   });
 
-  // The daemon submits only a limited number of jobs together with a node's first failover, because more
-  // would delay that failover. The limit is doubled for jobs with several instances: they keep the master so
-  // busy that the next repair pass, which submits the rest, may time out.
+  // Submitting many jobs would delay the first failover from a dead node. The daemon therefore submits only
+  // `maxJobs` now, and the rest in its next repair pass.
+  //
+  // Jobs with several instances get twice the limit. They keep the master so busy that the next pass may time
+  // out.
   // Scenario: `the-first-failovers-do-not-wait-until-all-are-submitted`.
   const hasNewLeader = followers.some(({ leader }) => leader !== undefined);
   const hasSharedJobs = jobs.length < followers.length;
@@ -256,7 +258,7 @@ interface BuiltJob extends JobWithPermissionContext {
 /**
  * Builds the requested jobs and submits them in one call. A rejected job does not stop the others.
  *
- * @returns One result for each request. If luxid does not answer, the jobs are returned as unconfirmed.
+ * @returns One result for each request. If luxid does not answer, its jobs are failures with `known: false`.
  */
 export async function submitJobRequests(
   call: LuxiCall,
@@ -331,12 +333,12 @@ function listJobIds(results: readonly SubmissionResult[]): readonly number[] {
 }
 
 /**
- * Splits a request into one job for the tags and one for the repair, if somebody else's waiting job competes
- * for the instance's lock.
+ * Splits a repair job in two if somebody else's waiting job competes for the instance's lock. One job writes
+ * the tags, and the other repairs the instance.
  *
- * A job that waits for node locks holds the lock of its instance, but releases it at least every 75 s
- * (lib/mcpu.py). All our waiting jobs then get the lock first, because of their priority. A single job would
- * lose the lock to the other job again between its two opcodes.
+ * The competing job holds that lock while it waits for node locks, but releases it at least every 75 s
+ * (lib/mcpu.py). Both of our jobs then go first, because of their priority. A single job would lose the lock
+ * again between its two opcodes.
  * Scenario: `a-job-that-changes-data-and-waits-lets-a-crashed-guest-start`.
  */
 function splitIfContended(request: JobRequest, { jobs }: RepairFacts): readonly JobRequest[] {

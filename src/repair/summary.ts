@@ -105,8 +105,8 @@ function collectReasons(
       );
     }
 
-    // An instance is normally reported only once its repair is overdue. If its repair is forbidden or
-    // suspended, waiting would not help, so it is reported at once.
+    // Report an instance at once if its repair is forbidden or suspended. In other cases, give the repair
+    // some time before reporting it as overdue.
     const wait = waits.find((waiting) => waiting.instance === instance);
     const isLeftAlone =
       ['not-allowed', 'suspended'].includes(state) && findGuestFaultCode(instancePlan) === undefined;
@@ -151,8 +151,9 @@ function describeMissingRuntime({ name }: RepairInstance): Problem {
 }
 
 /**
- * Returns the instances that should run but are not seen running, or are under repair, each with the time at
- * which that state began.
+ * Returns the instances that await recovery, each with the time at which its wait began. These are:
+ * - instances under repair
+ * - instances that should run, but that no node reports as running
  */
 function listWaits(
   { facts, plan }: RepairPassReport,
@@ -248,10 +249,7 @@ export function hasFailoverBacklog({ facts, plan, submitted }: RepairPassReport)
 /** The incidents and problems that follow from the faults which nodes report, as of the last repair pass. */
 export interface NodeFaultSummary extends Pick<RepairState, 'incidents'> {
   readonly reasons: readonly Problem[];
-  /**
-   * Whether the handling of a node's fault waits for something of which the daemon is not notified, so that
-   * the next repair pass must run soon.
-   */
+  /** Whether the daemon must run another repair pass soon to continue handling a node's fault. */
   readonly isOpen?: boolean;
 }
 
@@ -296,8 +294,8 @@ function readResults(last: RepairState, pass: RepairPassReport, nowMs: number): 
 }
 
 /**
- * Returns the previous results for a repair pass that could not run. The reason why it could not run is added
- * as a problem, and replaces any such problem of an earlier pass.
+ * Returns the results to store if a repair pass could not run: the previous results, plus a problem that says
+ * why. Older problems of that kind are dropped.
  */
 function keepResults(last: RepairState, { kind: _, ...refusal }: RepairPassFailure): PassResults {
   const text = 'luxid does not serve this master, so no instance is repaired';

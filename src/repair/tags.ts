@@ -37,9 +37,10 @@ export function readRepairLimits(clusterTags: readonly string[]): RepairConcurre
 const FREE_SLOTS = 2;
 
 /**
- * Lowers the cluster-wide limit on parallel repairs so that some of Ganeti's job slots stay free. The limit
- * applies once to starts and failovers and once to all other repairs, so it may be at most half of the usable
- * slots.
+ * Lowers the cluster-wide limit on parallel repairs so that some of Ganeti's job slots stay free.
+ *
+ * Starts and failovers are counted separately from other repairs, and both groups may reach the limit. Each
+ * group therefore gets half of the usable slots.
  */
 export function capLimitsToJobSlots(
   { cluster, node }: RepairConcurrencyLimits,
@@ -230,8 +231,8 @@ function findContradictions(copies: readonly PendingRepair[]): UnclearTag[] {
 }
 
 /**
- * Returns the tag change that leaves exactly one `pending` tag for each open repair, and removes the
- * `pending` and start tags of all repairs that are not open.
+ * Returns the tag change that cleans up an instance's repair tags. Each open repair keeps exactly one
+ * `pending` tag. All other repairs lose their `pending` and `start` tags.
  *
  * @param copies All `pending` tags.
  * @param open The `pending` tags whose repairs have no result.
@@ -300,9 +301,9 @@ export interface RepairTagState {
 }
 
 /**
- * The most `pending` tags that are read on one instance. A repair needs one, and a second while it is
- * replaced. luxid has to search for each job that they name, so without a limit one instance could hold up
- * all repairs.
+ * The most `pending` tags that an instance may have. A repair needs one, or two while its tag is updated.
+ *
+ * luxid has to look up every job that these tags list. Without a limit, one instance could delay all repairs.
  */
 const MAX_PENDING_TAGS = 8;
 

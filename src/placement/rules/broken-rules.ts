@@ -3,7 +3,7 @@
 
 import { type BrokenRule, type NodeLoad, type PlacedInstance, SOFT_RULES, type SoftRule } from '../facts.ts';
 
-/** The loads of the node that an instance leaves and of its possible targets, without that instance. */
+/** The loads of the source node and the possible targets of a move. The moving instance is not counted. */
 export interface SourceAndTargetNodeLoads {
   readonly source: NodeLoad | undefined;
   /** The nodes of the instance's group that stay in service. */

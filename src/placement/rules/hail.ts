@@ -23,8 +23,8 @@ import { withPrimaryNode } from './layout.ts';
 const MAX_RATINGS = 20_000;
 
 /**
- * The work that each listed instance adds to the estimate of `hail`'s run time. Parsing one instance takes
- * `hail` about as long as scoring this many nodes.
+ * A factor for estimating the run time of `hail`. Parsing one instance takes it about as long as scoring this
+ * many nodes.
  */
 const RATINGS_PER_INSTANCE = 20;
 
@@ -107,8 +107,10 @@ function formatCluster(
 }
 
 /**
- * The name of a dummy node group in the input for `hail`. The group holds the nodes that take no part in the
- * moves, but must be listed because they are the other node of a listed DRBD instance.
+ * The name of a dummy node group in the input for `hail`.
+ *
+ * The input must list both nodes of each DRBD instance. A node that is listed only for that reason goes into
+ * this group.
  */
 const OTHER_GROUP = 'other';
 

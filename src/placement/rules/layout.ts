@@ -149,8 +149,9 @@ function createEmptyLoad(
 const KVM_NODE_MEMORY = 4_096;
 
 /**
- * The unit to which the memory that a node uses for itself is rounded up, in MiB. Rounding hides small
- * fluctuations, so that a real failover chooses the same nodes that `gnt-ha check` has predicted.
+ * A node's own memory usage is rounded up to a multiple of this many MiB.
+ *
+ * Small fluctuations could otherwise make a failover choose other nodes than `gnt-ha check` has predicted.
  */
 const MEMORY_STEP = 1_024;
 

@@ -36,9 +36,8 @@ const MAX_REORDERED = 200;
 /**
  * Chooses nodes for several instances together.
  *
- * An instance breaks a soft rule, such as N+1 or an exclusion tag, only if it would break an equally or more
- * important rule on every other node with room. Among equally good nodes, the one that `hail` advises is
- * chosen.
+ * Soft rules, such as N+1 and exclusion tags, are broken only if no better node is available. The advice of
+ * `hail` decides between equally good nodes.
  *
  * @param requests The requests in the order in which they get free resources, the most important first.
  */
@@ -68,8 +67,10 @@ export function placeInstances(facts: PlacementFacts, requests: readonly Placeme
 }
 
 /**
- * The fraction of a node's spare memory that starting guests may use on top of their `minmem`. The rest is a
- * safety margin, because the node's free memory fluctuates.
+ * The fraction of a node's spare memory that is shared among the guests that start there. Spare memory is
+ * what remains after each guest has got its `minmem`.
+ *
+ * The fraction is below 1 because free memory fluctuates.
  */
 const SPARE_SHARE = 0.9;
 
@@ -190,9 +191,11 @@ function listBrokenRules(placements: Placements): readonly BrokenRule[] {
 }
 
 /**
- * Finds the instances that should not move back to their original node `home`, because that node lacks
- * something they need, or would break the placement rules more than their current node does. The instances
- * are checked in order, on the assumption that the earlier ones have moved back where allowed.
+ * Finds the instances that should not move back to their original node, `home`. There are two reasons:
+ * - That node lacks something that the instance needs, such as a bridge.
+ * - The instance would break the placement rules more seriously there than on its current node.
+ *
+ * Each instance that may move back adds to the load of `home` before the next one is checked.
  *
  * @returns The objection for each such instance, by its name.
  */
@@ -405,8 +408,8 @@ class Placer {
   }
 
   /**
-   * Keeps the nodes on which the job is most likely to succeed without waiting. This filter takes precedence
-   * over soft placement rules such as N+1.
+   * Narrows the possible targets to the nodes on which the instance's job is most likely to succeed at once.
+   * This matters more than soft placement rules such as N+1.
    */
   #prefer(choices: readonly Choice[], request: PlacementRequest): readonly Choice[] {
     const { move, tried = [] } = request;
@@ -449,15 +452,19 @@ function toNoPlace(because: string): NoPlace {
 }
 
 /**
- * The tolerance for comparing free resources: a node with at least this fraction of the highest free amount
- * ties with the best node. Small fluctuations of free memory thus do not make a real failover choose another
- * node than `gnt-ha check` has predicted.
+ * The tolerance for comparing the free resources of nodes. For example, if the best node has 100 GiB free, a
+ * node with 90 GiB is just as good.
+ *
+ * Small fluctuations could otherwise make a failover choose another node than `gnt-ha check` has predicted.
  */
 const ROOMY_SHARE = 0.9;
 
 /**
- * Chooses a node by the soft rules, then by the advice of `hail`, the free resources and the fewest
- * instances.
+ * Chooses the best target node. The criteria are, in this order:
+ * - the least serious violations of placement rules
+ * - the advice of `hail`
+ * - the most free memory or disk space
+ * - the fewest instances
  */
 function selectBest(
   fitting: readonly Choice[],

@@ -34,9 +34,8 @@ export function adviseOnUnhealthyInstance(
 ): Remedy {
   const { diagnosis, subject } = plan;
 
-  // If the instance's current data is only on a node that is out of service, advise getting that node back.
-  // The usual advice (to fence, retry, resume or remove a tag) would let the repair continue, which could end
-  // in a reinstallation that erases the data.
+  // If only an unavailable node has the instance's current data, advise bringing that node back. The usual
+  // advice would unblock the repair, which might then reinstall the instance and erase its data.
   // Scenario: `a-guest-with-local-disks-waits-for-its-node`.
   const hasRemedyForCopies =
     diagnosis.kind === 'blocked' && ['runs-twice', 'old-copy'].includes(diagnosis.rule);
@@ -62,7 +61,7 @@ function isInService(node: RepairNode | undefined): boolean {
   return node.state !== 'dead' && node.state !== 'unknown' && node.state !== 'offline-running';
 }
 
-/** Advises a suspension if the policy or a pending repair allows a reinstallation, and otherwise nothing. */
+/** Advises suspending the instance's repairs if they could reinstall it, which would erase its disks. */
 function adviseAgainstReinstall({ policy, subject }: InstanceRepairPlan): Remedy {
   const isAllowed = policy.kind === 'allowed' && policy.type === 'reinstall';
   const isPending = subject.tags.some((tag) => tag.startsWith(`${AUTOREPAIR_PREFIX}pending:reinstall:`));
@@ -167,7 +166,7 @@ function advisePolicy(policy: RepairPolicy, { type }: RepairableDiagnosis): Reme
   return advise('To allow such repairs, run', `gnt-ha setup --set repairs.policy=${type}`);
 }
 
-/** Returns the remedy for a repair that the permissions table forbids. */
+/** Returns the advice for a repair that a cluster-wide state forbids, such as a pause or observe mode. */
 function adviseOnStop(instance: string, stop: PermissionRefusal | undefined): Remedy {
   // Scenario: `in-observe-mode-the-advice-starts-a-guest-whose-node-is-back`.
   const isLeftToAdministrator = stop?.kind === 'observe-only' || stop?.kind === 'repairs-off';

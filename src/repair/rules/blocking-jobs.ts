@@ -25,7 +25,7 @@ function isLocalExport(op: Opcode): boolean {
   return op.OP_ID === EXPORT_OPCODE && op.mode !== 'remote';
 }
 
-/** Whether an opcode is a local export that changes no data. */
+/** Whether an opcode exports within this cluster, without removing the instance or zeroing free space. */
 function isBackup(op: Opcode): boolean {
   return isLocalExport(op) && op.remove_instance !== true && op.zero_free_space !== true;
 }
@@ -53,8 +53,8 @@ export interface JobQueueFacts {
   readonly slots: number;
   readonly clusterTags: readonly string[];
   /**
-   * The IDs of the jobs, other than our repairs, that work on an instance which has crashed or whose primary
-   * node is dead. The start or failover of that instance has to wait until they end.
+   * The IDs of the jobs that work on a guest which has crashed or lost its primary node. The guest cannot be
+   * started until they end. Our own repair jobs are not listed.
    */
   readonly stranded: readonly number[];
 }
@@ -73,7 +73,12 @@ function canStepAside({ status, ops }: OpenJob, isOnInstance: boolean): boolean 
   return isBackup(op) || (isOnInstance && isMigration);
 }
 
-/** Returns the running or removable jobs for which a job waits, directly or through other waiting jobs. */
+/**
+ * Returns the jobs that block the job `id`.
+ *
+ * If a blocking job is itself waiting, the search continues with the jobs that block it. The search stops at
+ * a running job, or at a waiting job that is safe to cancel.
+ */
 export function listBlockingJobs(id: number, { jobs, locks }: JobQueueFacts): readonly OpenJob[] {
   const byId = new Map(jobs.map((job) => [job.id, job]));
   const reached = new Set([id]);
@@ -82,9 +87,9 @@ export function listBlockingJobs(id: number, { jobs, locks }: JobQueueFacts): re
   const visitLockOwner = (ownerId: number, isOnInstance: boolean): void => {
     const owner = byId.get(ownerId);
 
-    // A job that holds the instance's lock while it waits for other locks soon releases it (see
-    // `splitIfContended`). Do not search for that job's own blockers: removing them would let it run ahead of
-    // the recovery.
+    // If the owner of the instance's lock is waiting for other locks, it soon releases this one (see
+    // `splitIfContended`). Leave the jobs that block the owner alone. Without them, the owner would run
+    // before our start or failover.
     const willReleaseLock = isOnInstance && owner?.status === 'waiting';
     if (owner !== undefined && canStepAside(owner, isOnInstance)) {
       obstacles.add(owner);
@@ -129,8 +134,9 @@ export function planUnblocking(recovery: readonly OpenJob[], facts: JobQueueFact
     .filter((job) => obstacles.includes(job) || stranded.includes(job.id))
     .filter(({ running }) => running !== undefined && mayEnd(running, clusterTags));
 
-  // Also cancel all waiting backups if the recovery needs their job slots, or if they would take over the
-  // locks that an aborted backup releases.
+  // Cancel all waiting backups in two cases:
+  // - Our starts and failovers need their job slots.
+  // - A running backup is aborted. The waiting ones would take the locks that it releases.
   const lacksSlot =
     recovery.some(({ status }) => status === 'queued') &&
     jobs.filter(({ status }) => status !== 'queued').length >= slots;
@@ -140,7 +146,7 @@ export function planUnblocking(recovery: readonly OpenJob[], facts: JobQueueFact
   return { end, cancel: [...new Set([...waitingObstacles, ...waitingBackups])] };
 }
 
-/** Whether no job of the recovery runs, although one of our queued jobs has no unfinished dependency. */
+/** Whether Ganeti's queue seems stuck: no job in `recovery` runs, yet one of our queued jobs is ready. */
 export function isRecoveryStalled(recovery: readonly OpenJob[], jobs: readonly OpenJob[]): boolean {
   if (recovery.length === 0 || recovery.some(({ status }) => status === 'running')) return false;
 
@@ -188,9 +194,11 @@ export function isFailoverInPostHooks(
 }
 
 /**
- * Returns the node that a resource agent's job has marked offline, if the job now only waits for its post
- * hooks. The offline flag alone does not prove that the job is that far: after setting it, Ganeti still has
- * to promote another master candidate and revoke the node's keys.
+ * Checks whether a job from our resource agent has marked a node offline and now only waits for its post
+ * hooks. If so, returns the name of that node.
+ *
+ * Checking the offline flag alone would not be enough. After setting it, the job still has to promote another
+ * master candidate and revoke the node's keys.
  * Scenario: `a-slow-hook-after-the-offline-job-delays-no-failover`.
  */
 export function findNodeSetOfflineByJob(
@@ -242,8 +250,10 @@ export interface RecoveryJobs extends Pick<JobQueueFacts, 'stranded'> {
 export const NO_RECOVERY_JOBS: RecoveryJobs = { jobs: new Map(), stranded: [] };
 
 /**
- * Finds the jobs for which the guests that should run, but do not, are waiting. While failovers are
- * forbidden, as during a pause, the result is empty, so that no other job is ended for their sake.
+ * Finds the jobs that must end before the guests that are down can run again.
+ *
+ * The result is empty while failovers are forbidden, for example during a pause. As a consequence, no backup
+ * or other job is aborted then.
  */
 export function collectRecoveryJobs(
   facts: RepairFacts,
@@ -295,8 +305,8 @@ function findRecoveryJobs(
   for (const { id, step, instances } of [...earlierJobs, ...newJobs]) {
     const [name = ''] = instances;
 
-    // For a guest that is down, even a job that only changes tags is part of the recovery, because the
-    // guest's start is submitted only after that job.
+    // If a guest is known to be down, count even a job that only changes its tags. The guest's start is not
+    // submitted until that job has ended.
     const isAwaited = isStartOrFailover(step) ? guests.all.has(name) : guests.down.has(name);
     if (isAwaited) jobs.set(id, [...(jobs.get(id) ?? []), name]);
   }

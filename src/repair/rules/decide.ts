@@ -94,11 +94,13 @@ function changeTags(
 }
 
 /**
- * Whether an earlier failed repair of this type can be forgotten, so that it no longer prevents new repairs.
+ * Whether the tag of a failed repair may be removed automatically. It may in these cases:
+ * - The instance is healthy.
+ * - It needs a start, and the repair policy allows that.
+ * - It needs a failover, the repair policy allows that, and the failed repair was not a failover.
  *
- * A failure is forgotten if the instance is healthy, if it needs a start, or if it needs a failover and a
- * less risky repair has failed. A failed reinstallation is never forgotten automatically, because only an
- * administrator can tell whether the disks are empty.
+ * The tag of a failed reinstallation always stays. Only an administrator can tell whether the disks are
+ * empty.
  * Scenario: `a-failed-migration-forbids-no-failover-and-is-forgotten-when-a-person-has-mended-it`.
  */
 function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceRepairFacts): boolean {
@@ -111,9 +113,11 @@ function isFailureOver(type: RepairType, { diagnosis, policy }: InstanceRepairFa
 }
 
 /**
- * Decides what to do with an instance whose tags record a failed repair, and returns undefined for any other.
- * As in Ganeti's autorepair design, such an instance is not repaired, but here only until `isFailureOver`
- * allows the tag's removal.
+ * Decides what to do with an instance that has the `result` tag of a failed repair. Returns undefined if it
+ * has no such tag.
+ *
+ * As in Ganeti's autorepair design, the tag prevents further repairs. However, ganeti-ha removes the tag by
+ * itself in some cases: see `isFailureOver`.
  */
 function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | undefined {
   const { diagnosis, records } = instanceCase;
@@ -139,8 +143,8 @@ function decideFailed(instanceCase: InstanceRepairFacts): InstanceDecision | und
 }
 
 /**
- * Returns the decision to skip an instance whose repairs are suspended or that has an unreadable autorepair
- * tag, and undefined for any other instance. Even the pending repairs of a skipped instance stay open.
+ * Decides to skip an instance if its repairs are suspended, or if an autorepair tag cannot be read. Otherwise
+ * returns undefined. A skipped instance keeps its `pending` tags.
  */
 function decideSkipped({ instance, policy, records }: InstanceRepairFacts): InstanceDecision | undefined {
   if (policy.kind === 'suspended') {
@@ -174,8 +178,8 @@ interface RepairJobs {
    */
   readonly known: readonly RepairJob[];
   /**
-   * The IDs of the repair's jobs that its `pending` tag does not list yet. The tag lags behind, because a job
-   * has no ID yet when the tag that it writes is composed.
+   * The IDs of the repair's jobs that its `pending` tag does not list yet. A job cannot write its own ID into
+   * the tag, because Ganeti assigns the ID only on submission.
    */
   readonly unlisted: readonly number[];
   /** The job IDs in the `pending` tag for which no status is known. */
@@ -195,8 +199,8 @@ export function findRepairJobs(pending: PendingRepair, { instance, jobs }: Insta
     .filter((job) => job !== undefined);
   const known = [...new Set([...submitted, ...listed])].sort((left, right) => left.id - right.id);
 
-  // Only jobs newer than all those in the `pending` tag need to be added to it. Older ones may have been
-  // dropped to fit Ganeti's limit on the length of a tag.
+  // Add a job to the `pending` tag only if it is newer than all jobs listed there. Older IDs may have been
+  // dropped on purpose, because Ganeti limits the length of a tag.
   const newestListedId = Math.max(-1, ...pending.jobs);
   return {
     known,
@@ -206,8 +210,8 @@ export function findRepairJobs(pending: PendingRepair, { instance, jobs }: Insta
 }
 
 /**
- * Returns why the repair has to wait, if a job still works on the instance or the outcome of one of its
- * repair jobs is unknown. Nothing new is submitted for the instance until that job has ended.
+ * Returns a reason to wait if a job still works on the instance. A repair job whose status is unknown counts
+ * as still working.
  */
 export function findUnfinishedJobWait(instanceCase: InstanceRepairFacts): ExplainedRepairWait | undefined {
   const jobs = instanceCase.jobs.unfinished.get(instanceCase.instance.name) ?? [];
@@ -237,8 +241,8 @@ function mayOvertake(job: RepairJob, { diagnosis, instance }: InstanceRepairFact
     instance.observed.state.kind === 'down';
   if (!needsUrgentStep || !job.isStandingBy) return false;
 
-  // Never try to overtake an administrator's waiting failover with ours. If theirs ran first after all, ours
-  // would stop the guest again.
+  // Do not submit a failover while an administrator's failover of this instance is waiting. If theirs ran
+  // first, ours would stop the guest again.
   const isSecondFailover = job.step === 'failover' && diagnosis.step === 'failover';
   return !isSecondFailover;
 }
@@ -356,8 +360,8 @@ function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string)
   const resumedId = step === 'start' ? findRepairIdOfRecentRestart(records, nowMs) : undefined;
   const id = resumedId ?? newId();
 
-  // If the policy allows the first repair step but not a later one, begin anyway with the type that it
-  // allows. Even a partial repair, such as a new mirror without the migration, makes the data safer.
+  // If the repair policy allows only the first step, begin the repair anyway. For example, a new mirror makes
+  // the data safer even if the migration after it is forbidden.
   const allowedType = permitsRepairType(policy.type, type) ? type : policy.type;
   const set = [formatPendingTag({ type: allowedType, id, since: nowSeconds, jobs: [] })];
 
@@ -369,9 +373,10 @@ function decideNewRepair(instanceCase: InstanceRepairFacts, newId: () => string)
 }
 
 /**
- * Says why a broken instance is not repaired. If it would need a reinstallation, the text does not mention
- * the policy: the administrator should bring back the node with the data, rather than allow a repair that
- * erases it.
+ * Explains to the administrator why a broken instance is not repaired.
+ *
+ * For a reinstallation, the text does not mention that the repair policy forbids it. That would invite the
+ * administrator to allow it and erase the data, instead of bringing back the failed node.
  */
 function describeForbidden({ step, because }: RepairableDiagnosis, limit: string): string {
   return step === 'reinstall' ? because : `${because}, and ${limit}`;
@@ -403,8 +408,8 @@ function decidePendingRepair(instanceCase: InstanceRepairFacts, pending: Pending
   if (nodeWait !== undefined) return decideToWait('pending', nodeWait);
   if (stopped !== undefined) return waitUntilAllowed('pending', because, stopped);
 
-  // Before a reinstallation, the tag that requests a start afterwards must be set exactly if the admin state
-  // is up. The tag also stays if an earlier attempt to reinstall has stopped the instance.
+  // A reinstallation stops the instance, so a tag records whether to start it afterwards. Make that tag match
+  // the admin state. Keep the tag after an earlier attempt, which may itself have stopped the instance.
   const hasStartTag = records.starts.has(pending.id);
   const isUp = instance.adminState === 'up';
   const isStartTagWrong = isUp ? !hasStartTag : hasStartTag && !wasReinstallTried;
@@ -416,8 +421,8 @@ function decidePendingRepair(instanceCase: InstanceRepairFacts, pending: Pending
 }
 
 /**
- * Returns why a new DRBD mirror or a first reinstallation still waits for the failed node to come back with
- * its data, or undefined if it need not wait.
+ * Returns a reason to wait if the failed node should get more time to come back with its data. This delays
+ * two steps: replacing a DRBD secondary, and the first attempt to reinstall an instance.
  */
 function findNodeReturnWait(
   { step, because }: Pick<RepairableDiagnosis, 'step' | 'because'>,
@@ -437,9 +442,11 @@ function findNodeReturnWait(
 }
 
 /**
- * Ends a pending repair whose type (such as `fix-storage`) does not cover the step that is needed now. If
- * that step is a start or failover which the policy allows, the end is not reported, because
- * `planRepairsWithTagChanges` begins a new repair in the same job.
+ * Ends a pending repair whose type does not allow the step that is needed now. For example, the primary node
+ * dies during a `fix-storage` repair, so the instance needs a failover.
+ *
+ * Nothing is reported if a start or failover follows at once as a new repair (see
+ * `planRepairsWithTagChanges`).
  * Scenario: `failed-starts-do-not-delay-a-failover`.
  */
 function endTooWeakRepair(
@@ -457,8 +464,10 @@ function endTooWeakRepair(
 }
 
 /**
- * Describes the failed attempts to bring the guest up, once they are worth reporting. The description remains
- * while the next attempt runs, so that the problem does not come and go.
+ * Describes the failed attempts to start or fail over a guest. Returns undefined while they are too few or
+ * too recent to report.
+ *
+ * Running jobs are ignored, so that the reported problem does not disappear during each retry.
  */
 function findWhySlow(instanceCase: InstanceRepairFacts): string | undefined {
   const { diagnosis, records } = instanceCase;
@@ -475,8 +484,8 @@ function findWhySlow(instanceCase: InstanceRepairFacts): string | undefined {
 }
 
 /**
- * Returns the repair step that the instance needs. A guest that is not running is taken to need a start even
- * while a job works on it.
+ * Returns the repair step that the instance needs. While a job works on the instance, the diagnosis may name
+ * no step. The result is then `start` if the guest is not running.
  */
 function findNeededStep({ diagnosis, instance }: InstanceRepairFacts): RepairStepKind | undefined {
   if (diagnosis.kind === 'broken') return diagnosis.step;
@@ -510,7 +519,7 @@ export function decideInstanceRepair(
   const decision = decideByRepairs(instanceCase, newId);
   const whySlow = decision.state === 'pending' ? findWhySlow(instanceCase) : undefined;
 
-  // During a pause no retry follows, so the pause is reported rather than the failed attempts.
+  // If repairs are forbidden now (by a pause, for example), report that instead of the failed attempts.
   const isStopped = decision.action.kind === 'wait' && decision.action.wait === 'stopped';
   if (whySlow === undefined || isStopped) return decision;
 
@@ -518,23 +527,23 @@ export function decideInstanceRepair(
 }
 
 /**
- * Plans a tag job for an instance that is otherwise skipped, if an earlier repair job has left tags to be
- * written later. These tags must not be lost, because they name the node to which the instance can be brought
- * back.
+ * Plans a job that writes the tags which an earlier start or failover has left unwritten.
+ *
+ * This is needed even if the instance is otherwise skipped, for example because its repairs are suspended.
+ * The tags name its original node, which `gnt-ha readmit` needs in order to move it back.
  * Scenario: `an-instance-that-is-suspended-during-its-failover-can-be-brought-back`.
  */
 function writeDeferred(settled: InstanceDecision, instanceCase: InstanceRepairFacts): InstanceDecision {
   const isDue = instanceCase.instance.writtenTags !== undefined && settled.action.kind === 'none';
   if (!isDue || findUnfinishedJobWait(instanceCase) !== undefined) return settled;
 
-  // An empty change is enough, because the tags that are still to be written are added to every tag job on
-  // submission.
+  // The change can be empty: the unwritten tags are added to it when the job is submitted.
   return { ...settled, action: { kind: 'tag', set: [], remove: [] } };
 }
 
 /**
- * Decides what to do with an instance whose repairs are not ruled out by a suspension, a failure or an
- * unreadable tag. While a job works on the instance, any action is postponed.
+ * Decides the next repair action for an instance, and postpones it while a job works on the instance. The
+ * caller has already handled suspended repairs, failed repairs and unreadable tags.
  */
 function decideByRepairs(instanceCase: InstanceRepairFacts, newId: () => string): InstanceDecision {
   const jobWait = findUnfinishedJobWait(instanceCase);
@@ -554,8 +563,10 @@ function decideByDiagnosis(instanceCase: InstanceRepairFacts, newId: () => strin
 }
 
 /**
- * Cleans up outdated tags, or adds the ended jobs of the oldest pending repair to its tag. A job cannot add
- * itself, because its ID is not known when it is built.
+ * Plans an update of the instance's repair tags, if they need one. The update either removes outdated tags,
+ * or adds missing job IDs to the oldest `pending` tag.
+ *
+ * IDs are missing because a job's opcodes are built before Ganeti assigns its ID.
  */
 function correctTags(instanceCase: InstanceRepairFacts): InstanceDecision | undefined {
   const { active, tidy } = instanceCase.records;

@@ -23,7 +23,8 @@ export function toDecisionTableNodeState(state: RepairNodeState): DecisionTableN
 }
 
 /**
- * A cell of the decision table. `type` is the riskiest repair that is needed until the instance is healthy.
+ * A cell of the repair decision table. `step` is the next repair step. If more steps have to follow, `type`
+ * is the repair type of the riskiest of them all.
  */
 export type DecisionTableOutcome =
   | { readonly kind: 'healthy' }

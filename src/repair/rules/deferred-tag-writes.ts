@@ -1,5 +1,5 @@
-// The rules for deferred tags. To save time, a job that starts a guest writes no tags. Its reason trail names
-// the tags that are due, and a later job writes them.
+// The rules for writing repair tags late. To save time, a start or failover job may just note its tag changes
+// in its reason trail. A later job then writes the tags.
 
 import { isFormerNodeOrVolumeTag, KEEP_VOLUMES_TAG } from '../../state/former-node-tags.ts';
 import type { PendingRepair, RepairInstance, RepairJob, TagChange } from '../facts.ts';
@@ -14,8 +14,9 @@ export function encodeTagChangeForReasonTrail({ set, remove }: TagChange): reado
 }
 
 /**
- * Whether a tag may be written later from a job's reason trail, which holds only for tags that merely
- * document a repair. Other tags are rejected because anyone who submits a job can write a reason trail.
+ * Whether a tag may be noted in a job's reason trail and written later.
+ *
+ * Only tags that merely document a repair qualify, because anyone who submits a job can forge a reason trail.
  */
 function isDeferrable(tag: string): boolean {
   const kind = parseRepairTag(tag)?.kind;
@@ -29,10 +30,10 @@ function findPending({ set }: TagChange): PendingRepair | undefined {
 }
 
 /**
- * Whether a start or failover job may leave this tag change for a later job to write.
- *
- * The change must add the `pending` tag of a new repair, because the presence of that repair's tags later
- * shows whether the change was written. A tag that protects data is always written at once.
+ * Whether a start or failover job may leave this tag change for a later job to write. Both must hold:
+ * - The change adds the `pending` tag of a new repair. Later repair passes look for that repair's ID to see
+ *   whether the change was written.
+ * - All its tags merely document the repair. A tag that protects data must be written at once.
  */
 export function canDeferTagWrite(change: TagChange, instance: RepairInstance): boolean {
   const written = readRepairTagState(instance.writtenTags ?? instance.tags);
@@ -41,16 +42,16 @@ export function canDeferTagWrite(change: TagChange, instance: RepairInstance): b
 }
 
 /**
- * Merges a planned tag change with the one that an earlier job has left unwritten. The result applies to the
- * tags that are really in Ganeti's configuration.
+ * Combines a planned tag change with the change that an earlier job has left unwritten, so that one job can
+ * write both.
  */
 export function mergeDeferredTagChange(change: TagChange, { tags, writtenTags }: RepairInstance): TagChange {
   return writtenTags === undefined ? change : diffTags(writtenTags, applyTagChange(tags, change));
 }
 
 /**
- * Whether a job is an attempt at a repair. A job that ended without ever running is none, for example if it
- * depended on a job that failed to mark the node offline.
+ * Whether a job counts as an attempt to repair an instance. A job that ended without ever running does not
+ * count. This happens, for example, if a job that it depends on has failed.
  */
 function isRepairAttempt({ repair, status, untouched }: RepairJob): boolean {
   return repair !== undefined && (status === 'unfinished' || untouched !== true);
@@ -66,8 +67,8 @@ export interface DeferredTagChange {
 }
 
 /**
- * Returns the tag change that an instance's newest repair job has left for a later job to write, or undefined
- * if there is none or the instance's tags already show it.
+ * Returns the tag change that is noted in the reason trail of the instance's newest repair job. Returns
+ * undefined if no change is noted, or if it has already been written.
  *
  * @param jobs The jobs on this instance, oldest first.
  */
@@ -85,8 +86,8 @@ export function findUnwrittenTagChange(
   const isWritten = tags.map(parseRepairTag).some((tag) => {
     if (tag?.kind === 'pending') return tag.pending.id === pending.id;
 
-    // Compare the time as well as the repair ID. A guest that crashes again reuses the ID of its last repair,
-    // so an older `result` tag does not prove that this change was written.
+    // Compare the time as well as the repair ID. The ID is reused if a guest crashes again soon, so the
+    // `result` tag may be from the previous crash.
     return tag?.kind === 'result' && tag.result.id === pending.id && tag.result.at >= pending.since;
   });
   return isWritten ? undefined : { job: job.id, change };
@@ -100,8 +101,9 @@ function readDeferredTags({ reasons = [] }: RepairJob, prefix: string): readonly
 }
 
 /**
- * Whether a later job has written the tags that a repair job left unwritten. If so, they must not be written
- * again even if they are missing, because somebody has then removed them.
+ * Whether the tags that a repair job noted in its reason trail have been written by a later job.
+ *
+ * They must be written only once. If they are missing afterwards, somebody has removed them on purpose.
  * Scenario: `a-removed-result-tag-does-not-come-back`.
  */
 export function wereDeferredTagsWritten({ job }: DeferredTagChange, tagJobs: readonly RepairJob[]): boolean {

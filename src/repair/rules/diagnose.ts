@@ -92,8 +92,10 @@ export function diagnose(instance: RepairInstance, given: InstanceNodes): Instan
 }
 
 /**
- * Treats a secondary node that is offline, silent and not expected back as dead, provided that the primary
- * node is up. This is safe without fencing, because the guest does not run on its secondary node.
+ * Treats a DRBD secondary node that seems gone for good (`isRetired`) as dead, so that it can be replaced.
+ * This is done only while the primary node is up.
+ *
+ * No fencing is needed, because the guest does not run on its secondary node.
  */
 function giveUpRetiredSecondary(nodes: InstanceNodes): InstanceNodes {
   const { primary, secondary } = nodes;
@@ -112,7 +114,9 @@ export function describeStorageNotDeclaredShared(provider: string): string {
   return `the setting repairs.storage does not declare ${provider} as shared`;
 }
 
-/** Returns how an instance that is down can leave its running primary node. */
+/**
+ * Returns how the instance can move to another node if it fails to start on its primary, or why it cannot.
+ */
 function findEscape(
   instance: RepairInstance,
   { secondary, hasOtherNode }: InstanceNodes,
@@ -124,8 +128,8 @@ function findEscape(
   if (storage === undefined) return impossible('its disk template is not known');
   if (instance.isDeclaredLocal) return impossible(NOT_COPYABLE);
 
-  // Storage that is not declared as shared may exist on one node only. Such an instance may therefore try
-  // another node only if a node failure has already moved it off its original node.
+  // Do not move an instance whose storage is not declared as shared: its disks may exist only on this node.
+  // The exception is an instance that came here after a node failure, since its disks may be on its old node.
   // Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
   if (undeclared !== undefined && !isInstanceDisplacedByFailure(tags, primary)) {
     return impossible(describeStorageNotDeclaredShared(undeclared));
@@ -146,9 +150,10 @@ function findEscape(
 }
 
 /**
- * Blocks a repair step that needs a node which is off or shutting down. Without this check, the step would
- * fail three times and the repair would be given up, so that the instance would stay down even after that
- * node was fenced.
+ * Blocks a repair step that needs a node which is powered off or shutting down.
+ *
+ * The step would otherwise fail three times, and the repair would be given up. The instance would then stay
+ * down even after that node was fenced.
  * Scenario: `no-instance-is-moved-from-a-drained-node-that-is-off`.
  */
 function findNodeOff(
@@ -216,8 +221,9 @@ function diagnoseByNodes(
 }
 
 /**
- * Adjusts the repair from the decision table in two cases: moving a stopped instance needs only the policy
- * `migrate`, and a node whose fault makes live migration unsafe is left by failover.
+ * Applies two exceptions to the repair decision table:
+ * - Copying the disks of a stopped instance needs only the repair policy `migrate`.
+ * - If the primary node reports a fault that makes live migration unsafe, a failover is used instead.
  */
 function adjustStep(
   diagnosis: RepairableDiagnosis,
@@ -267,8 +273,8 @@ function findRehearsal(
   { adminState }: RepairInstance,
   { primary, secondary }: InstanceNodes,
 ): InstanceDiagnosis | undefined {
-  // `gnt-ha rehearse` moves all running instances away before it fences a node. An instance that should run
-  // and still has that node as its primary has a real outage, so its repair is not blocked.
+  // Ignore a rehearsal on the primary node if the instance should be running. `gnt-ha rehearse` moves running
+  // instances away before it fences a node, so an instance that is still there has a real outage.
   const candidates = adminState === 'up' ? [secondary] : [secondary, primary];
   const node = candidates.find(
     (candidate) =>
@@ -298,8 +304,10 @@ function findOutcome(
 }
 
 /**
- * Returns a node's state in the decision table. A node in maintenance counts as online: `gnt-ha maintenance`
- * drains it only briefly and moves its instances itself, so new mirrors would be copied for nothing.
+ * Returns the state under which a node is looked up in the repair decision table.
+ *
+ * A node that `gnt-ha maintenance` has drained counts as online. That command moves the instances itself, and
+ * the node returns soon, so replacing its DRBD mirrors would be wasted work.
  */
 function findTableState({ state, tags }: RepairNode): DecisionTableNodeState {
   const isDrainedForMaintenance =

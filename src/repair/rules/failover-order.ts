@@ -24,13 +24,15 @@ export interface FailoverPriorityGroup<Step> {
   /** The starts, and the failovers that use Ganeti's own opcode. */
   readonly plain: readonly Step[];
   /**
-   * The failovers that are split into two opcodes so that they can run in parallel (see `failOverByChangingPrimary`).
-   * Each waits for its `leader`, the first failover from the same node, which uses Ganeti's own opcode.
+   * The failovers that run in parallel. Each is split into two opcodes (see `failOverByChangingPrimary`).
+   *
+   * `leader` is the first failover from the same node. It is an ordinary Ganeti failover, and the others wait
+   * for it.
    */
   readonly inSteps: readonly { readonly step: Step; readonly leader: Step | undefined }[];
   /**
-   * The parallel failovers that have to wait until DRBD has noticed the death of the primary node. The daemon
-   * leaves them, and all lower priorities, to a later repair pass.
+   * The failovers that cannot run in parallel yet, because DRBD has not noticed that the primary node is
+   * dead. The daemon submits them in a later repair pass. Instances of lower priority wait until then too.
    */
   readonly held: readonly Step[];
 }
@@ -42,8 +44,8 @@ export interface FailoverPriorityGroup<Step> {
 const MIN_SIDE_BY_SIDE = 4;
 
 /**
- * How long unfinished starts and failovers may delay less urgent repairs while none of them makes progress.
- * The limit keeps a hung job from blocking those repairs forever.
+ * How long less urgent repairs wait for starts and failovers that make no progress. Without this limit, one
+ * hung job would block those repairs forever.
  */
 const MAX_WAIT_MS = 120_000;
 
@@ -87,9 +89,9 @@ function buildPriorityClass<Step extends UrgentStep>(
   const followers = findFollowers(sorted, facts);
   const followerSteps = new Set(followers.map(({ step }) => step));
 
-  // Postpone a parallel failover while the secondary's DRBD still sees its dead peer as connected, because
-  // DRBD would refuse the start. Ganeti's own failover opcode is no better: it would wait for DRBD while
-  // holding the dead node's lock.
+  // Postpone a parallel failover while DRBD on the secondary node still reports the dead primary as
+  // connected. DRBD would refuse the promotion. An ordinary failover would not help: it would wait for DRBD
+  // too, and hold the dead node's lock meanwhile.
   // Scenario: `failovers-of-drbd-run-side-by-side-when-drbd-has-noticed-the-death`.
   const isHeld = ({ instance }: Step): boolean => instance.observed.isSecondaryConnected === true;
 
@@ -102,9 +104,10 @@ function buildPriorityClass<Step extends UrgentStep>(
 }
 
 /**
- * Whether a failover would hinder others, and should therefore go last within its priority. A DRBD failover
- * holds the lock of the dead node for longer. A guest whose memory is reduced after its start first takes all
- * free memory of its new node.
+ * Whether a failover should run last among those of its priority, because it would hinder the others:
+ * - A DRBD failover holds the dead node's lock longer than other failovers do.
+ * - A guest with a `memoryLimit` may take all free memory of its new node. The limit is applied only after
+ *   the guest has started.
  */
 function delaysOthers({ instance, action }: UrgentStep): boolean {
   return action.step === 'failover' && (instance.template === 'drbd' || action.memoryLimit !== undefined);
@@ -133,8 +136,10 @@ interface RecentJob {
 }
 
 /**
- * Returns our unfinished start and failover jobs, except those that seem to hang: their repair is older than
- * `MAX_WAIT_MS`, and no failover has succeeded within that time.
+ * Returns our unfinished start and failover jobs, without those that seem to hang.
+ *
+ * A job seems to hang if its repair began more than `MAX_WAIT_MS` ago, and no failover has succeeded
+ * recently.
  */
 function listRecentJobs({ jobs, instances, nowMs }: RepairFacts): readonly RecentJob[] {
   const byName = new Map(instances.map((instance) => [instance.name, instance]));
@@ -155,9 +160,10 @@ function listRecentJobs({ jobs, instances, nowMs }: RepairFacts): readonly Recen
 }
 
 /**
- * Finds the failovers that are split into two opcodes so that they can run in parallel. The first instance of
- * each dead node, the leader, is left out: it runs first and alone with Ganeti's own opcode, which is the
- * fastest way for a single instance.
+ * Selects the failovers that run in parallel, each as a change of the primary node followed by a start.
+ *
+ * The first failover from each dead node (the leader) is not selected. It runs before the others as an
+ * ordinary Ganeti failover, which is faster for a single instance.
  */
 function findFollowers<Step extends UrgentStep>(
   steps: readonly Step[],
@@ -179,9 +185,10 @@ function findFollowers<Step extends UrgentStep>(
 }
 
 /**
- * Whether a failover may be split into a change of the primary node and a start. That skips Ganeti's checks
- * of the target node (flags, memory, instance policy and bridges), so the target must have answered the
- * queries with which the planner makes the same checks.
+ * Whether a failover may be split into a change of the primary node and a start.
+ *
+ * A split failover skips Ganeti's checks of the target node: flags, memory, instance policy and bridges. The
+ * repair planner makes these checks instead, so the target node must have answered our queries.
  */
 function canRunInSteps({ instance, action }: UrgentStep, { nodes, survey }: RepairFacts): boolean {
   const isFailoverFromDeadNode = action.step === 'failover' && nodes.get(instance.primary)?.state === 'dead';
@@ -203,9 +210,10 @@ function canRunInSteps({ instance, action }: UrgentStep, { nodes, survey }: Repa
 const MAX_IN_ONE_JOB = 5;
 
 /**
- * Groups parallel failovers into jobs that each handle several instances (see src/ganeti/multi-instance-jobs.ts).
- * Instances share a job only if there are so many that they would wait for each other in Ganeti's queue
- * anyway.
+ * Packs several failovers into each job (see src/ganeti/multi-instance-jobs.ts).
+ *
+ * This is done only if there are far more failovers than may run at once. Separate jobs would then wait for
+ * each other anyway.
  * Scenario: `many-failovers-share-a-few-jobs`.
  *
  * @param keyOf Returns equal keys for steps that may share a job, and undefined for a step that needs its

@@ -1,4 +1,4 @@
-// Corrects the diagnosis that follows from the node states with what the nodes report about the guest itself.
+// Refines the diagnosis of an instance, using the actual state of its guest and its DRBD copies.
 
 import { adviseFenceOrRecover } from '../../cluster/rules/dead.ts';
 import { DOCS_DIR } from '../../env/paths.ts';
@@ -56,8 +56,10 @@ const CHECK_NODED = advise('Check that its nodes are up, and that ganeti-noded r
 const WAITS_FOR_MIRROR = toBlockedDiagnosis('resync', 'it moves when its mirror is in sync', AWAIT_RESYNC);
 
 /**
- * Corrects a diagnosis with the observed state of the guest and its DRBD copies. No instance is healthy, and
- * no step is planned, until the nodes have reported where the guest runs.
+ * Refines the diagnosis of an instance, using the actual state of its guest and its DRBD copies.
+ *
+ * Until the nodes have reported where the guest runs, the instance is neither considered healthy nor
+ * repaired.
  *
  * @param expected The diagnosis if the guest ran where Ganeti expects it.
  */
@@ -125,8 +127,8 @@ function diagnoseByState(
 
   switch (state.kind) {
     case 'busy': {
-      // Keep the diagnosis of an instance that needs a repair. The repair waits for the running job anyway,
-      // and with this diagnosis the resources on its target node stay reserved.
+      // If the instance needs a repair, do not report it as merely busy. That would release the resources
+      // that are reserved on its target node. The repair waits for the running job in either case.
       if (isBroken) return expected;
 
       const remedy = advise('Wait for that job. To follow it, run', `gnt-job watch ${state.job}`);
@@ -157,8 +159,9 @@ function mayMoveWhileDown({ observed }: RepairInstance, primary: RepairNode): bo
   // peer may keep reporting a resync for some seconds after the node has died.
   if (primary.state === 'dead') return true;
 
-  // Do not move the guest while ganeti-watcher is paused, because the move would start it. Do not move it
-  // during a resync either: that could mean hours of waiting, so it is started on its current node instead.
+  // Do not move the guest in these cases:
+  // - ganeti-watcher is paused. The move would start the guest.
+  // - DRBD is resyncing. The move could wait for hours, so the guest is started on its current node.
   return primary.noStart?.kind !== 'watcher-paused' && observed.mirror !== 'syncing';
 }
 
@@ -179,8 +182,8 @@ function checkPrimaryCopy(diagnosis: InstanceDiagnosis, instance: RepairInstance
   const dependsOnPeer = !isUsableIfDataLossAccepted(badCopy) || observed.mirror === 'syncing';
   if (dependsOnPeer) return checkBadPrimaryCopy(diagnosis, instance, badCopy);
 
-  // Even with the administrator's consent, do not use the outdated copy while DRBD may still be reconnected,
-  // which would save the newer writes: see `decideMirrorJob`.
+  // Do not use the outdated DRBD copy while the mirror might still be reconnected, even if the administrator
+  // allows it. Reconnecting would save the peer's newer writes (see `decideMirrorJob`).
   const isSplitBrain =
     badCopy.kind === 'outdated' && findUnusableDrbdCopy(observed, secondary)?.kind === 'outdated';
   const mayReconnect = !isSplitBrain && observed.apart !== undefined;
@@ -202,9 +205,10 @@ function checkPrimaryCopy(diagnosis: InstanceDiagnosis, instance: RepairInstance
 }
 
 /**
- * Blocks the repair of an instance whose primary node has a bad DRBD copy and depends on its peer's. Only a
- * start during a resync is allowed, because DRBD then reads from the peer. A new mirror is not, because
- * Ganeti would copy it from the primary node.
+ * Blocks a repair if the DRBD copy on the primary node is unusable or still resyncing. Even replacing the
+ * secondary is blocked, because Ganeti would copy the new mirror from the primary node.
+ *
+ * The one exception is a start during a resync: DRBD then reads from the secondary node.
  */
 function checkBadPrimaryCopy(
   diagnosis: InstanceDiagnosis,
@@ -305,17 +309,18 @@ function checkTargetCopy(
   const badCopy = findUnusableDrbdCopy(observed, secondary);
   if (badCopy === undefined) return expected;
 
-  // The primary node still has the current data, so the secondary's outdated copy is not used even if the
-  // administrator allows that.
+  // Never move to an outdated DRBD copy here, even if the administrator allows it. The current data is still
+  // available on the primary node.
   const canCatchUp = isUsableIfDataLossAccepted(badCopy) && observed.state.kind === 'running';
   return canCatchUp ? WAITS_FOR_MIRROR : blockByMirror(instance, badCopy);
 }
 
 /**
- * Blocks the failover from a dead node unless the surviving copy is current, or its lost writes are accepted.
+ * Blocks the failover from a dead node if the DRBD copy on the secondary is not up to date. The administrator
+ * can allow an outdated copy, and so accept the loss of the newer writes.
  *
- * Once the primary node is offline, Ganeti ignores the state of the mirror (instance_migration.py,
- * _ExecFailover). The instance would start on old data, and the new mirror would be made from that.
+ * Ganeti does not check the mirror once the primary node is offline (instance_migration.py, _ExecFailover).
+ * It would start the instance on old data, and make the new mirror from that data.
  * Scenario: `an-instance-does-not-fail-over-to-an-old-copy`.
  */
 function checkSurvivingCopy(

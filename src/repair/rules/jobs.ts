@@ -9,14 +9,12 @@ import { diagnose } from './diagnose.ts';
 /** The prefix of the repair ID in a job's reason trail, by which later passes find the job. */
 const JOB_SOURCE_PREFIX = 'gnt-ha:repair:';
 
-/** Returns the source for the reason trail of a job of this repair. */
+/** Returns the `source` field of the reason trail entry that marks a job as part of this repair. */
 export function formatRepairReasonSource(repair: string): string {
   return JOB_SOURCE_PREFIX + repair;
 }
 
-/**
- * Returns the repair ID in the source of a reason trail, or undefined if the job is not one of our repairs.
- */
+/** Extracts the repair ID from the `source` field of a reason trail entry, if it has one. */
 export function readRepairId(source: string | undefined): string | undefined {
   return source?.startsWith(JOB_SOURCE_PREFIX) === true ? source.slice(JOB_SOURCE_PREFIX.length) : undefined;
 }
@@ -97,14 +95,14 @@ export function explainObsoleteRepairJob(
 
   if (!isRestart(job, jobs, instance)) return isObsolete(job, diagnosis) ? diagnosis.because : undefined;
 
-  // The job restarts a guest whose primary node was already up when the job was planned. Unlike a failover
-  // from a dead node, it is therefore not obsolete merely because that node is up.
+  // From here on, the job restarts a guest that went down on a running node. A running primary node is
+  // therefore no reason to cancel the job.
   if (instance.adminState !== 'up') return 'somebody has stopped it';
   if (instance.observed.state.kind === 'running') return job.step === 'start' ? undefined : 'it runs again';
   return primary?.state === 'dead' ? undefined : primary?.noStart?.because;
 }
 
-/** Whether a job starts a guest on its primary node, or moves it away after a failed attempt there. */
+/** Whether a job restarts a guest: on its primary node, or elsewhere after a failed start on the primary. */
 function isRestart(job: RepairJob, jobs: readonly RepairJob[], { name, primary }: RepairInstance): boolean {
   if (job.step !== 'failover' && job.step !== 'move') return job.step === 'start';
 
@@ -122,8 +120,7 @@ function isObsolete({ reinstalls = false }: RepairJob, diagnosis: InstanceDiagno
   if (diagnosis.kind === 'healthy') return true;
   if (diagnosis.kind === 'broken') return reinstalls && diagnosis.step !== 'reinstall';
 
-  // `busy` and `mirror-behind` make the job obsolete too, because these diagnoses imply that the primary node
-  // is running.
+  // `busy` and `mirror-behind` are in this list because they imply that the primary node is running.
   const forbidding = ['node-running', 'runs-twice', 'busy', 'mirror-behind', 'resync', 'bad-copy'];
   return forbidding.includes(diagnosis.rule) || (reinstalls && diagnosis.rule === 'last-copy');
 }
@@ -143,8 +140,10 @@ const TAG_RETRY_FACTOR = 4;
 const MAX_TAG_RETRY_MS = 300_000;
 
 /**
- * Finds the objects whose next tag job has to wait because earlier ones have failed. Without this delay,
- * every pass would submit another failing job until Ganeti's queue is full.
+ * Finds the instances and other Ganeti objects whose tags we have repeatedly failed to write, and whose next
+ * attempt is not due yet.
+ *
+ * Without this backoff, every repair pass would submit another failing job until Ganeti's queue is full.
  *
  * @param jobs All failed jobs that Ganeti has not archived yet, which it does after six hours.
  * @returns The reason for each object, which is named as in `instances` and `others` of `InstanceJob`.

@@ -14,7 +14,7 @@ import type { RepairNode } from '../facts.ts';
 interface NodeEvidence {
   /** The node's state according to Pacemaker. */
   readonly state: ClusterNode | undefined;
-  /** Whether only a confirmed fencing proves that a node is down, because Pacemaker fences lost nodes. */
+  /** Whether the node counts as down only after a successful fencing. True if Pacemaker fences lost nodes. */
   readonly needsFencingProof: boolean;
   /** The node's own answer on the network, or undefined if it was not asked (see `isOfflineNodeProbeNeeded`). */
   readonly answer: NodeLivenessAnswer | undefined;
@@ -56,8 +56,8 @@ function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
   if (state?.state === 'fenced' && answer?.answers !== true) return { state: 'dead' };
   if (answer?.answers === undefined) return { state: 'unknown' };
 
-  // Treat any answer from the node's address as a sign that the node is up. Without proof of fencing, even an
-  // answer that lacks the cluster's certificate may come from that node.
+  // Any answer from the node's address counts as a sign of life, even one without the cluster's certificate.
+  // Unless the node was fenced, we cannot rule out that the answer is its own.
   if (answer.answers !== false) return { state: 'offline-running' };
   if (isDead({ ...proof, isOffline: true })) return { state: 'dead' };
 
@@ -66,11 +66,10 @@ function judgeOffline({ answer, ...proof }: NodeEvidence): NodeVerdict {
 }
 
 /**
- * Whether a node that Ganeti lists as offline must be probed over the network to see if it is up.
- *
- * The node may have been marked offline by hand and still run its instances, or it may have booted after
- * fencing with the only copy of their data. A node in the state `left` is probed too, because that state only
- * means that Pacemaker was stopped cleanly there.
+ * Whether a node that is offline in Ganeti must be probed over the network. It may be up for several reasons:
+ * - It was marked offline by hand, and still runs its instances.
+ * - It has booted after fencing, and may have the only copy of their data.
+ * - Only Pacemaker was stopped on it (the state `left`).
  */
 export function isOfflineNodeProbeNeeded(
   { offline }: ConfiguredNode,
@@ -87,8 +86,8 @@ export function findInstanceStartObstacle(
 ): RepairNode['noStart'] {
   if (isWatcherPaused) return { kind: 'watcher-paused', because: 'ganeti-watcher is paused' };
 
-  // Allow starts on a node that is back from an ordinary reboot but still tagged as in maintenance. The
-  // guests that stayed on it would otherwise be down until all other guests have migrated back.
+  // After an ordinary reboot, a node keeps its maintenance tag until the evacuated guests have migrated back.
+  // Allow starts during that time, so that the guests which stayed on the node need not wait.
   const isBackFromReboot = tags.includes(SHUTDOWN_TAG) && !drained;
   if (isInMaintenance(tags) && !isBackFromReboot) {
     return { kind: 'maintenance', because: `${name} is in maintenance` };
@@ -100,8 +99,8 @@ export function findInstanceStartObstacle(
 }
 
 /**
- * Whether a cluster member is missing. It may be marked offline soon, so until then its instances do not
- * count as healthy.
+ * Whether Pacemaker has lost contact with one of its nodes. Such a node may soon be marked offline, so its
+ * instances do not count as healthy.
  */
 function isMemberMissing(state: ClusterNode | undefined): boolean {
   if (state?.state !== 'unknown') return state?.state === 'lost';

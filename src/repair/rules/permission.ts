@@ -1,4 +1,4 @@
-// Maps a repair step to its row in the permissions table, and to the node whose failure has caused it.
+// Checks whether the state of the cluster, such as a pause, allows a repair step.
 
 import {
   findPermissionRefusal,
@@ -16,16 +16,16 @@ import type {
 } from '../facts.ts';
 
 /**
- * How long after the beginning of a failover a start of the instance is permitted as part of that failover.
- * Such a start is needed if the failover has moved the instance but failed to boot it.
+ * For this long after a failover began, starting the instance is allowed as part of the recovery from the
+ * node failure. The failover may have moved the instance but failed to boot it.
  */
 const STARTS_MS = 600_000;
 
 type StepFacts = Pick<RepairFacts, 'situation' | 'nowMs'>;
 
 /**
- * Returns the permission context for one repair step of an instance. The context says which node's failure
- * has made the step necessary.
+ * Returns the input for checking whether a repair step is allowed. It consists of the cluster's state and the
+ * failed node, if any, that has made the step necessary.
  *
  * @param active The instance's pending repair.
  */
@@ -42,8 +42,7 @@ export function getRepairStepPermissionContext(
 }
 
 /**
- * Returns why the permissions table forbids the next repair step of this instance, or undefined if it allows
- * it.
+ * Returns what forbids the instance's next repair step now, such as a pause, or undefined if nothing does.
  */
 export function findWhyRepairStepIsForbidden(
   instance: RepairInstance,

@@ -57,8 +57,8 @@ export function pinRequestToJobTargetNode(
   const [need] = request.needs;
   if (request.move === 'none' || need === undefined) return request;
 
-  // `layout` already lists an instance that a job is moving under its target node. If it still lists the node
-  // that the instance has to leave, no job is moving the instance.
+  // While a job moves an instance, `layout` gives the job's target as its primary node. Otherwise it gives
+  // the current primary node, which `need.not` excludes.
   const node = layout?.instances.get(request.instance)?.primary;
   const isMoving = node !== undefined && !need.not.includes(node);
   return isMoving ? { ...request, needs: [{ ...need, on: node }] } : request;

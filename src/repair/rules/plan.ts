@@ -45,8 +45,8 @@ import {
 import { countTrailingMatchingJobs } from './restart.ts';
 
 /**
- * Returns those of the instance's primary and secondary nodes that are not dead. Its repair counts towards
- * their per-node limit on parallel repairs.
+ * Returns the instance's nodes that are not dead. Repairing the instance counts towards the limit on parallel
+ * repairs of each of these nodes.
  */
 function findNodesUnderLoad(instance: RepairInstance, nodes: RepairFacts['nodes']): readonly string[] {
   return listNodesOfInstance(instance).filter((name) => nodes.get(name)?.state !== 'dead');
@@ -57,7 +57,8 @@ interface DecidedCase extends InstanceRepairFacts {
 }
 
 /**
- * Checks each decision against the free resources, the placement rules and the limits.
+ * Chooses target nodes for the planned repairs. A repair has to wait if no node has room, or if too many
+ * repairs already run.
  *
  * @param cases The decided instances, the most important first.
  */
@@ -74,8 +75,8 @@ function scheduleRepairs(cases: readonly DecidedCase[], facts: RepairFacts): rea
     const nodes = [...findNodesUnderLoad(instance, facts.nodes)];
     if (action.target !== undefined && !createsDisks(action.step)) nodes.push(action.target);
 
-    // Starts and failovers wait here only if a limit on parallel repairs is 0. They are all submitted at once
-    // with rate limits that Ganeti enforces, so that the next one can begin without another repair pass.
+    // Starts and failovers are all submitted at once, and Ganeti's rate limits cap how many run in parallel.
+    // They thus need not wait for another repair pass. Only a limit of 0 holds them back here.
     const limitWait = isStartOrFailover(action.step)
       ? running.findZeroLimit()
       : (findCleanup(interrupted, nodes) ?? running.findExceededLimit(nodes));
@@ -123,8 +124,8 @@ function applyPlacement(
 }
 
 /**
- * Decides what a retry does if no target node is available now: start the guest on its current node, or wait.
- * Returns undefined if a node is available or the retry has no such alternative.
+ * Handles a retried repair for which no target node is available now. As `retry.otherwise` says, the guest is
+ * started on its current node or waits. Returns undefined if no such fallback applies.
  */
 function decideRetryFallback(decided: InstanceDecision, placement: Placement): InstanceDecision | undefined {
   const { action, state, because } = decided;
@@ -150,8 +151,8 @@ function assignNodes(
   if (mirror) placed.mirror = mirror;
   if (fit.memoryLimit) placed.memoryLimit = fit.memoryLimit;
 
-  // List no violated placement rules for a reinstallation, because its opcodes have no option to ignore the
-  // instance policy.
+  // A job ignores the instance policy if `broken` lists it. The opcodes of a reinstallation have no option
+  // for that, so its list stays empty.
   const broken = action.step === 'reinstall' ? [] : fit.broken;
   if (broken.length === 0) return { ...decided, action: placed };
 
@@ -181,9 +182,10 @@ function isAnnounced({ state, action }: Pick<InstanceDecision, 'state' | 'action
 }
 
 /**
- * Returns the placement requests of the repairs that are due now. It also reserves resources for repairs that
- * begin later, or whose running jobs have not used their resources yet, so that less important instances do
- * not take them.
+ * Returns a placement request for each repair that needs room on a node.
+ *
+ * This includes repairs that begin soon or are still running. Their requests reserve the room, so that less
+ * important instances cannot take it.
  */
 function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readonly PlacementRequest[] {
   const requests: PlacementRequest[] = [];
@@ -203,7 +205,7 @@ function listRequests(cases: readonly DecidedCase[], facts: RepairFacts): readon
   return requests;
 }
 
-/** Returns the placement requests about which `hail` is asked, or none if the plan would submit no job. */
+/** Returns the placement requests to pass to `hail`. The list is empty if no repair needs a new job now. */
 export function listPlacementRequests(facts: RepairFacts): readonly PlacementRequest[] {
   const cases = decideCases(facts, () => 'request');
   const hasJobToSubmit = cases.some(
@@ -251,9 +253,8 @@ function isReservationNeeded(
 }
 
 /**
- * How many jobs of a repair may fail in a row for lack of resources before its reserved resources are left to
- * other instances. By then the reservation is evidently useless: Ganeti must be missing something other than
- * memory or disk space.
+ * A repair stops reserving memory and disk space after Ganeti has refused this many of its jobs in a row for
+ * lack of resources. The reservation evidently does not help, so other instances may use the room.
  */
 const MAX_REFUSALS = 3;
 
@@ -309,7 +310,7 @@ export function planRepairPass(facts: RepairFacts, newId: () => string): RepairP
   return {
     instances,
     healthy: facts.instances.length - instances.length,
-    // Suspensions are the administrator's tags, so removing them needs a permission of its own.
+    // Expired `suspend` tags were set by the administrator. Check separately that we may remove them now.
     expired: isAllowed(facts.situation, 'housekeeping') ? findExpiredSuspensions(facts) : [],
     warnings: listTagWarnings(facts),
   };
@@ -371,8 +372,8 @@ function isReinstallDue({ diagnosis, policy }: InstanceRepairFacts): boolean {
 }
 
 /**
- * The most successive tag changes that the planner merges into the job of a repair step, such as a cleanup of
- * old tags followed by a new `pending` tag.
+ * How many successive tag changes the planner may merge into one repair job. For example, removing old tags
+ * and then adding a `pending` tag are two changes.
  */
 const MAX_TAG_ROUNDS = 4;
 
@@ -402,7 +403,10 @@ export function planRepairsWithTagChanges(facts: RepairFacts, newId: () => strin
   return { ...current, instances: merged };
 }
 
-/** Combines the plan for an instance as it is now with the plan that follows once its tags are written. */
+/**
+ * Merges two plans for one instance. `current` is based on its present tags. `ahead` assumes that the planned
+ * tag changes are already written.
+ */
 function mergePlans(
   current: InstanceRepairPlan,
   ahead: InstanceRepairPlan | undefined,
@@ -421,7 +425,7 @@ function mergePlans(
   return tags.set.length + tags.remove.length > 0 ? { ...merged, tags } : merged;
 }
 
-/** Turns a reinstallation into a wait until the jobs that mark the instance's nodes offline have ended. */
+/** Postpones a planned reinstallation while a job is still marking one of the instance's nodes offline. */
 function deferReinstallation(plan: InstanceRepairPlan, { nodes }: RepairFacts): InstanceRepairPlan {
   const hasOfflineJob = listNodesOfInstance(plan.subject).some(
     (name) => nodes.get(name)?.offlineBy !== undefined,
@@ -442,9 +446,9 @@ function collectTagChanges({ instances }: RepairPlan): ReadonlyMap<string, TagCh
 }
 
 /**
- * Returns the planned tag change that the planner may treat as already written in order to find the next
- * repair step. A change that ends a repair is not returned: its `result` tag must really be written before
- * anything further is planned.
+ * Returns the instance's planned tag change, if it may share a job with the next repair step.
+ *
+ * A change that ends a repair may not. Its `result` tag must be written before anything else is planned.
  */
 function findInterimChange({ action, ended }: InstanceRepairPlan): TagChange | undefined {
   return action.kind === 'tag' && ended === undefined ? action : undefined;

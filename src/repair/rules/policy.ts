@@ -66,9 +66,9 @@ export function mayStartRepair(policy: RepairPolicy, diagnosis: InstanceDiagnosi
 }
 
 /**
- * Finds the autorepair `suspend` tags that have expired, even on an object that has another one which is
- * still valid. Ganeti's doc/design-autorepair.rst says that such tags are to be removed, although harep never
- * did that.
+ * Finds all autorepair `suspend` tags that have expired.
+ *
+ * Ganeti's doc/design-autorepair.rst says that such tags are to be removed, although harep never did that.
  */
 export function findExpiredSuspensions(
   facts: TaggedClusterObjects & Pick<RepairFacts, 'nowMs'>,
@@ -96,7 +96,7 @@ const MAX_WARNINGS = 20;
 export function listTagWarnings(facts: TaggedClusterObjects): readonly Problem[] {
   const clusterPriority = findHighestPriority(facts.clusterTags);
 
-  // Leave out our own tags on the cluster, which `listIgnoredTags` reports.
+  // Skip the cluster's `ocf:repair:` tags, because `listIgnoredTags` checks those.
   const clusterTags = facts.clusterTags.filter((tag) => !tag.startsWith(OWN_PREFIX));
   const objects = listTaggedObjects({ ...facts, clusterTags });
   return objects.flatMap(({ on, tags }) => checkTags(on, tags, clusterPriority).slice(0, MAX_WARNINGS));
@@ -211,8 +211,8 @@ export function createPolicyLookup(
   return (instance) => {
     const policy = byTags(instance) ?? { kind: 'none' };
 
-    // A node that reports a fault must be evacuated, so a missing or weaker policy is raised to allow that.
-    // Suspended repairs stay suspended.
+    // If one of the instance's nodes reports a fault that requires evacuation, allow the move even if the
+    // autorepair tags do not. A `suspend` tag still applies.
     for (const name of [instance.primary, instance.secondary ?? '']) {
       const evacuation = findEvacuationMode(facts.nodes.get(name)?.tags);
       if (evacuation === undefined) continue;
@@ -292,8 +292,11 @@ export function createRepairPriorityLookup(
 }
 
 /**
- * Orders instances by priority, then those that should run first, then by the age of the repair, then by
- * name.
+ * Compares two instances for the order of their repairs. The criteria are, in this order:
+ * - the higher priority
+ * - the admin state `up`
+ * - the older repair
+ * - the name
  */
 export function compareByRepairPriority(left: RepairPrioritySortKey, right: RepairPrioritySortKey): number {
   const order =

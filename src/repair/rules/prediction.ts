@@ -42,8 +42,10 @@ export function mayFailOverDespiteRisk(risk: string): boolean {
 }
 
 /**
- * What would happen to an instance if its primary node failed: it fails over, or stays down. `broken`
- * describes the soft placement rules that it would violate on its new node, and is empty if there are none.
+ * What would happen to an instance if its primary node failed.
+ *
+ * `broken` describes the placement rules, such as N+1, that the instance would violate on its new node. It is
+ * empty if there are none.
  */
 export type InstanceFailoverPrediction = {
   readonly instance: string;
@@ -169,8 +171,8 @@ function findPlanRisk({ state, diagnosis, action, lack }: InstanceRepairPlan): F
 }
 
 /**
- * Returns a reason why the instance could not fail over that is evident from its storage, repair policy or
- * mirror, without making a plan or querying any node.
+ * Returns why the instance could not fail over, judging only by its storage, repair policy and DRBD mirror.
+ * This quick check makes no repair plan and queries no node.
  */
 function findEvidentRisk(
   instance: RepairInstance,
@@ -194,9 +196,10 @@ function findEvidentRisk(
 }
 
 /**
- * Returns a function that says why an instance could not fail over, as far as that is evident without
- * querying the nodes. The function returns `accepted` instead if the instance is tagged as knowingly
- * unprotected.
+ * Returns a function that says why an instance could not fail over. It queries no node, so it finds only
+ * obvious reasons such as local disks.
+ *
+ * If the instance has the tag `ocf:repair:unprotected`, the reason is replaced by `accepted`.
  */
 export function createFailoverRiskLookup(
   facts: RepairFacts,
@@ -212,9 +215,10 @@ export function createFailoverRiskLookup(
 }
 
 /**
- * Returns why the secondary node could not take over. Pass the current facts rather than those from
- * `assumeNodeFailure`, which treats unfinished jobs as successful: a job that copies a new mirror would
- * really fail with the primary node.
+ * Returns why the instance's DRBD secondary could not take over.
+ *
+ * Do not pass the result of `assumeNodeFailure`, which treats unfinished jobs as successful. It would hide a
+ * new mirror that is still being copied.
  */
 function findSecondaryRisk(
   { name, secondary = '' }: RepairInstance,
@@ -230,8 +234,10 @@ function findSecondaryRisk(
 }
 
 /**
- * Returns a function that says whether an administrator has accepted, with the tag `UNPROTECTED_INSTANCE_TAG`, that an
- * instance stays down. `gnt-ha check` and the metrics leave such instances out.
+ * Returns a function that checks an instance for the tag `ocf:repair:unprotected`.
+ *
+ * With this tag, the administrator accepts that the instance stays down if its node fails. `gnt-ha check` and
+ * the metrics leave such instances out.
  */
 export function createUnprotectedTagMatcher({
   instances,

@@ -1,4 +1,4 @@
-// Turns a repair plan into problems, and merges those that have the same cause.
+// Lists the problems in a repair plan for the administrator, and merges those with the same cause.
 
 import { formatTruncatedList } from '../../env/format.ts';
 import { isGuestAbsent, toShownState } from '../../instances/rules/health.ts';
@@ -142,8 +142,8 @@ function chooseOverdueCode(
 }
 
 /**
- * Whether the text of the problem is safe to show publicly, because it quotes nothing that may be
- * confidential: no tag, no reason for a pause and no error message.
+ * Whether the description of the instance's problem is free of confidential text. Tags, error messages and
+ * the reason for a pause may all be confidential.
  */
 function isCausePublic({ state, diagnosis }: InstanceRepairPlan): boolean {
   if (diagnosis.kind !== 'blocked') return state === 'not-allowed';
@@ -168,12 +168,11 @@ function toInstanceCause(plan: InstanceRepairPlan, remedy: Remedy): string {
     remedy.map(({ text }) => text),
   ];
 
-  // Group instances on which a job works by their primary node. Their diagnoses may contain different job
-  // IDs, and would then never match.
+  // The diagnosis of a busy instance may contain a job ID, which would prevent grouping. Use the primary node
+  // as the key instead.
   const fault = observed.kind === 'busy' ? subject.primary : diagnosis.because;
 
-  // Leave the repair policy out of the grouping key of a blocked instance, because its message shows only the
-  // diagnosis.
+  // Group blocked instances regardless of their repair policy, because their messages do not mention it.
   const isOnlyBlocked = diagnosis.kind === 'blocked' && state !== 'failed' && state !== 'unclear';
   if (isOnlyBlocked) return JSON.stringify([common, fault]);
 
@@ -206,8 +205,8 @@ function mergeInstanceProblems(problem: Problem, others: readonly Problem[]): Pr
   const instances = [...(first.instances ?? []), ...more].slice(0, MAX_REPAIR_STATE_LIST_LENGTH);
   const group = { ...first, instances, text: `${first.text}. Also affected: ${formatTruncatedList(more)}` };
 
-  // The merged advice shows the commands for the first instance only. If the other instances need different
-  // commands, tell the administrator to repeat them for each, because they may protect data.
+  // The merged problem shows only the first instance's commands. If those of the other instances differ, add
+  // "For each of these instances". Skipping an instance could put its data at risk.
   const [step, ...rest] = first.remedy ?? [];
   const isForEach = others.some(({ remedy }) => JSON.stringify(remedy) !== JSON.stringify(first.remedy));
   if (step === undefined || !isForEach) return group;

@@ -27,9 +27,10 @@ export function findOutdatedDrbdCopyToPromote(
 }
 
 /**
- * Extends the tag change of a repair job with the tags that `gnt-ha readmit` needs later: which failed node
- * the instance leaves, and which volumes stay behind. As part of the same change, these tags need no extra
- * opcode, and the repair cannot run without them.
+ * Adds the tags that `gnt-ha readmit` will need to the tag change of a repair job. They record the failed
+ * node that the instance leaves, and the volumes that stay behind.
+ *
+ * Using the same tag change saves an opcode, and ensures that no repair runs without this record.
  */
 export function addTagsForNodeReadmission(
   change: TagChange,

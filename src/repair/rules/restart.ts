@@ -22,9 +22,10 @@ const MAX_STARTS = 3;
 const MIN_UPTIME_MS = 60_000;
 
 /**
- * Returns the ID of the repair that has started this instance within `MIN_UPTIME_MS`, if any. If the guest is
- * down again, that repair is resumed, so that its attempts add up. With a new repair each time, a guest that
- * crashes at boot would be started every few seconds and never move to another node.
+ * Returns the ID of the repair that restarted this guest less than `MIN_UPTIME_MS` ago, if any.
+ *
+ * If the guest is down again, the caller reuses the ID, so that all attempts are counted together. A guest
+ * that crashes at boot would otherwise be restarted every few seconds, and never move to another node.
  * Scenario: `a-guest-that-crashes-after-each-start-tries-each-node-once`.
  */
 export function findRepairIdOfRecentRestart({ success }: RepairTagState, nowMs: number): string | undefined {
@@ -33,8 +34,8 @@ export function findRepairIdOfRecentRestart({ success }: RepairTagState, nowMs: 
 }
 
 /**
- * If a successful repair job is followed by no other for this long, the guest is assumed to have run in
- * between, and earlier failed attempts are forgotten.
+ * If a guest needs no further repair job for this long after a successful one, we assume that it has run
+ * properly. Its earlier failed starts then no longer count.
  */
 const QUIET_MS = 3_600_000;
 
@@ -50,8 +51,8 @@ export function listFailedAttempts(
   step: 'start' | 'failover',
   { nowMs, instance }: Pick<RepairRetryFacts, 'nowMs' | 'instance'>,
 ): readonly RepairJob[] {
-  // Ignore the attempts from before the guest last ran. A repair may stay open for days, for example without
-  // a node for a new mirror, and unrelated crashes in that time must not lengthen the backoff.
+  // Ignore the attempts from before the guest last ran, so that old crashes do not lengthen the backoff. One
+  // repair can span days, for example while no node has room for a new mirror.
   const lastRunIndex = jobs.findLastIndex((job, index) => hasRunAfter(job, jobs[index + 1], nowMs));
 
   // Failures from before the death of the primary node must not delay the failover.
@@ -67,8 +68,8 @@ export function listFailedAttempts(
     .slice(Math.max(lastRunIndex, lastOnPrimaryIndex) + 1)
     .filter((job) => job.step === undefined || countedSteps.includes(job.step));
 
-  // Only the failures since the last successful job are returned, unless the guest has gone down again after
-  // `MAX_STARTS` successful jobs. In that case those jobs are failed attempts too.
+  // A successful job normally resets the list of failures. But a guest that is down after `MAX_STARTS`
+  // successful jobs keeps crashing, so all its attempts count as failed.
   const futileSuccesses = attempts.filter((job) => job.status === 'success' && job.step === step);
   if (futileSuccesses.length >= MAX_STARTS) return attempts;
   return attempts.slice(attempts.findLastIndex(({ status }) => status === 'success') + 1);
@@ -102,8 +103,9 @@ export type NextRepairAttempt =
   | ({ readonly kind: 'wait' } & ExplainedRepairWait);
 
 /**
- * Decides the next attempt for a guest that is down. A node on which it has failed is tried again only after
- * a backoff, while every other node is tried at once.
+ * Decides where and when to try again to start a guest that is down.
+ *
+ * Untried nodes are tried at once. A node on which the guest has failed is retried only after a backoff.
  * Scenario: `a-guest-that-is-down-tries-each-node-before-it-waits`.
  *
  * @param failures The result of `listFailedAttempts`.
@@ -126,8 +128,8 @@ export function decideRestart(
   const isGeneralFailure = findFailingNode(last, primary) === undefined && !isWithdrawn(failures);
   if (isGeneralFailure && hasJobEndedWithin(last, backoffMs, facts.nowMs)) return { kind: 'wait', ...wait };
 
-  // Without `diagnosis.escape`, the guest needs a failover rather than a start. The failover tries another
-  // target node, and waits if all nodes are still in their backoff after a failure.
+  // `diagnosis.escape` is set only for a start, so the branch below handles a failover. It tries another
+  // target node, or waits if all targets have failed recently.
   const retry = planRetry(failures, diagnosis.step, backoffMs, facts);
   const move = diagnosis.escape;
   if (move === undefined) {
@@ -158,14 +160,14 @@ function describeBackoff(last: RepairJob, backoffMs: number): ExplainedRepairWai
 }
 
 /**
- * The bounds of the delay before a node is tried again. The delay equals the time for which the attempts have
- * been failing, so it roughly doubles with each attempt.
+ * The shortest and longest delay before a guest is tried on the same node again. Within these bounds, the
+ * delay is the time from the first failure to the latest, so it roughly doubles with each attempt.
  */
 const BACKOFF_MS = { min: 20_000, max: 240_000 } as const;
 
 /**
- * How long attempts may keep failing before the backoff is multiplied by the number of nodes tried. Retrying
- * every node at the normal rate for longer would fill Ganeti's job queue.
+ * Once a guest has failed to start for this long, its retries slow down so that they do not fill Ganeti's job
+ * queue. The backoff is then multiplied by the number of nodes tried.
  */
 const PATIENCE_MS = 3_600_000;
 
@@ -199,8 +201,11 @@ function isStuck({ error = '' }: RepairJob): boolean {
 }
 
 /**
- * Whether the last failover job was lost in a failure of the master, or was canceled before it began, for
- * example to avoid a locked node. The next attempt then needs no backoff, unless this keeps happening.
+ * Whether the last failover job may be retried without a backoff. This applies in two cases:
+ * - The job was lost in a failure of the master.
+ * - It was canceled before it began, for example to avoid a locked node.
+ *
+ * If the same case keeps recurring, the result is false.
  * Scenario: `failovers-side-by-side-survive-the-death-of-the-master`.
  */
 function isWithdrawn(failures: readonly RepairJob[]): boolean {
@@ -215,8 +220,8 @@ function isWithdrawn(failures: readonly RepairJob[]): boolean {
 }
 
 /**
- * Orders the nodes on which the guest has failed, for its next attempt. Nodes whose backoff is over come
- * before the others, and within each group the oldest failure comes first.
+ * Decides in which order to retry the nodes on which the guest has failed to start. The node with the oldest
+ * failure comes first. Nodes that may not be retried yet come last.
  */
 function planRetry(
   failures: readonly RepairJob[],
@@ -259,8 +264,8 @@ function isWorthCopying(failures: readonly RepairJob[], primary: string): boolea
 }
 
 /**
- * Returns why an instance that needs a start may not leave its node, or undefined if it may or needs no
- * start.
+ * Returns why an instance that fails to start cannot be tried on another node, or undefined if it can. The
+ * result is also undefined if the diagnosed step is not `start`.
  */
 export function explainWhyInstanceCannotMove(
   { escape: move }: RepairableDiagnosis,

@@ -26,8 +26,9 @@ export function findReplaceSecondaryDelay(
   // A drained primary node may be about to fail, so its instances need their second copy now.
   if (nodes.get(primary)?.state !== 'online') return undefined;
 
-  // Do not wait for a secondary node that has reported a fault, or whose DRBD copy has diverged because its
-  // newer writes were abandoned.
+  // Waiting for the secondary node is pointless in two cases:
+  // - It has reported a fault.
+  // - Its DRBD copy has diverged, because the guest was started on the other, outdated copy.
   const isCopyUseless = findEvacuationMode(nodeTags) !== undefined || observed.givenUp !== undefined;
   if (isCopyUseless) return undefined;
 
@@ -40,9 +41,9 @@ export function findReplaceSecondaryDelay(
 }
 
 /**
- * Returns why a job that only waits for this instance's resync should be killed: one of the instance's nodes
- * is dead, or the job keeps the guest from being started. If left alone, the job would poll a dead primary
- * node for a minute while holding its locks.
+ * Returns a reason to kill a job that only waits for this instance's DRBD resync. There are two:
+ * - One of the instance's nodes is dead. The job would poll a dead primary for a minute, holding its locks.
+ * - The guest needs a start or failover, which the job blocks.
  *
  * @param isDead Whether a node is proven to be down.
  */
@@ -60,9 +61,11 @@ export function findReasonToKillResyncJob(
 }
 
 /**
- * Returns the jobs, other than our repairs, that change the disks of an instance whose primary node is dead.
- * If such a job waits for a resync, killing it does no harm: it would fail after a minute anyway, also
- * without cleaning up.
+ * Returns the jobs that are changing the disks of an instance whose primary node is dead. Our own repair jobs
+ * are left out.
+ *
+ * Such a job is safe to kill while it waits for a resync. Left alone, it would fail after a minute and would
+ * not clean up either.
  */
 export function listDiskJobsOnDeadNodes(
   jobs: readonly InstanceJob[],

@@ -28,9 +28,10 @@ type RetryDecision =
 const RETRY_AFTER_MS = [60_000, 300_000] as const;
 
 /**
- * The delays before a retry after Ganeti has found no free resources. A repair is never given up for that
- * reason. The first retries come soon because the shortage is often temporary: the allocator refuses every
- * instance while a DRBD secondary is offline (GlobalN1.hs), until other repairs have replaced that secondary.
+ * The delays before retrying a job that Ganeti has refused for lack of resources. These retries never stop.
+ *
+ * The first retries come soon, because the refusal is often temporary. For example, the allocator refuses all
+ * instances until every offline DRBD secondary has been replaced (GlobalN1.hs).
  */
 const RESOURCES_RETRY_MS = { soon: 60_000, later: 300_000 } as const;
 
@@ -41,9 +42,8 @@ const RESOURCES_RETRY_MS = { soon: 60_000, later: 300_000 } as const;
 const MAX_SOON_RETRIES = 3;
 
 /**
- * How often in a row the same repair step may succeed without making the instance healthy before the repair
- * is given up. The limit keeps ineffective jobs from repeating forever. Effective jobs reach it only if each
- * new secondary node fails at once.
+ * A repair is given up if the same step succeeds this many times in a row and the instance is still broken.
+ * This keeps a job that has no effect from repeating forever.
  */
 const MAX_SAME_STEPS = 4;
 
@@ -166,7 +166,7 @@ export function decideNextAttempt(
 }
 
 /**
- * Returns the nodes on which the jobs since the last success have failed, the latest last.
+ * Returns the nodes on which a repair has failed since its last successful job, the oldest failure first.
  * Scenario: `a-new-mirror-that-has-failed-on-one-node-tries-another`.
  */
 function listTriedNodes(jobs: readonly RepairJob[], nodes: RepairRetryFacts['nodes']): readonly string[] {
