@@ -64,8 +64,8 @@ export function findInstanceOfDevice({ files }: Env, minor: number): string | un
 }
 
 /**
- * How long a published problem about suspended I/O stays valid. While the I/O stays suspended, the fence-peer
- * handler and the node agent's monitor publish the problem again long before it expires.
+ * How long a warning about suspended I/O stays in the health report. While the I/O is suspended, the
+ * fence-peer handler and the node agent keep renewing the warning.
  */
 const VALID_MS = 90_000;
 

@@ -10,7 +10,7 @@ import { type AheadRecord, type DrbdCibState, findAheadRecord } from './rules/ah
 import type { AheadSinceByVolume, WriteGuardedVolumes } from './rules/node.ts';
 
 interface LocalDrbdState {
-  /** The volumes for which this node must store an ahead record before it writes without its DRBD peer. */
+  /** The volumes that this node may write without its DRBD peer only after recording that in the CIB. */
   readonly duty: WriteGuardedVolumes;
   /**
    * The volumes to which this node has written without its peer, and has not yet recorded that in the CIB.
@@ -18,16 +18,15 @@ interface LocalDrbdState {
   readonly unrecorded: AheadSinceByVolume;
   /** The volumes for which the CIB, when last read, said that this node's DRBD copy is ahead of its peer. */
   readonly recorded: AheadSinceByVolume;
-  /**
-   * The records that a peer's copy is ahead, which make the local copy outdated. See
-   * `listRecordsBlockingPromotion`.
-   */
+  /** The CIB's records that a DRBD peer has newer data than this node, as last read. */
   readonly rivals: readonly AheadRecord[];
 }
 
 /**
- * The schema of the local DRBD state file. An unreadable `duty` gets the safe value: no volume may be written
- * without its peer until that is recorded in the CIB.
+ * The schema of the local DRBD state file.
+ *
+ * If the field `duty` is damaged, the strictest value is used: this node must store a newer-data record in
+ * the CIB before it writes to any volume without the peer.
  */
 const LOCAL_STATE = v.object({
   duty: v.fallback(
@@ -50,9 +49,10 @@ function parseLocalState(content: unknown): LocalDrbdState {
 }
 
 /**
- * Reads the local DRBD state file. If the file is missing, this node has never promised to store an ahead
- * record before it writes without a peer. If the file is damaged, the node is assumed to have made that
- * promise.
+ * Reads the local DRBD state file.
+ *
+ * The file says whether this node must store a newer-data record before it writes without a DRBD peer. A
+ * missing file means no. A damaged file means yes, to be safe.
  */
 export function readLocalDrbdState({ files }: Env): LocalDrbdState {
   const read = files.read(DRBD_STATE_FILE);
@@ -62,9 +62,11 @@ export function readLocalDrbdState({ files }: Env): LocalDrbdState {
 }
 
 /**
- * Returns the volumes that this node still has to record in the CIB as ahead, according to its local state
- * file. If this node's write guard has vanished from the CIB, records that it stored earlier may have been
- * lost too (see `distrustAbsentNodes`), so their volumes are included.
+ * Returns the volumes that have newer data on this node, but no record of that in the CIB. The source is the
+ * local state file.
+ *
+ * The result includes records that were lost when another node's CIB replaced ours. See
+ * `distrustAbsentNodes`.
  *
  * @param currentScope The volumes that this node's write guard covers now.
  */

@@ -10,8 +10,10 @@ import { type FencePeerCall, findInstanceOfDevice } from './fence-peer-calls.ts'
 import type { LocalDevice } from './rules/node.ts';
 
 /**
- * How long one node of a migration waits so that the other node, which runs the guest, can record first that
- * its DRBD copy is ahead. The two nodes notice a lost connection within this time of each other.
+ * The head start for the node that runs the guest when DRBD disconnects during a live migration. The other
+ * node delays its fence-peer answer meanwhile.
+ *
+ * Both nodes notice a lost connection within this time of each other.
  */
 const TURN_MS = 15_000;
 
@@ -24,9 +26,11 @@ function isMigrating({ allowsTwoPrimaries, role }: LocalDevice): boolean {
 }
 
 /**
- * Whether this node must postpone its answer to a fence-peer call, because the other node of a live migration
- * may be running the guest. If the node without the guest recorded its DRBD copy as ahead first, the guest's
- * own copy would count as outdated, and the guest's I/O would stay suspended.
+ * Whether to delay the answer to a fence-peer call, because the other node of a live migration may be running
+ * the guest.
+ *
+ * The node with the guest must be the first to record in the CIB that it has newer data. Otherwise its DRBD
+ * copy would count as outdated, and the guest's I/O would stay suspended.
  * Drill: `drbd-suspension`.
  */
 export async function mustYieldToMigrationPeer(
@@ -44,8 +48,8 @@ export async function mustYieldToMigrationPeer(
   const instance = findInstanceOfDevice(env, device.minor);
   if (instance === undefined) return true;
 
-  // If QEMU runs but does not answer, wait for `TURN_MS` only, not twice as long. Such a QEMU is probably the
-  // migration's source, stuck in its final disk flush.
+  // A QEMU that runs but does not answer is probably the migration's source, stuck in its final disk flush.
+  // It still has the guest, so this node waits only half as long as the target does.
   const status = (await queryQemuState(env, instance))?.status;
   if (status === undefined) return call.ageMs < TURN_MS || readQemuPid(env, instance) === undefined;
 
@@ -82,9 +86,10 @@ function readMigrationPort({ files }: Env): string {
 }
 
 /**
- * Returns the line that `ss` prints for each TCP connection from or to `port`, or an empty list if `ss`
- * fails. The migration is then not aborted, but no write is lost, because I/O on the outdated DRBD copy stays
- * suspended.
+ * Returns the output lines of `ss` for the TCP connections from or to `port`.
+ *
+ * If `ss` fails, the list is empty and the caller cannot abort the migration. That loses no writes, because
+ * I/O on the outdated DRBD copy stays suspended.
  */
 async function listSockets(env: Env, port: string): Promise<readonly string[]> {
   const filter = ['sport', '=', port, 'or', 'dport', '=', port];

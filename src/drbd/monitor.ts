@@ -7,16 +7,18 @@ import { readCibFingerprint, readRingFingerprint } from '../pacemaker/membership
 import { readDevices, saveConnectionHistories } from './devices.ts';
 
 /**
- * The time after which the monitor runs `syncAheadRecords` even if it has detected no change. Some changes cannot be
- * detected: a `gnt-ha pause` expires without changing a file, and a Pacemaker Remote node has neither a CIB
- * file nor a Corosync ring to watch.
+ * How often the monitor runs `syncAheadRecords` even if nothing seems to have changed.
+ *
+ * The monitor cannot detect every change:
+ * - A `gnt-ha pause` expires without changing a file.
+ * - A Pacemaker Remote node has no CIB file and no Corosync ring to watch.
  */
 const REPEAT_MS = 120_000;
 
 /**
- * Runs `syncAheadRecords` if a DRBD device, the CIB or the Corosync membership has changed. Errors are logged and
- * never thrown, because the next monitor operation tries again. If the fence-peer handler remains uninstalled
- * as a result, `gnt-ha check` reports that.
+ * Runs `syncAheadRecords` if a DRBD device, the CIB or the Corosync membership has changed.
+ *
+ * Errors are only logged, because the next monitor operation tries again.
  */
 export async function watchDrbd(env: Env): Promise<void> {
   try {

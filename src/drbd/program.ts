@@ -29,12 +29,12 @@ export async function runDrbdTask(env: Env, task: string): Promise<Attempt> {
 export const FENCE_PEER_RETRY_MS = 1_000;
 
 /**
- * Repeats `syncAheadRecords` until at least one pending fence-peer call is answered. The function does not wait for
- * all calls: the handler script that started this process cannot return its own answer to DRBD until this
- * process exits.
+ * Repeats `syncAheadRecords` until at least one pending fence-peer call is answered.
  *
- * There is no timeout, because giving up would leave the I/O suspended too. Each attempt reports the
- * suspended I/O as a problem.
+ * Waiting for all calls would block the handler script that started this process. That script can reply to
+ * DRBD only after this process exits.
+ *
+ * There is no timeout, because giving up would leave the I/O suspended too.
  */
 async function answerCalls(env: Env): Promise<Attempt> {
   for (;;) {
@@ -50,11 +50,13 @@ async function answerCalls(env: Env): Promise<Attempt> {
 }
 
 /**
- * Prepares DRBD for a planned stop of Pacemaker, so that guests can keep writing if a DRBD peer is lost.
+ * Prepares DRBD for a planned stop of Pacemaker on this node.
  *
- * Releases this node's write guard, its promise to store a record in the CIB before it writes without a peer.
- * If no majority of nodes will remain, the other nodes' guards are released too, because those nodes could
- * not commit that change later.
+ * Normally a node must record the loss of a DRBD peer in the CIB before its guests may write again. That is
+ * impossible without Pacemaker, so this function lifts the requirement (the "write guard").
+ *
+ * If this stop leaves the other nodes without a majority, their write guards are lifted too. They could not
+ * change the CIB themselves afterwards.
  * Scenario: `guests-write-on-while-pacemaker-is-stopped`.
  */
 async function prepareStop(env: Env): Promise<Attempt> {

@@ -15,10 +15,7 @@ import { findWhyNoWriteQuorum, hasMajority } from './rules/write-quorum.ts';
 
 export const CIB_TIMEOUT_MS = 5_000;
 
-/**
- * Returns the ahead records and other DRBD state in this node's CIB, even without quorum, or undefined if
- * Pacemaker does not answer.
- */
+/** Reads the DRBD state from this node's CIB, even without quorum. Undefined if Pacemaker does not answer. */
 export async function queryAheadRecords(env: Env): Promise<DrbdCibState | undefined> {
   const read = await readProperties(env, CIB_TIMEOUT_MS);
   return read.kind === 'ok' ? parseDrbdCibState(read.value) : undefined;
@@ -74,18 +71,20 @@ export async function commitCibProperties(
   const distrusted = await distrustAbsentNodes(env, writeQuorum.value, records);
   if (distrusted.kind === 'failed') return distrusted;
 
-  // When partitions join, the CIB with the highest `admin_epoch` replaces the others. Only a confirmed write
-  // raises that number, so a minority cannot win by having made more changes.
+  // Raise `admin_epoch`, now that the write is known to have had quorum. When partitions join, the CIB with
+  // the highest `admin_epoch` wins, however many changes a minority has made.
   const raised = await raiseAdminEpoch(env, ring, CIB_TIMEOUT_MS);
   return raised.kind === 'failed' ? raised : { kind: 'ok', value: records };
 }
 
 /**
- * Removes the write guards of the absent nodes if this node has booted without a majority, so that a missing
- * ahead record no longer proves that those nodes have not written alone.
+ * Deletes the write guards of the absent nodes if this node has booted without a majority.
  *
- * This node's CIB may lack records that were stored while it was down, and will replace the CIB that has
- * them. Each absent node stores its records again before it sets a new guard.
+ * A write guard says: "if this node has written without its DRBD peer, the CIB has a record of that". Our CIB
+ * cannot guarantee that, because it may lack records from the time when this node was down. It will also
+ * replace the CIB that has those records.
+ *
+ * When an absent node returns, it restores its records and then sets a new guard.
  * Scenario: `a-record-survives-the-lone-boot-of-the-other-node`.
  */
 async function distrustAbsentNodes(

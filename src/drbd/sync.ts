@@ -1,5 +1,5 @@
-// Records in the CIB which DRBD copies on this node are ahead of their peers ("ahead records"), and answers
-// the calls of DRBD's fence-peer handler. Both the handler and the node agent run this code.
+// Records in the CIB which DRBD copies on this node have newer data than their peers, and answers the calls
+// of DRBD's fence-peer handler. Both the handler and the node agent run this code.
 // See docs/internals/drbd-records.md.
 
 import { findOwnName } from '../cluster/self.ts';
@@ -79,24 +79,20 @@ interface DrbdSnapshot extends DrbdNodeFacts {
   /** The volumes for which the CIB, when last read, said that this node's DRBD copy is ahead of its peer. */
   readonly recorded: AheadSinceByVolume;
   /**
-   * Whether this node should stop suspending I/O when it cannot record a lost peer in the CIB. That is the
-   * case during a `gnt-ha pause`, in observe mode, and when Pacemaker is being stopped.
+   * Whether guests should keep writing even if the loss of a DRBD peer cannot be recorded in the CIB. True
+   * during a `gnt-ha pause`, in observe mode, and while Pacemaker is being stopped.
    */
   readonly isReleased: boolean;
 }
 
 /**
  * How much work `syncAheadRecords` does.
- * - `handler` only updates the ahead records and answers fence-peer calls, because guests wait for their I/O.
- * - `all` also installs or removes the fence-peer handler, and sets or releases this node's write guard (its
- * promise to store an ahead record before it writes without a peer).
+ * - `handler`: only update the newer-data records and answer fence-peer calls, because guests are waiting.
+ * - `all`: also run `syncGuard`, which installs or removes the fence-peer handler.
  */
 type SyncScope = 'handler' | 'all';
 
-/**
- * How long to wait for the DRBD lock file. The time is enough for another process to finish `syncAheadRecords`, even
- * if two of its CIB calls time out.
- */
+/** How long to wait for the DRBD lock file. Its holder can finish in this time despite two CIB timeouts. */
 const LOCK_WAIT_MS = 15_000;
 
 /**
@@ -124,9 +120,9 @@ async function runRound(env: Env, scope: SyncScope): Promise<Attempt> {
     rivals: listRecordsBlockingPromotion(me, devices, records.ahead),
   });
 
-  // A suspended device without a pending fence-peer call is resumed only under two conditions. The caller
-  // must not be the handler, which could see a device that it has just answered as still suspended. And our
-  // handler must be enabled, because otherwise the site's own handler may keep the I/O suspended on purpose.
+  // A device can be suspended without a pending fence-peer call. Leave such a device alone in two cases:
+  // - We run as the fence-peer handler. A device that was just answered may still look suspended.
+  // - Our handler is not enabled. The site's own handler may keep the I/O suspended on purpose.
   const mayResume = scope === 'all' && (records.siteHelper ?? readOriginalUsermodeHelper(env)) !== undefined;
   const waiting = devices.filter(
     (device) => isAwaitingFencePeerVerdict(device) && (device.hasPendingCall || mayResume),
@@ -252,8 +248,9 @@ async function answerDevices(
 ): Promise<Attempt> {
   const { me, calls } = snapshot;
 
-  // Do not record a copy as ahead if its peer is already recorded as ahead. A device that lets the other node
-  // of a live migration go first is neither recorded nor answered yet.
+  // Two kinds of waiting device get no newer-data record:
+  // - Those whose peer already has such a record.
+  // - Those in a live migration whose guest may run on the other node. Their answer is delayed too.
   const current = waiting.filter(
     ({ volume }) => findPeerAheadRecord(snapshot.records, volume, me) === undefined,
   );
@@ -261,8 +258,8 @@ async function answerDevices(
   const toRecord = current.filter((device) => !yielding.includes(device));
   const toAnswer = waiting.filter((device) => !yielding.includes(device));
 
-  // Write this node's ahead records before deciding. The write reads the CIB back, so the decision also sees
-  // whether the peer has meanwhile recorded its own copy as ahead.
+  // Store this node's newer-data records before deciding which devices may write. `storeRecords` reads the
+  // CIB back, which reveals any record that a peer has stored meanwhile.
   const stored = await storeRecords(env, snapshot, toRecord);
   const facts = { me, records: stored.records, guardScope: snapshot.guardScope, failure: stored.failure };
   const verdicts = new Map(toAnswer.map((device) => [device, decideFencePeerVerdict(device, facts)]));
@@ -300,7 +297,7 @@ async function listYieldingDevices(
 interface StoredDrbdRecords {
   /** The DRBD state in the CIB after the write, or as read before if nothing was committed. */
   readonly records: DrbdCibState;
-  /** The reason why the new ahead records could not be stored in the CIB. */
+  /** Why the newer-data records could not be stored in the CIB. */
   readonly failure?: string;
 }
 
@@ -323,9 +320,9 @@ async function storeRecords(
 }
 
 /**
- * Saves in the local state file which ahead records are in the CIB, and which could not be stored yet. A
- * later `syncAheadRecords` stores the missing records once this node has write quorum, even if their DRBD devices no
- * longer exist.
+ * Saves in the local state file which newer-data records are in the CIB, and which are still missing.
+ *
+ * A later `syncAheadRecords` can then store the missing records, even if their DRBD devices are gone.
  */
 function saveOutcomeLocally(
   env: Env,
@@ -348,9 +345,11 @@ function saveOutcomeLocally(
 }
 
 /**
- * Deletes the ahead records that were just written for devices that were then not allowed to write. This
- * matters even in a minority partition: its CIB may replace the others when the partitions join, and would
- * then report writes that never happened.
+ * Deletes the newer-data records that were just stored for the `denied` devices, which may not write after
+ * all.
+ *
+ * This matters even in a minority partition. Its CIB may win when the partitions join, and would then report
+ * writes that never happened.
  */
 async function rollBackRecords(
   env: Env,
@@ -375,9 +374,8 @@ async function applyVerdict(
   verdict: FencePeerVerdict,
   calls: readonly FencePeerCall[],
 ): Promise<void> {
-  // Abort any live migration on this device before its source node writes without the DRBD peer. The target
-  // node, whose copy is then outdated, aborts the migration too, in case the transfer had not begun when the
-  // source tried to abort it.
+  // Abort any live migration that uses this device, because the target's copy will miss the next writes. Both
+  // nodes try: the transfer may not have begun yet when the source makes its attempt.
   if (verdict.kind === 'allow' || verdict.isOutdated) await abortMigrationOfDevice(env, device);
   if (verdict.kind === 'wait') return;
 
@@ -435,9 +433,10 @@ async function releaseOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise
 }
 
 /**
- * Sets this node's write guard, its promise to store a record in the CIB before it writes without a DRBD
- * peer. Fails if earlier writes of that kind are still unrecorded. The caller must have set the fencing
- * policy on each device.
+ * Sets this node's write guard: its promise to store a newer-data record before it writes without a DRBD
+ * peer. Fails if the record for an earlier write is still missing.
+ *
+ * The caller must have set `fencing resource-and-stonith` on each DRBD device.
  */
 async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Attempt> {
   // Read the devices again. One may have lost its peer just before its fencing policy was set, and would then
@@ -448,8 +447,8 @@ async function setOwnGuard(env: Env, { me, records }: DrbdSnapshot): Promise<Att
   }
   if (!canReleaseLater(latest.value.writeQuorum)) return failure('the majority has just ended');
 
-  // Save the write guard in the local file before publishing it in the CIB, so that this node keeps its
-  // promise to record lost peers before any other node relies on that promise.
+  // Update the local file before the CIB. This node must already obey its write guard when the other nodes
+  // see the guard and start to rely on it.
   const saved = updateLocalDrbdState(env, { duty: { kind: 'all', except: records.exempt } });
   if (saved.kind === 'failed') return saved;
 

@@ -11,10 +11,10 @@ import { FENCING_POLICY } from './rules/device.ts';
 const HELPER_PARAMETER_FILE = '/sys/module/drbd/parameters/usermode_helper';
 
 /**
- * The file that selects our helper when the DRBD module is loaded. Its name sorts last, because modprobe
- * reads its files in order and uses the last value of a parameter.
+ * The modprobe file that selects our DRBD usermode helper. Its name sorts last, so that it overrides the
+ * other files.
  *
- * While this file exists, agents/drbd/drbdsetup-84 forces the fencing policy on each device.
+ * While this file exists, agents/drbd/drbdsetup-84 forces `fencing resource-and-stonith` on each device.
  */
 const MODPROBE_FILE = '/etc/modprobe.d/zz-ganeti-ha.conf';
 
@@ -27,13 +27,11 @@ export function isCallableUsermodeHelper(path: string): boolean {
 }
 
 /**
- * Returns the text of our DRBD usermode helper. The script calls our fence-peer handler if ganeti-ha is
- * installed, and otherwise answers `fence-peer` with exit code 4, which lets a device continue without its
- * peer.
+ * Returns our DRBD usermode helper, a shell script that calls our fence-peer handler.
  *
- * The script is generated instead of packaged, so that it survives the removal of the package from a node.
- * Ganeti keeps giving new devices the fencing policy then, and with any other helper their I/O would stay
- * suspended after the loss of a peer.
+ * The script is generated so that it survives the removal of the ganeti-ha package. It then answers
+ * `fence-peer` with exit code 4, which lets a device continue without its peer. That is needed because Ganeti
+ * still sets `fencing resource-and-stonith`, so a lost peer would leave the I/O suspended.
  */
 function formatHelper(siteHelper: string): string {
   return `#!/bin/sh
@@ -68,7 +66,7 @@ async function setKernelHelper(env: Env, path: string): Promise<Attempt> {
   return await setUsermodeHelperParameter(env, HELPER_PARAMETER_FILE, path);
 }
 
-/** Installs our usermode helper and gives each device the fencing policy, changing only what differs. */
+/** Installs our usermode helper, and sets `fencing resource-and-stonith` on each device that lacks it. */
 export async function enableFencePeerHandler(
   env: Env,
   siteHelper: string,
@@ -89,8 +87,8 @@ export async function enableFencePeerHandler(
     if (written.kind === 'failed') return written;
   }
 
-  // Set the usermode helper before the fencing policy. If a device with that policy lost its peer while
-  // another helper was set, its I/O would stay suspended.
+  // Switch to our usermode helper before setting `fencing resource-and-stonith`. With the old helper, a
+  // device that lost its peer would stay suspended.
   const switched = await setKernelHelper(env, DRBD_HELPER_PATH);
   if (switched.kind === 'failed') return switched;
 
@@ -99,8 +97,9 @@ export async function enableFencePeerHandler(
 }
 
 /**
- * Removes the fencing policy, resumes suspended I/O, and restores the site's own usermode helper.
- * Does nothing unless our helper is installed, so that a policy which the site has set itself is kept.
+ * Turns DRBD's `fencing` option off, resumes suspended I/O, and restores the previous usermode helper.
+ *
+ * Does nothing unless our helper is installed, so that a site's own fencing setup is kept.
  */
 export async function disableFencePeerHandler(
   env: Env,

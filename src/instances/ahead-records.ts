@@ -21,9 +21,11 @@ import type { UnusableDrbdCopy } from './facts.ts';
 import type { InstancesSnapshot } from './observe.ts';
 
 /**
- * Accepts the loss of the writes that an outdated DRBD copy lacks, so that DRBD will promote that copy. The
- * caller must have the consent of an administrator or of a policy tag. The other copy's ahead record stays in
- * the CIB, marked as given up, so that reports can say where the lost writes are.
+ * Makes an outdated DRBD copy promotable, at the cost of the writes that it lacks. An administrator or a
+ * policy tag must have agreed to that loss.
+ *
+ * The other copy's newer-data record stays in the CIB, marked as given up. Reports use it to say where the
+ * lost writes are.
  * Scenario: `a-person-gives-up-the-writes-of-a-dead-node`.
  *
  * @param aheadNode The node whose copy has the writes.
@@ -62,9 +64,10 @@ export async function giveUpUnreplicatedWrites(
 }
 
 /**
- * Removes the ahead records of DRBD disks that no longer exist on their node. Also updates the CIB's list of
- * exempt volumes, which may be written without a peer even if no record can be stored. The nodes need that
- * list, because it follows from instance tags that only the master knows.
+ * Brings the CIB's DRBD state in line with Ganeti's configuration:
+ * - Removes the newer-data records of disks that no longer exist on their node.
+ * - Updates the list of volumes whose instances are tagged to prefer availability. The nodes need this list,
+ *   because only the master knows the tags.
  * Scenario: `a-record-goes-away-with-its-disk`.
  *
  * @param exemptInstances The names of the instances that prefer availability.
@@ -99,9 +102,11 @@ export async function maintainAheadRecords(
 }
 
 /**
- * Sets DRBD's `Outdated` flag on each copy that was once ahead, but whose instance has since continued on the
- * other copy. The flag is set as soon as the copy's node answers. Without it DRBD would promote the copy
- * without calling the fence-peer handler, because its metadata still say that the peer is outdated.
+ * Sets DRBD's `Outdated` flag on abandoned copies. Example: node A wrote without its peer and died, and the
+ * instance was forced over to node B. When A answers again, its copy gets the flag.
+ *
+ * A's metadata still say that B is outdated. Without the flag, DRBD would therefore promote A's copy without
+ * calling the fence-peer handler.
  * Drill: `drbd-fencing`.
  */
 export async function outdateReplacedCopies(

@@ -12,7 +12,7 @@ export type GuestActivity =
   | 'sending'
   /** The target of a migration. The guest has not run here yet. */
   | 'receiving'
-  /** The source after the transfer. Its memory is old, so it must never run again. */
+  /** The source of a completed migration. Its memory is stale, so this QEMU must never be resumed. */
   | 'sent'
   /** The guest runs on the target, and a part of its memory is still on the source. */
   | 'postcopy'
@@ -48,10 +48,7 @@ export interface DrbdDiskStateOnNode {
    * When the node began to write without its DRBD peer, if it has not been able to record that in the CIB.
    */
   readonly unrecordedSinceMs?: number | undefined;
-  /**
-   * The disk state in DRBD's metadata, if no device is active and that state forbids a promotion. See
-   * `inspectInactiveDrbdCopies`.
-   */
+  /** The state from DRBD's on-disk metadata. Set only for an inactive copy that DRBD would not promote. */
   readonly storedDisk?: 'Inconsistent' | 'Outdated' | undefined;
 }
 
@@ -141,9 +138,7 @@ export type InstanceState =
       readonly rejectedBy?: string;
     };
 
-/**
- * Whether both copies have all writes. `none` means that there is no mirror, or that nothing writes to it.
- */
+/** The replication state of an instance's DRBD disks. `none`: there are no such disks, or they are idle. */
 export type MirrorState = 'none' | 'in-sync' | 'syncing' | 'behind' | 'unknown';
 
 /** A DRBD copy on which the guest cannot run alone without losing data. See `assessDrbdCopy`. */
@@ -169,7 +164,7 @@ export interface ObservedMirror {
   readonly mirror: MirrorState;
   /** The DRBD copies that are outdated or damaged, or may be. The field is absent if there are none. */
   readonly badCopies?: readonly UnusableDrbdCopy[] | undefined;
-  /** The DRBD copy that has writes whose loss was accepted, by an administrator or by a policy tag. */
+  /** The DRBD copy with newer data that an administrator or a policy tag has agreed to discard. */
   readonly givenUp?: { readonly node: string; readonly sinceMs: number };
   /** Why DRBD will not reconnect although both nodes answer: a device is missing, or has stopped trying. */
   readonly apart?: 'no-device' | 'stand-alone';
@@ -189,8 +184,8 @@ export interface ObservedInstance extends ObservedMirror {
   /** The nodes that did not answer, and on which the instance may have a process. */
   readonly unseenOn: readonly string[];
   /**
-   * Whether a failover would be blocked because the guest might also run on a node that does not answer: the
-   * target of a failed migration, or a node that obeys another master.
+   * Whether an unreachable node other than the primary would block a failover, because the guest might run
+   * there. An example is the target of a failed migration.
    */
   readonly mayRunOnSilentNode?: true;
 }

@@ -9,8 +9,9 @@ import type { Guest } from './facts.ts';
 import { type GuestLastSeenRunning, isRunningOnlyOnPrimary } from './rules/jobs.ts';
 
 /**
- * Reads when each guest was last seen running, by instance name. On a new master the map is empty until the
- * first repair pass, so any job in the queue is assumed to have possibly moved or stopped a guest.
+ * Reads when each guest was last seen running, by instance name.
+ *
+ * On a new master the map is empty until the first repair pass.
  */
 function readLastSeen(env: Env): ReadonlyMap<string, GuestLastSeenRunning> {
   const stored = readStateFile<{ guests: Record<string, GuestLastSeenRunning> }>(env, GUESTS_LAST_SEEN_FILE, {
@@ -40,8 +41,8 @@ export function updateLastSeen(
     const guests = guestsOf.get(name) ?? [];
     const lastSeen = isRunningOnlyOnPrimary(guests, primary, haveAllAnswered) ? now : before.get(name);
 
-    // Forget when a migrating guest was last seen. QEMU's transfer can begin just after the migration job has
-    // died, and that job would be ignored if the guest had been seen running in between.
+    // Forget when a migrating guest was last seen running. QEMU can begin its transfer just after the
+    // migration job has died. If the guest was seen in that gap, the job would wrongly count as harmless.
     const isMoving = guests.some(({ activity }) => ['sending', 'sent', 'postcopy'].includes(activity));
     if (lastSeen !== undefined && !isMoving) updated.set(name, lastSeen);
   }

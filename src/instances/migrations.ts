@@ -11,9 +11,9 @@ import type { InstancesSnapshot } from './observe.ts';
 import { describeState } from './rules/health.ts';
 
 /**
- * Closes the connections of migrations whose targets are dead, so that Ganeti aborts their jobs and the
- * guests keep running. QEMU itself would wait for a quarter of an hour, while the job held the dead node's
- * lock.
+ * Aborts migrations to dead nodes by closing their TCP connections. The guests keep running on the source.
+ *
+ * QEMU itself would wait for 15 minutes, and the migration job would hold the dead node's lock all that time.
  * Scenario: `a-migration-to-a-dead-node-is-ended-and-its-instances-fail-over`.
  */
 export async function abortMigrationsToDeadNodes(

@@ -40,7 +40,6 @@ import {
   type ReconcileJobKind,
 } from './rules/reconnect.ts';
 
-/** The parameters of `reconcileInstances`. */
 export interface ReconcileRequest extends Omit<ObserveRequest, 'reachability'> {
   /** The instances to reconcile. */
   readonly instances: readonly ConfiguredInstance[];
@@ -61,9 +60,7 @@ interface ReconcileJob {
 /** The maximum number of jobs that `reconcileInstances` submits at once. More would delay the repair jobs. */
 const MAX_JOBS = 100;
 
-/**
- * The longest remaining retry delay of a job for which the daemon is asked to run its next repair pass soon.
- */
+/** If a job can be retried within this time, the daemon is asked to run its next repair pass early. */
 const SOON_MS = 60_000;
 
 /**
@@ -128,9 +125,10 @@ function situationFor(
 const QUICK_FENCING_MS = 10_000;
 
 /**
- * Whether a node is being fenced and that should finish within seconds, so that new jobs are better
- * postponed. luxid copies each new job to the master candidates and waits 5 s for a dead one, which would
- * delay the failovers. After the fencing, calls to the dead node fail at once.
+ * Whether a node is being fenced, and the fencing should finish within seconds.
+ *
+ * New jobs should wait until then. luxid copies each job to the master candidates and waits 5 s for a dead
+ * one, which would delay the failovers. After the fencing, calls to the dead node fail at once.
  * Scenario: `instances-of-a-fenced-node-are-repaired-only-as-their-tags-allow`.
  */
 async function isFencingAboutToEnd({ env, membership }: ReconcileRequest): Promise<boolean> {
@@ -185,9 +183,11 @@ async function planMirrorJobs(
 }
 
 /**
- * Plans the jobs that tell Ganeti about guests that their users have shut down, even during a pause.
- * Only the node knows of such a shutdown, and ganeti-watcher asks just every five minutes. If the node
- * rebooted or died before that, the guest would be started again.
+ * Plans the jobs that mark an instance as down after a shutdown from inside the guest. This is done even
+ * during a `gnt-ha pause`.
+ *
+ * Only the primary node knows of such a shutdown, and ganeti-watcher checks just every five minutes. If that
+ * node rebooted or died first, the guest would be started again.
  * Scenario: `a-guest-that-its-user-shut-down-stays-off-after-a-reboot-of-its-node`.
  */
 function planShutdownRecords(
@@ -233,8 +233,7 @@ async function loadRetryDelays(
       source === formatReconcileReasonSource(kind) && instances.includes(name);
     if (kind !== 'reconnect') return findRetryDelayMs(failed.filter(isEarlierAttempt), nowMs);
 
-    // Even a reconnect job that succeeded increases the retry delay if the DRBD copy has been outdated ever
-    // since.
+    // Count every reconnect job since the DRBD copy became outdated. Even a "successful" one has not helped.
     const sinceMs = snapshot.instances.get(name)?.badCopies?.[0]?.sinceMs ?? 0;
     const earlier = activations.filter((job) => isEarlierAttempt(job) && (job.endedMs ?? nowMs) >= sinceMs);
     return findRetryDelayMs(earlier, nowMs);

@@ -31,9 +31,10 @@ export interface NodeReachability {
 interface Fingerprint {
   readonly text: string;
   /**
-   * Whether this fingerprint of the node's guests and DRBD devices came with the same full answer in two
-   * polls, so that it can stand for that answer. One poll is not enough, because a device may change between
-   * the query for the fingerprint and the full query.
+   * Whether two polls in a row returned this fingerprint and the same guests and DRBD states. Later polls may
+   * then skip the full query while the fingerprint is unchanged.
+   *
+   * One poll is not enough, because a device may change between the fingerprint query and the full query.
    */
   readonly isConfirmed: boolean;
 }
@@ -113,11 +114,11 @@ export class InstancePollTask
   }
 
   /**
-   * Requests a repair pass when a migration ends while some node does not answer.
+   * Requests a repair pass when a migration ends while some node is unreachable.
    *
-   * After a failed migration the guest might be on that node, until a repair pass has seen it running on its
-   * primary node. If the guest crashed before then, it could not be restarted. Polling alone would not start
-   * that repair pass, because a failed migration may change no node's answer.
+   * If the migration failed, the guest is suspected of running on the unreachable node, and would not be
+   * restarted after a crash. A repair pass clears that suspicion when it finds the guest on its primary node.
+   * Polling would not trigger that pass, because a failed migration may leave no visible change.
    * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
    */
   #watchMigrations(): void {

@@ -1,5 +1,5 @@
-// The actions on this node's DRBD devices. None of them queries the cluster first, because that would prolong
-// the time for which the guests' I/O is blocked.
+// The actions on this node's DRBD devices. They do not ask Pacemaker for the cluster's state first, because
+// guests may be waiting for their I/O.
 
 import type { Attempt } from '../env/attempt.ts';
 import type { Env } from '../env/env.ts';

@@ -25,16 +25,17 @@ export async function ifAllowed<Action extends PermissionTableAction, Result>(
 }
 
 /**
- * Returns `call` unchanged, and declares that the permissions table always allows its action. If somebody
- * adds a forbidding condition to that action's row, the declaration no longer compiles.
+ * Marks `call` as an action that needs no permission check, and returns it unchanged.
+ *
+ * If the permissions table later restricts that action, the caller no longer compiles.
  */
 export function alwaysAllowed<Call>(_row: UnconditionalAction, call: Call): Call {
   return call;
 }
 
 /**
- * Returns a permission context that knows only what the cluster tags show: observe mode, and whether repairs
- * are switched off. Reads one file, and starts no process.
+ * Reads the cluster tags for a permission check. The tags show only whether observe mode is on, and whether
+ * repairs are off. Reads one file, and starts no process.
  */
 export function readPermissionContextFromTags(
   { files, clock }: Pick<Env, 'files' | 'clock'>,

@@ -64,7 +64,7 @@ function findOpcodeRefusal(
     : findPermissionRefusalAtTime(nowMs, situation, action);
 }
 
-/** A Ganeti job to submit, with the permission context that decides whether its opcodes are allowed. */
+/** A Ganeti job to submit, with the cluster state that is needed to check whether the job is allowed. */
 export interface JobWithPermissionContext {
   readonly situation: PermissionContext;
   readonly ops: readonly Opcode[];
@@ -117,8 +117,7 @@ export async function submitJobs(
   const allowed = jobs.filter((_, index) => refusals[index] === undefined).map(({ ops }) => ops);
   const answers = [...(await sendJobs(call, allowed))];
 
-  // Restore the order of `jobs`: each job that the permissions table did not refuse takes luxid's next
-  // answer.
+  // luxid has answered only for the allowed jobs. Merge its answers with our refusals, in the original order.
   const submissions: JobSubmissionResult[] = [];
   for (const refusal of refusals) {
     const submission = refusal ?? answers.shift();

@@ -14,7 +14,9 @@ import { ifAllowed } from './guard.ts';
 import type { PermissionContextFor } from './rules/table.ts';
 
 /**
- * What to stop on a master. `all` is the daemons and the master IP; `starting` is the daemons still starting.
+ * What to stop on a master.
+ * - `all`: the master daemons and the master IP.
+ * - `starting`: only the daemons that are still starting up.
  */
 export type MasterServicesToStop = 'all' | 'daemons' | 'starting' | 'rapi' | 'ip';
 

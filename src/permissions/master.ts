@@ -85,7 +85,7 @@ export function stopPreviousMaster(
   });
 }
 
-/** Makes another node name this one as master, so that it no longer votes for an earlier master. */
+/** Tells another node that this node is the master, so that it stops voting for an earlier master. */
 export function claimMasterVoteOf(
   noded: NodedEndpoint,
   situation: PermissionContextFor<'take-master-role'>,

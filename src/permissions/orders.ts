@@ -6,8 +6,10 @@ import { abortBackupTransfers, resumePausedQemu } from '../ganeti/changes/guests
 import { alwaysAllowed } from './guard.ts';
 
 /**
- * The changes that our hook on a node may make when the master requests them. They are not checked here:
- * `sendGuestsHookChangeRequest` has checked the permissions on the master, and the node may have no Pacemaker to ask.
+ * The changes that our hook on a node makes at the master's request.
+ *
+ * The node checks no permissions, because it may have no Pacemaker to ask. The master has already checked
+ * them in `sendGuestsHookChangeRequest`.
  */
 export const actionsOrderedByMaster = alwaysAllowed('obey-master', {
   closeConnections,

@@ -11,8 +11,8 @@ import { type FencingTarget, type PermissionContextFrom, withFencingTarget } fro
 import type { PermissionContextFor } from './rules/table.ts';
 
 /**
- * Asks Pacemaker to power a node off, and waits for the result. The caller must have built the permission
- * context from a fresh reading of the cluster.
+ * Asks Pacemaker to power a node off, and waits for the result. The caller must pass freshly read cluster
+ * state for the permission check.
  *
  * @param timeoutMs How long to wait. Pacemaker continues the fencing after this time.
  */

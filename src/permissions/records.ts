@@ -1,5 +1,6 @@
 // The changes that need no permission: writes to ganeti-ha's own node attributes and cluster properties.
-// Permission checks are based on these values, such as a pause, so no check may prevent updating them.
+//
+// The permission checks depend on these values. For example, a pause must not forbid ending that pause.
 
 export {
   deleteAttributeOnNode,

@@ -59,7 +59,7 @@ export function readDaemonProgress(env: Env): DaemonProgress {
 
 const RESTART_WINDOW_MS = 600_000;
 
-/** The number of daemon restarts within `RESTART_WINDOW_MS` from which a problem is reported. */
+/** A problem is reported if the daemon is restarted this many times within `RESTART_WINDOW_MS`. */
 const TOO_MANY_RESTARTS = 3;
 
 /** Returns the times of the maintenance daemon's recent restarts, as the host's uptime in milliseconds. */

@@ -118,10 +118,7 @@ export function describeRedactedEntry(entry: LogEvent): string {
   return describeLogEntry(redacted).replace(/:? $/, '');
 }
 
-/**
- * Returns a harmless replacement for an event's redacted free text, if the event would be meaningless without
- * any text.
- */
+/** Returns a harmless text to show instead of an event's confidential one. Only some events need one. */
 function findNeutralText(entry: LogEvent): string {
   switch (entry.event) {
     case 'problem':

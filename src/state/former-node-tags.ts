@@ -52,9 +52,10 @@ function formatFrom(number: number, node: string): string {
 }
 
 /**
- * Returns the tag which records that an instance had to leave `node`, followed by the tags for the nodes that
- * it left later. All these tags are obsolete once the instance is back on `node`. The list is empty if the
- * instance never had to leave that node.
+ * Returns the `ocf:repair:from:` tags that become obsolete when an instance returns to `node`.
+ *
+ * Example: the instance had to leave A, then B, then C. For B, the result is the tags of B and C. For a node
+ * that the instance never left, the result is empty.
  */
 export function listTagsSinceLeavingNode(tags: readonly string[], node: string): readonly string[] {
   const departures = readDepartures(tags);

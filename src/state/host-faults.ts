@@ -47,8 +47,8 @@ export function findUnwritableFolder({ files }: Env): HostFault | undefined {
 }
 
 /**
- * The age of the repair state file from which the maintenance daemon is assumed to finish no more repair
- * passes. The value is three times the normal interval between those passes.
+ * If the repair state file is older than this, the maintenance daemon counts as not working. The value is
+ * three times the normal interval between repair passes.
  */
 const NO_PASS_MS = 60_000;
 

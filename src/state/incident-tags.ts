@@ -24,9 +24,9 @@ export interface FaultReport {
   /** The JSON object that the script printed. */
   readonly original: Readonly<Record<string, unknown>>;
   /**
-   * Whether the node reported the same fault again when asked a second time (a minute later, for an
-   * evacuation). A single report is not trusted: it may be a mistake, or may date from before an
-   * administrator fixed the fault and removed the incident's tag.
+   * Whether the node has reported the same fault twice. For an evacuation, the reports are a minute apart.
+   *
+   * A single report may be a mistake, or may date from just before an administrator fixed the fault.
    */
   readonly isConfirmed: boolean;
 }
@@ -44,10 +44,7 @@ export interface Incident {
   readonly nodeUuid?: string | undefined;
   /** The diagnose script that reported the fault, or undefined if the report (`original`) was not kept. */
   readonly script?: string | undefined;
-  /**
-   * The reaction that the node requested. It is undefined if the incident has ended and is known only from
-   * its node tag, which no longer names the reaction.
-   */
+  /** The reaction that the node requested. Undefined if only a node tag remains of a finished incident. */
   readonly action: IncidentAction | undefined;
   readonly status: IncidentStatus;
   /** The last JSON object that the node reported, or undefined if no master candidate has kept it. */
@@ -181,9 +178,10 @@ export function listOpenEvacuations(tags?: readonly string[]): readonly OpenInci
 }
 
 /**
- * Formats a hash as an incident ID, a UUID of the free-form version 8 (RFC 9562, section 5.8). The fourth
- * group begins with `b` for a live repair. The ID must carry this distinction, because the tag of an ended
- * incident does not name the reaction.
+ * Formats a hash as an incident ID, a version 8 UUID (RFC 9562, section 5.8).
+ *
+ * For a live repair, the UUID's fourth group begins with `b`. Once an incident has ended, nothing else in its
+ * node tag tells a live repair from an evacuation.
  */
 export function formatIncidentId(hex: string, action: IncidentAction): string {
   const variant = action === 'live-repair' ? 'b' : '8';
@@ -204,8 +202,9 @@ export function hasEvacuationIncident(tags?: readonly string[]): boolean {
 }
 
 /**
- * Returns the incidents that forbid setting an offline node online again: all except successful live repairs
- * and the incidents that an administrator has cancelled.
+ * Returns the incidents that forbid setting an offline node online again.
+ *
+ * Only two kinds of incident do not: successful live repairs, and those that an administrator has cancelled.
  */
 export function findUnfixedFaults(tags?: readonly string[]): readonly IncidentTag[] {
   return readIncidentTags(tags).filter(

@@ -1,4 +1,5 @@
-// The files in which each component publishes its problems for a limited time, for the health assessment.
+// The files from which the health report gets its problems. Each component, such as a resource agent, writes
+// ("publishes") its current problems to its own file, with an expiry time.
 
 import type { Env } from '../env/env.ts';
 import { PROBLEMS_DIR } from '../env/paths.ts';
@@ -9,21 +10,19 @@ import { createReasonCodeFilter, isReasonCode } from '../problems/reasons.ts';
 import { hasFields, isNumber, readStateFile } from './state-file.ts';
 
 /**
- * The component that has found some problems, which is also the name of their file. The hook
- * `maintd-problems` sends all `own-` files of a node to the master, which stores them as `node-NAME`.
+ * The name of a file with problems for the health report.
+ * - `own-…`: problems that a component on this host has found.
+ * - `node-NAME`: on the master, the problems collected from node NAME by the hook `maintd-problems`.
  */
 export type ProblemSource = `own-${string}` | `node-${string}`;
 
-/**
- * The name under which the `ganeti-node` agent publishes its problems. If all is well, the agent publishes an
- * empty list.
- */
+/** The name of the `ganeti-node` agent's problem file. The agent writes it even if there are no problems. */
 export const NODE_MONITOR_SOURCE: ProblemSource = 'own-ganeti-node';
 
-/** The problems that one component, such as a resource agent, has published. */
+/** The content of a problem file: what one component, such as a resource agent, has found wrong. */
 export interface PublishedProblems {
   readonly source: string;
-  /** The host's uptime at which this list of problems expires, unless its component publishes it again. */
+  /** The host's uptime at which this list of problems expires. */
   readonly untilMs: number;
   readonly problems: readonly Problem[];
 }
@@ -34,7 +33,7 @@ export function toProblemKey({ code, node, topic }: Problem): string {
 }
 
 /**
- * Sets `sinceMs` on each problem that lacks it: to the time of the same problem in `before`, or else to now.
+ * Fills in when each problem was first seen. A problem in `before` keeps its time; a new one gets `nowMs`.
  */
 export function addFirstSeenTimes(
   found: readonly Problem[],
@@ -48,9 +47,7 @@ export function addFirstSeenTimes(
   }));
 }
 
-/**
- * Replaces the list of problems that the component `source` has published. An empty list means all is well.
- */
+/** Saves a component's current problems for the health report. An empty list means that all is well. */
 export function publishProblems(
   env: Env,
   source: ProblemSource,
@@ -63,23 +60,23 @@ export function publishProblems(
   const problems = addFirstSeenTimes(publishable, previous?.problems ?? [], env.clock.now());
   const publication: PublishedProblems = { source, untilMs, problems };
 
-  // A failed write is not logged, because the master reports any node that has published nothing lately.
+  // A failed write is not logged, because the master warns about any node without a recent problem file.
   env.files.write(`${PROBLEMS_DIR}/${source}.json`, toAsciiJson(publication));
 }
 
-/** Removes the list of problems that the component `source` has published. */
+/** Removes a component's problems from the health report. */
 export function withdrawProblems({ files }: Env, source: ProblemSource): void {
   const file = `${PROBLEMS_DIR}/${source}.json`;
   if (files.stat(file).kind === 'file') files.remove(file);
 }
 
 /**
- * How long a problem about a one-time event stays published. The time is enough for the master to collect the
- * problem and for a notification to be sent, even if a cron job sends it.
+ * How long a one-time problem stays in the health report. That is long enough for the master to collect it
+ * and send a notification, even from a cron job.
  */
 const EVENT_MS = 180_000;
 
-/** Logs and publishes a one-time problem, which no later check would find again. */
+/** Logs a problem that no later check would find again, and adds it to the health report for a while. */
 export function publishOneTimeProblem(env: Env, problem: Problem): void {
   env.log('warning', formatProblem(problem));
 
@@ -94,7 +91,7 @@ export function areKnownProblems(list: unknown): boolean {
   return Array.isArray(list) && list.every((problem) => hasFields(problem, { code, remedy }));
 }
 
-/** Returns the lists of problems that components have published on this host, except the expired ones. */
+/** Reads the problem files of all components on this host, skipping the expired ones. */
 export function readPublishedProblems(env: Pick<Env, 'files'>): readonly PublishedProblems[] {
   const publications: PublishedProblems[] = [];
   for (const file of env.files.list(PROBLEMS_DIR)) {

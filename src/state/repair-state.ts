@@ -32,8 +32,8 @@ export interface RepairState {
   /** Faults that nodes reported. */
   readonly incidents: readonly Incident[];
   /**
-   * A text that says what the cluster balancing does or waits for. The text quotes only names and numbers,
-   * and is absent if balancing is off.
+   * What the cluster balancing is doing or waiting for, or undefined if balancing is off. The text contains
+   * nothing confidential.
    */
   readonly balancing?: string | undefined;
   /**

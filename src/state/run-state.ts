@@ -41,7 +41,7 @@ export function restoreVoting({ files }: { readonly files: Files }): Attempt {
  * that a reboot clears it: another node may have become the master while this one was down.
  */
 export type MasterRoleRunState =
-  /** The resource agent has made this node the master, or has confirmed that it is the master. */
+  /** The resource agent has made this node the master, or has found that it already is. */
   | 'started'
   /**
    * The resource agent has given the master role up, although Ganeti's files may still name this node as
@@ -55,16 +55,16 @@ export function readMasterRoleRunState(env: Env): MasterRoleRunState {
   return env.files.stat(MASTER_STARTED_FILE).kind === 'file' ? 'started' : 'none';
 }
 
-/** Records that this node has taken or confirmed the master role. */
+/** Records that the master role has been started on this node. */
 export function markMasterStarted(env: Env): Attempt {
   const removed = env.files.remove(MASTER_STEPPED_DOWN_FILE);
   return removed.kind === 'failed' ? removed : env.files.write(MASTER_STARTED_FILE, `${env.clock.now()}\n`);
 }
 
 /**
- * Records whether the master IP is still missing after this node has taken or confirmed the master role. A
- * master can start without the IP: Ganeti's master failover continues if another host still has the address
- * after 30 s, and luxid at boot does not wait for the address at all.
+ * Records whether the master role has started without the master IP. That can happen in two ways:
+ * - Ganeti's master failover continues if another host still has the address after 30 s.
+ * - At boot, luxid does not wait for the address at all.
  */
 export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): void {
   if (hasMasterIp) {
@@ -75,8 +75,10 @@ export function saveMasterIpState({ files, clock }: Env, hasMasterIp: boolean): 
 }
 
 /**
- * Whether this master has lacked the master IP ever since it took the role. The monitor reports this but does
- * not fail, or Pacemaker would try the role on each candidate in turn until it ran nowhere.
+ * Whether this master has lacked the master IP ever since it took the role.
+ *
+ * The monitor only warns about this. If the monitor failed, Pacemaker would try each candidate in turn, and
+ * end up with no master.
  */
 export function isMasterStartedWithoutIp(env: Env): boolean {
   return env.files.stat(MASTER_IP_MISSING_FILE).kind === 'file';
@@ -163,9 +165,10 @@ export function markMasterAndCloneStopped(env: Env): Attempt {
 }
 
 /**
- * Runs `start` while a file tells this host's node agent that the master role is being taken. The other
- * master candidates name the old master until they have loaded the new configuration. Without the file, the
- * node agent would conclude from their answers that this node is a master with a stale configuration.
+ * Runs `start`, and keeps a marker file meanwhile that says "this node is becoming the master".
+ *
+ * The other candidates name the old master until they have loaded the new configuration. Without the marker,
+ * our node agent would conclude that this node is a stale master.
  */
 export async function withMasterStartingFile<T>(env: Env, start: () => Promise<T>): Promise<T> {
   env.files.write(MASTER_STARTING_FILE, formatProcessIdentity(env));
@@ -182,9 +185,10 @@ const OFFLINE_FILE: PersistentFile = {
 };
 
 /**
- * Records that this node's Ganeti configuration is outdated until its serial number reaches `serial`, unless
- * a higher number is already recorded. The record is kept on disk, because the configuration is still
- * outdated after a reboot.
+ * Records that a newer Ganeti configuration exists, with the serial number `serial`. The recorded number is
+ * never lowered.
+ *
+ * The record is kept on disk, because this node's configuration is still outdated after a reboot.
  */
 export function markConfigOutdated({ files }: Env, serial: number): void {
   const isRecorded = Number(readFileOrEmpty({ files }, OWN_NODE_MARKED_OFFLINE_FILE)) >= serial;

@@ -34,10 +34,7 @@ export const SETUP_RECORD_SCHEMA = v.object({
    * option alone, because an administrator has set it by hand.
    */
   optionNames: v.pipe(v.array(v.string()), v.readonly()),
-  /**
-   * The cluster tags in which setup has stored the configuration file's settings. If the cluster's current
-   * tags give a setting another value, that setting was changed outside setup.
-   */
+  /** The cluster tags that setup has written. They are kept to detect settings changed outside setup. */
   tags: v.pipe(v.array(v.string()), v.readonly()),
 });
 

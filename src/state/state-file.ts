@@ -24,9 +24,10 @@ export function readStateFile<T extends object>(
 }
 
 /**
- * A JSON state file below /var/lib. After a downgrade it may have content from a newer version, which must be
- * backed up before the file is replaced. Files below /run need no backup, because each version recreates
- * them.
+ * A JSON state file below /var/lib.
+ *
+ * After a downgrade, the file may have content from a newer version. That content is backed up before the
+ * file is replaced.
  */
 export interface PersistentFile {
   readonly path: string;

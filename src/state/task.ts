@@ -35,10 +35,7 @@ export interface PeriodicTask<Pass = unknown> {
   run(subject: string): Promise<boolean>;
   /** Receives the outcome of each repair pass. This method only stores data; slow work belongs in `run`. */
   follow?(pass: RepairPassOutcomeForTask<Pass>): void;
-  /**
-   * The problems that the task currently sees. When the list changes, the daemon starts a repair pass, which
-   * publishes the problems.
-   */
+  /** The task's current problems. A change triggers a repair pass, which adds them to the health report. */
   readonly problems?: readonly Problem[];
   /** A counter that the task increases to make the daemon start a repair pass. */
   readonly changes?: number;

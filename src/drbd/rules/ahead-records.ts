@@ -1,5 +1,6 @@
-// The cluster properties that say which DRBD copy is ahead of its peer (ahead records), and which nodes
-// promise to store such a record before they write without a peer (write guards).
+// The cluster properties that protect against using an outdated DRBD copy:
+// - A newer-data record says that one copy may have writes that its peer lacks.
+// - A write guard is a node's promise to store such a record before it writes without its peer.
 // See docs/internals/drbd-records.md.
 
 import { formatIsoSeconds } from '../../env/format.ts';
@@ -12,8 +13,8 @@ export interface AheadRecord {
   /** When the node began to write alone, in milliseconds since the epoch. */
   readonly sinceMs: number;
   /**
-   * Whether the loss of the writes that only this copy has was accepted, by an administrator or by a policy
-   * tag. The other, outdated copy may then be promoted.
+   * Whether an administrator or a policy tag has agreed to discard this copy's newer data. The peer's
+   * outdated copy may then be promoted.
    */
   readonly isGivenUp: boolean;
 }
@@ -23,12 +24,9 @@ export interface AheadRecord {
  * writes without its peer.
  */
 type GuardState =
-  /** The node stores an ahead record before it writes without its peer, and the other nodes rely on that. */
+  /** The node records in the CIB when it writes without its DRBD peer. Other nodes may rely on that. */
   | 'guarded'
-  /**
-   * The node still stores an ahead record before it writes without its peer, but the other nodes no longer
-   * rely on that.
-   */
+  /** The node is about to stop recording lost DRBD peers. Other nodes must no longer rely on its records. */
   | 'releasing';
 
 /** Everything that ganeti-ha stores about DRBD in the CIB. */
@@ -39,14 +37,14 @@ export interface DrbdCibState {
    */
   readonly siteHelper: string | undefined;
   /**
-   * The write guard of each node, by Ganeti's node name. A node without an entry may write without its DRBD
-   * peer even if it cannot record that in the CIB.
+   * The nodes that promise to store a newer-data record before they write without a DRBD peer. The key is
+   * Ganeti's node name.
    */
   readonly guards: ReadonlyMap<string, GuardState>;
   readonly ahead: readonly AheadRecord[];
   /**
-   * The volumes to which a node may write without its DRBD peer even if it cannot record that in the CIB,
-   * because their instances are tagged to prefer availability.
+   * The volumes of instances that are tagged to prefer availability. Writes to them continue after the loss
+   * of the DRBD peer, even if that loss cannot be recorded in the CIB.
    */
   readonly exempt: readonly string[];
 }
@@ -74,10 +72,7 @@ const GUARD_PREFIX = 'ganeti-ha-drbd-guard-';
 
 const AHEAD_PREFIX = 'ganeti-ha-drbd-ahead-';
 
-/**
- * Returns the name of the cluster property for a node's write guard, its promise to store an ahead record
- * before it writes without a DRBD peer.
- */
+/** Returns the name of the cluster property for a node's write guard. See `GuardState`. */
 export function toWriteGuardPropertyName(node: string): string {
   return GUARD_PREFIX + node;
 }
@@ -104,9 +99,11 @@ function parseAhead(value: string): AheadRecord {
 }
 
 /**
- * Extracts the ahead records, the write guards and the other DRBD settings from the cluster properties. A
- * state that this version does not know is read in the way that allows fewer failovers: as `releasing` for a
- * guard, and as `ahead` for a record.
+ * Extracts ganeti-ha's DRBD state from the cluster properties.
+ *
+ * Unknown values get the meaning that allows fewer failovers:
+ * - A write guard counts as `releasing`.
+ * - A newer-data record counts as still in force.
  */
 export function parseDrbdCibState(properties: Readonly<Record<string, string>>): DrbdCibState {
   const guards = new Map<string, GuardState>();
@@ -124,10 +121,7 @@ export function parseDrbdCibState(properties: Readonly<Record<string, string>>):
   return { siteHelper: properties[FENCE_PEER_HANDLER_PROPERTY], guards, ahead, exempt };
 }
 
-/**
- * Returns the record that the copy of `volume` on `node` is ahead of its peer, even if the loss of that
- * copy's extra writes has been accepted.
- */
+/** Returns the record that `node` has newer data on `volume`. Records with `isGivenUp` are found too. */
 export function findAheadRecord(
   { ahead }: DrbdCibState,
   volume: string,
@@ -148,8 +142,8 @@ export function findPeerAheadRecord(
 }
 
 /**
- * Whether `node` has promised to store an ahead record before it writes to `volume` without its DRBD peer. If
- * so, the absence of such a record proves that the node has not written alone.
+ * Whether `node` has promised to store a newer-data record before it writes to `volume` without its DRBD
+ * peer. If so, a missing record proves that no such write has happened.
  */
 export function mustRecordBeforeWritingAlone(
   { siteHelper, guards, exempt }: DrbdCibState,

@@ -1,5 +1,7 @@
-// The connection history of a node's DRBD devices. If the primary node was free to write alone without
-// recording that in the CIB, this history is the only evidence that the secondary copy is current.
+// Tracks when each DRBD device was last connected, and how its connection ended.
+//
+// This history can show that a secondary copy is current when the CIB cannot. For example, during a
+// `gnt-ha pause` a primary may write without its peer and leave no record in the CIB.
 
 import { type Device, isAsynchronous, isConnected } from './device.ts';
 
@@ -20,8 +22,9 @@ export interface ConnectionHistory {
 export type ConnectionHistories = Readonly<Record<number, ConnectionHistory>>;
 
 /**
- * How long after the fencing of its peer a device that still shows as connected is taken to have the old
- * connection. No fenced node reboots and reconnects within this time.
+ * How long the DRBD state "connected" is ignored after the peer was fenced.
+ *
+ * A fenced node cannot reboot and reconnect this quickly, so DRBD must still be showing the dead connection.
  */
 const DISCONNECT_MS = 5_000;
 
@@ -58,7 +61,7 @@ function updateConnection(
   if (!isConnected(device)) return { connectedMs, end };
   if (isPeerFenced) return { connectedMs: nowMs, end: 'fenced' };
 
-  // Another process may have recorded the fencing, and not have disconnected the device yet.
+  // Keep a recent `fenced` entry. The process that wrote it may not have disconnected the device yet.
   const isDisconnecting = end === 'fenced' && Math.abs(nowMs - (connectedMs ?? 0)) < DISCONNECT_MS;
   return isDisconnecting ? { connectedMs, end } : { connectedMs: nowMs, end: undefined };
 }
@@ -75,8 +78,10 @@ export function markConnectionsLost(histories: ConnectionHistories): ConnectionH
 }
 
 /**
- * Whether any DRBD device has been connected to its peer since its node booted. If none has, the node's CIB
- * may lack ahead records that the other nodes stored while it was down.
+ * Whether any DRBD device of a node has been connected since that node booted.
+ *
+ * If not, the node may have been isolated since its boot. Its CIB may then lack newer-data records that were
+ * stored while it was down.
  */
 export function hasConnectedSinceBoot(histories: readonly (ConnectionHistory | undefined)[]): boolean {
   return histories.some((history) => history?.connectedMs !== undefined);

@@ -42,11 +42,7 @@ export function isAwaitingFencePeerVerdict(device: LocalDevice): boolean {
   return !isConnected(device) && (device.hasPendingCall || isSuspendedPrimary);
 }
 
-/**
- * Returns the volumes whose local copy is ahead of its peer without a record of that in the CIB. The result
- * is `unrecorded`, plus the devices that are ahead now, minus the volumes that have been recorded or
- * resynchronized meanwhile.
- */
+/** Returns the volumes that have newer data here than on the DRBD peer, but no record of that in the CIB. */
 export function listUnrecordedWrites({
   me,
   nowMs,
@@ -59,8 +55,8 @@ export function listUnrecordedWrites({
   for (const device of devices) {
     const { volume } = device;
     const ownRecord = findAheadRecord(records, volume, me);
-    // A consent to discard this copy's writes becomes final only when the peer has written to its own copy.
-    // Until then, a guest that keeps writing here gets this copy recorded as ahead again.
+    // Somebody may have agreed to discard this copy's newer data (`isGivenUp`). That decision is final only
+    // once the peer has written to its own copy. Until then, further writes here need a new record.
     const isReplaced =
       ownRecord?.isGivenUp === true && findPeerAheadRecord(records, volume, me) !== undefined;
     const isRecorded = ownRecord?.isGivenUp === false && isAheadOfPeer(device);
@@ -72,15 +68,16 @@ export function listUnrecordedWrites({
     }
   }
 
-  // A volume without a DRBD device gets no more writes, so its existing ahead record needs no update.
+  // A volume without a DRBD device gets no more writes, so its newer-data record needs no update.
   const hasFinalRecord = (volume: string): boolean =>
     findAheadRecord(records, volume, me) !== undefined && !devices.some((device) => device.volume === volume);
   return Object.fromEntries([...entries].filter(([volume]) => !hasFinalRecord(volume)));
 }
 
 /**
- * Returns the volumes for which the CIB rightly says that this node's copy is ahead. The node remembers them,
- * so that it can store the records again if another node's CIB replaces its own.
+ * Returns the volumes for which this node has a valid newer-data record in the CIB.
+ *
+ * The caller saves them on disk, to restore the records if another node's CIB replaces this one.
  */
 export function listOwnAheadRecords({ me, devices, records }: DrbdNodeFacts): AheadSinceByVolume {
   const isObsolete = (volume: string): boolean =>
@@ -93,8 +90,9 @@ export function listOwnAheadRecords({ me, devices, records }: DrbdNodeFacts): Ah
 }
 
 /**
- * Returns the ahead records that this node has to store in the CIB: for the volumes to which it has already
- * written without its peer, and for the `waiting` devices, which are about to do so.
+ * Returns the newer-data records that this node must add to the CIB. A record is needed for:
+ * - each volume that was already written without its DRBD peer
+ * - each device in `waiting`, which is about to write without its peer
  */
 export function listAheadRecordsToStore(
   facts: DrbdNodeFacts,
@@ -115,7 +113,7 @@ export function listAheadRecordsToStore(
 const STALE_CONNECTION_MS = 60_000;
 
 /**
- * Returns the ahead records that this node may remove from the CIB, because both copies are in sync again.
+ * Returns the newer-data records that may be removed from the CIB, because both copies are in sync again.
  * Scenario: `a-record-ends-with-the-resync`.
  */
 export function listObsoleteAheadRecords({
@@ -128,22 +126,25 @@ export function listObsoleteAheadRecords({
     const device = devices.find((candidate) => candidate.volume === volume);
     if (device === undefined || !isInSync(device)) return false;
 
-    // Removing this node's own ahead record is safe at once. The fence-peer handler takes the same lock, so
-    // if the peer is lost again, the handler stores a new record after the removal.
+    // This node's own newer-data record can be removed at once, even if the peer is just being lost again.
+    // The fence-peer handler waits for the lock that our caller holds, and then stores a new record.
     if (node === me) return true;
 
-    // The peer's ahead record is removed only when it is old, because a new one may be about a disconnection
-    // that this node has not noticed yet. Only a primary needs to remove it: at the next disconnection the
-    // record would make the local copy count as outdated, and keep the guest's I/O suspended.
+    // A primary also removes its peer's newer-data record. Otherwise the local copy would count as outdated
+    // at the next disconnection, and the guest's I/O would stay suspended.
+    //
+    // A recent record is kept. It may be about a disconnection that this node has not noticed yet.
     const isOnlyPrimary = device.role === 'Primary' && device.peerRole === 'Secondary';
     return isOnlyPrimary && nowMs - sinceMs > STALE_CONNECTION_MS;
   });
 }
 
 /**
- * Returns the records that a peer's copy is ahead, which must prevent a DRBD promotion on this node even
- * while Pacemaker is stopped. Without Pacemaker the node cannot see a record being removed from the CIB, so a
- * record is left out once the local copy is in sync or primary.
+ * Returns the records that a DRBD peer has newer data than this node. The caller saves them on disk, to
+ * refuse promotions even while Pacemaker is stopped.
+ *
+ * A record is dropped once the local copy is in sync or primary. Without Pacemaker, nothing else would show
+ * that the record is obsolete.
  */
 export function listRecordsBlockingPromotion(
   me: string,
@@ -156,15 +157,15 @@ export function listRecordsBlockingPromotion(
   return ahead.filter(({ volume, node, isGivenUp }) => node !== me && !isGivenUp && !isCurrent(volume));
 }
 
-/** The volumes for which this node must store an ahead record before it writes without its DRBD peer. */
+/** The volumes that this node may write without its DRBD peer only after recording that in the CIB. */
 export type WriteGuardedVolumes =
   | { readonly kind: 'none' }
   | { readonly kind: 'all'; readonly except: readonly string[] };
 
 /**
- * Returns the volumes for which node `me` must store an ahead record before it writes without its DRBD peer.
- * That duty continues while the node's write guard is `releasing`, because the other nodes may not have seen
- * the release yet.
+ * Returns the volumes that node `me` may write without its DRBD peer only after recording that in the CIB.
+ *
+ * A write guard in the state `releasing` still counts, because other nodes may not have seen that state yet.
  */
 export function findWriteGuardedVolumes(
   { siteHelper, guards, exempt }: DrbdCibState,
@@ -173,7 +174,7 @@ export function findWriteGuardedVolumes(
   return siteHelper !== undefined && guards.has(me) ? { kind: 'all', except: exempt } : { kind: 'none' };
 }
 
-/** The answer to a device without a peer: `refuse` fails a promotion, and `wait` leaves the I/O suspended. */
+/** The fence-peer handler's decision. `refuse` fails a promotion, and `wait` leaves the I/O suspended. */
 export type FencePeerVerdict =
   | { readonly kind: 'allow' }
   | { readonly kind: 'refuse' | 'wait'; readonly because: string; readonly isOutdated?: true };
@@ -190,9 +191,10 @@ export interface FencePeerVerdictFacts extends Pick<DrbdNodeFacts, 'me' | 'recor
 }
 
 /**
- * Decides whether a DRBD device may continue without its peer. `records` must have been read after this node
- * recorded its own copy as ahead. If both peers call their fence-peer handlers at the same time, at least one
- * then sees the other's record and does not write.
+ * Decides whether a DRBD device may continue without its peer.
+ *
+ * The caller must first store this node's newer-data record, and then read `records` from the CIB. If both
+ * peers do so at the same time, at least one sees the other's record and does not write.
  * Scenarios: `a-primary-without-quorum-does-not-write-alone`,
  * `an-outdated-copy-is-not-promoted-whoever-asks`.
  */

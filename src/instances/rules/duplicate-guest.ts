@@ -24,8 +24,8 @@ export function checkMayStopDuplicateGuest(
   if (state.kind !== 'twice') return failure(`${instance} does not run twice: ${describeState(state)}`);
   if (!state.nodes.includes(node)) return failure(`${instance} has no copy on ${node}: ${state.because}`);
 
-  // Refuse to stop the guest on its primary node if it otherwise runs only on offline nodes. Ganeti cannot
-  // make those the primary node, so ganeti-watcher would start the stopped guest again.
+  // Keep the guest on its primary node if all its other processes are on offline nodes. An offline node
+  // cannot become the primary, so ganeti-watcher would just restart the guest that was stopped.
   const others = state.nodes.filter((other) => other !== node);
   if (node === primary && others.every((other) => offline.has(other))) {
     return failure(

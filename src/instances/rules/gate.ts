@@ -36,7 +36,7 @@ export function toGuestOperation(op: Opcode): GuestOperation | undefined {
 export interface GuestOperationFacts extends Omit<ObservedInstance, 'state'> {
   readonly operation: GuestOperation;
   readonly instance: Pick<ConfiguredInstance, 'name' | 'primary' | 'secondaries'>;
-  /** Whether Ganeti proceeds without stopping the guest, as it does for an offline primary or on request. */
+  /** Whether Ganeti will skip stopping the guest on its primary node, for example if that node is offline. */
   readonly skipsPrimary: boolean;
 }
 
@@ -47,8 +47,8 @@ export interface GuestOperationRisk {
   /** The unreachable node that may still run the guest. Fencing this node would remove that risk. */
   readonly unproven?: string;
   /**
-   * The advice to show if the guest would get an outdated or damaged DRBD copy. It replaces the usual advice
-   * to force the job, which would not help because DRBD refuses such a copy too.
+   * Advice for the administrator, set if the risk is an outdated or damaged DRBD copy. The usual advice to
+   * force the job would not help, because DRBD refuses such a copy too.
    */
   readonly remedy?: Remedy;
 }
@@ -65,9 +65,10 @@ export function findGuestOperationRisk(facts: GuestOperationFacts): GuestOperati
 }
 
 /**
- * Returns why an operation is dangerous while Pacemaker does not answer. No node can be proven dead then, so
- * the administrator is trusted that the guest does not run on an unreachable node which is its primary or is
- * `offline`. The DRBD copies are not checked, because their ahead records are in the CIB.
+ * Like `findGuestOperationRisk`, for use while Pacemaker does not answer. Two checks are left out:
+ * - An unreachable primary or offline node is assumed not to run the guest. No node can be proven dead
+ *   without Pacemaker, so the administrator is trusted.
+ * - The DRBD copies are not checked, because their newer-data records are in the CIB.
  * Scenario: `the-gate-refuses-a-second-copy-without-pacemaker`.
  * Scenario: `without-pacemaker-the-gate-waits-for-the-silent-target-of-a-migration`.
  */
@@ -101,10 +102,7 @@ function findSilentNode(facts: GuestOperationFacts): GuestOperationRisk | undefi
   return { because: `it may still run on ${unproven}, which does not answer and is not fenced`, unproven };
 }
 
-/**
- * Finds a reason to refuse the operation in the guest's existing processes: one that Ganeti would overlook,
- * or one with stale memory.
- */
+/** Returns a risk if the guest has a process that Ganeti would overlook, or a process with stale memory. */
 function findProcessDanger(facts: GuestOperationFacts): GuestOperationRisk | undefined {
   const { operation, instance, guests } = facts;
 
@@ -152,8 +150,8 @@ function findCleanupDanger({ guests, instance }: GuestOperationFacts): GuestOper
 function findCopyDanger(facts: GuestOperationFacts): GuestOperationRisk | undefined {
   const { operation, instance, mirror, guests } = facts;
 
-  // Leave a live migration to Ganeti, which always checks the mirror first. `gnt-ha maintenance` retries a
-  // migration that fails Ganeti's check.
+  // Do not check the DRBD copies for a live migration, because Ganeti always does that itself. If Ganeti's
+  // check fails, `gnt-ha maintenance` retries the migration.
   // Scenario: `a-rehearsal-fences-a-node-and-repairs-nothing`.
   if (operation === 'migrate' && guests.length > 0) return undefined;
 
@@ -175,8 +173,10 @@ function findCopyDanger(facts: GuestOperationFacts): GuestOperationRisk | undefi
 }
 
 /**
- * Whether starting or moving the instance may be unsafe even if Ganeti can check its primary node: a process
- * is in an unexpected place or state, a possible host does not answer, or a DRBD copy may be outdated.
+ * Whether starting or moving the instance needs a fresh safety check. That is so if:
+ * - it has a process on an unexpected node or in an unexpected state,
+ * - a node that may be running it does not answer, or
+ * - one of its DRBD copies may be outdated.
  */
 export function mayBeUnsafeToStartOrMove(
   { guests, unseenOn, mirror }: ObservedInstance,

@@ -16,8 +16,9 @@ export const INSTANCE_STATES = [
 ] as const satisfies readonly InstanceState['kind'][];
 
 /**
- * Returns the state to show in the status and the metrics. An instance whose node seems to be off is shown as
- * `down`, although nothing acts on it until the node is fenced.
+ * Returns the instance state to show in the status and the metrics.
+ *
+ * If the primary node seems to be off, `unknown` is shown as `down`. Repairs still wait for the fencing.
  */
 export function toShownState(state: InstanceState): InstanceState['kind'] {
   return state.kind === 'unknown' && state.isNodeOff === true ? 'down' : state.kind;

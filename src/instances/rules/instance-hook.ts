@@ -5,8 +5,8 @@ import { findViolatedPrecondition, type InstanceStateInHook } from '../../ganeti
 import type { Opcode } from '../../ganeti/opcodes.ts';
 
 /**
- * The age at which the maintenance daemon's assessment of the instances is no longer trusted. A working
- * daemon renews the assessment at least every five minutes.
+ * How long the hook trusts the instance states that the maintenance daemon has cached. A working daemon
+ * refreshes them at least every five minutes.
  */
 const MAX_ASSESSMENT_AGE_SECONDS = 360;
 
@@ -20,7 +20,6 @@ export interface CachedInstanceAssessment {
   readonly isPrimaryDead: boolean;
 }
 
-/** The input of `decideIfOpcodeNeedsCheck`. */
 export interface InstanceHookFacts {
   /** The opcode for which Ganeti called the hook, or undefined if its job does not run on this node. */
   readonly op: Opcode | undefined;
@@ -32,10 +31,7 @@ export interface InstanceHookFacts {
    * if the role is only configured, and `unmanaged` if Pacemaker has no such resource.
    */
   readonly masterRole: 'held' | 'not-held' | 'unmanaged';
-  /**
-   * What the maintenance daemon last concluded about the instance, or undefined if the current daemon process
-   * has not published that yet.
-   */
+  /** The instance's cached state. Undefined until the running maintenance daemon has written the cache. */
   readonly assessment: CachedInstanceAssessment | undefined;
   /** The host's uptime when the instance last began to migrate, if it has migrated since the boot. */
   readonly migratedSeconds: number | undefined;
@@ -52,30 +48,27 @@ export type InstanceHookDecision =
   | 'ask-in-doubt';
 
 /**
- * Decides whether our Ganeti pre-hook has to run the full safety check, `runOpcodeSafetyGate`, for an opcode. This
- * function never refuses an opcode itself.
+ * Decides whether our Ganeti pre-hook must call `runOpcodeSafetyGate`, the full safety check of an opcode.
  */
 export function decideIfOpcodeNeedsCheck(facts: InstanceHookFacts): InstanceHookDecision {
   const { op, instance, masterRole, isTargetGoingDown } = facts;
 
   if (op !== undefined) {
-    // Check fully if a job runs here although Pacemaker has not started the master role here, for example
-    // because Corosync is down. Another node may be the real master.
+    // This node runs a job, but Pacemaker has not made it the master, perhaps because Corosync is down.
+    // Another node may be the real master, so do the full check.
     if (masterRole === 'not-held') return 'ask-in-doubt';
 
     if (masterRole === 'held' && !isBeyondDoubt(op, facts)) return 'ask-in-doubt';
 
-    // A ganeti-ha job states what it expects of the instance. If the instance has changed while the job was
-    // queued, `runOpcodeSafetyGate` must refuse the job.
+    // ganeti-ha's own jobs carry preconditions, such as the expected primary node. If one no longer holds,
+    // `runOpcodeSafetyGate` must refuse the job.
     if (findViolatedPrecondition(op, instance) !== undefined) return 'ask';
   }
 
   return isTargetGoingDown ? 'ask' : 'pass';
 }
 
-/**
- * Whether the results of the daemon's last repair pass show the opcode to be safe without asking the nodes.
- */
+/** Whether the daemon's cached state of the instance is enough to show that the opcode is safe. */
 function isBeyondDoubt(op: Opcode, facts: InstanceHookFacts): boolean {
   const { assessment, instance } = facts;
   if (assessment === undefined || !isCurrent(assessment, facts) || assessment.isInDoubt) return false;

@@ -17,9 +17,10 @@ export interface GuestLastSeenRunning {
 }
 
 /**
- * Whether the guest runs on its primary node, has no other process, and is not being migrated. Hypervisors
- * other than KVM do not report an outgoing migration, so with them all nodes must have answered to rule out a
- * second process.
+ * Whether the guest runs only on its primary node, and is not being migrated.
+ *
+ * Only KVM reports an outgoing migration. With other hypervisors, every node must have listed its guests to
+ * rule out a second process.
  */
 export function isRunningOnlyOnPrimary(
   guests: readonly Guest[],
@@ -36,9 +37,10 @@ export function isRunningOnlyOnPrimary(
 const SHUTDOWN_MS = 180_000;
 
 /**
- * Returns the jobs that may have moved or stopped the guest since it was last seen running. A job is left out
- * only if both its id and its end time are from before that moment. Neither is reliable alone: the clock may
- * be set back, and a new master may reuse the last ids.
+ * Returns the jobs that may have moved or stopped the guest since it was last seen running.
+ *
+ * Both the job id and the end time are compared, because neither is reliable alone. The clock may be set
+ * back, and a new master may reuse the last ids.
  * Scenario: `a-failed-migration-is-forgotten-once-the-guest-was-seen-at-home`.
  */
 export function listJobsSinceGuestLastSeen(
@@ -65,9 +67,9 @@ function wasRefused({ error = '' }: InstanceJob): boolean {
 const MOVE_OPCODES = ['OP_INSTANCE_MIGRATE', 'OP_INSTANCE_FAILOVER', 'OP_INSTANCE_MOVE'];
 
 /**
- * Returns the first migration that has failed since the instance last moved successfully. `target` is
- * undefined if the failed migrations had different targets. Jobs that Ganeti refused before they began are
- * ignored.
+ * Returns the first migration that began and failed after the instance's last successful move.
+ *
+ * If several migrations to different nodes have failed, `target` is undefined.
  * Scenario: `a-refused-migration-does-not-hide-the-target-of-the-one-before`.
  */
 export function findFailedMigration(
@@ -94,8 +96,9 @@ const START_OPCODES = ['OP_INSTANCE_STARTUP', 'OP_INSTANCE_REBOOT'];
 const POWER_OPCODES = [...START_OPCODES, 'OP_INSTANCE_SHUTDOWN', 'OP_INSTANCE_REMOVE'];
 
 /**
- * Whether a job is somebody else's, has not begun, and will not start or permanently stop the guest.
- * Such a job does not explain why a guest is down.
+ * Whether a job is still waiting and is no reason to leave a crashed guest down, such as a queued backup.
+ *
+ * False for ganeti-ha's own jobs, and for jobs that start, shut down or remove the instance.
  * Scenarios: `a-backup-that-waits-keeps-no-crashed-guest-down`,
  * `a-failover-by-hand-that-waits-keeps-no-crashed-guest-down`.
  */
@@ -120,8 +123,12 @@ export function findNoRememberShutdown(oldestFirst: readonly InstanceJob[]): num
 }
 
 /**
- * Whether the job may have started or stopped the guest. Ganeti also starts an instance that is `up` after a
- * move, after an export that shuts it down, and after a migration that became a failover.
+ * Whether the job may have started or stopped the guest.
+ *
+ * These jobs start a guest as a side effect, if its admin state is `up`:
+ * - a move or a failover
+ * - an export with a shutdown
+ * - a migration that falls back to a failover
  * Scenario: `a-stopped-guest-that-a-backup-has-started-is-started-after-a-crash`.
  */
 function mayHaveStartedOrStopped(job: InstanceJob): boolean {
@@ -135,17 +142,18 @@ function mayHaveStartedOrStopped(job: InstanceJob): boolean {
   // Scenario: `a-failover-that-waits-does-not-undo-a-shutdown`.
   if (opcodes.includes('OP_INSTANCE_FAILOVER')) return isWaiting !== true;
 
-  // An export with a shutdown starts the guest afterwards. Ignore a waiting or failed export, which may never
-  // have begun, so that a guest which was stopped earlier stays stopped.
+  // `gnt-backup export` with a shutdown starts the guest when it is done. A waiting or failed export may
+  // never have got that far, so it does not count as a start.
   if (restartsForExport === true) return isWaiting !== true && status !== 'failed';
 
   return status === 'success' && opcodes.some((id) => MOVE_OPCODES.includes(id));
 }
 
 /**
- * How long after a migration by ganeti-ha a paused guest is assumed to have been left paused by that
- * migration, and is resumed. After this time an administrator has more likely paused the guest. A time limit
- * is needed because a new master does not know whether the guest has run since the migration.
+ * How long after one of its own migrations ganeti-ha resumes a guest that it finds paused.
+ *
+ * Later, it is more likely that an administrator has paused the guest. A new master has only this time limit
+ * to go by, because it does not know whether the guest has run since the migration.
  */
 const WAKE_WITHIN_MS = 600_000;
 
@@ -182,8 +190,8 @@ function mayHaveReplacedProcess(job: InstanceJob): boolean {
   const hasDoneNothing = status === 'canceled' || untouched || wasRefused(job);
   if (hasDoneNothing || source === formatReconcileReasonSource('cleanup')) return false;
 
-  // Consider a start by ganeti-ha only if it has failed. A successful start need not have created a process,
-  // because Ganeti also reports success if it finds an existing one.
+  // A failed start by ganeti-ha may have left a new QEMU process behind. A successful start proves nothing,
+  // because Ganeti also reports success if the process already existed.
   if (opcodes.includes('OP_INSTANCE_STARTUP') && status === 'failed' && isOwnJob(job)) return true;
 
   return wantsPause === true || opcodes.some((id) => REPLACING_OPCODES.includes(id));

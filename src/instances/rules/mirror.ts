@@ -39,8 +39,8 @@ export interface MirrorFacts {
   /** The CIB's records of which DRBD copies are ahead of their peers, or undefined if they cannot be read. */
   readonly records: DrbdCibState | undefined;
   /**
-   * Whether more than half of the cluster's nodes are present. If not, all present nodes may have been down
-   * when a DRBD copy was recorded as ahead, so their CIB may lack that record.
+   * Whether this partition has more than half of the cluster's nodes. If not, its CIB may lack newer-data
+   * records that were stored while its nodes were down.
    */
   readonly hasMajority: boolean;
 }
@@ -109,7 +109,7 @@ function judgeDisk(facts: MirrorFacts, volume: string, node: string): CopyState 
   if (local === undefined || records === undefined) return { kind: 'unknown' };
   if (peerRecord?.isGivenUp === true) return GOOD;
 
-  // Nothing shows that the peer is ahead. The remaining question is whether it could be ahead unnoticed.
+  // The peer is not known to have newer data. Now check whether it could have written without our knowledge.
   const diskFacts = { volume, local, records, hasPeerAnswered: peer !== undefined };
   return node === primary ? judgePrimaryDisk(facts, diskFacts) : judgeSecondaryDisk(facts, diskFacts);
 }
@@ -138,7 +138,7 @@ function findEarliest(...timesMs: readonly (number | undefined)[]): number | und
   return knownMs.length > 0 ? Math.min(...knownMs) : undefined;
 }
 
-/** One copy of a disk whose node has answered, and whose peer is not known to be ahead. */
+/** The facts about one DRBD copy of a disk, for the case that nothing has shown the copy to be outdated. */
 interface DiskCopyFacts {
   readonly volume: string;
   readonly local: DrbdDiskStateOnNode;
@@ -148,8 +148,10 @@ interface DiskCopyFacts {
 
 /**
  * Judges the DRBD copy on the instance's primary node. That copy is normally good, because the guest writes
- * there and `assessDrbdCopy` approved each move to that node. It is doubtful only if the node was down, and the
- * instance may have failed over meanwhile without this partition knowing.
+ * to it.
+ *
+ * The copy is `doubtful` if the node has booted in isolation. The other nodes may have failed the instance
+ * over while this one was down.
  */
 function judgePrimaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState {
   const { volume, local, records, hasPeerAnswered } = copy;
@@ -168,8 +170,8 @@ function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState 
   const doubtful = { kind: 'doubtful', sinceMs: local.history?.connectedMs } as const;
   if (mayLackUnsentWrites(local, facts.isActive)) return doubtful;
 
-  // The primary node has promised to record in the CIB that it is ahead before it writes without its peer.
-  // There is no such record, so the secondary copy is current.
+  // This primary node always stores a newer-data record in the CIB before it writes without its peer. There
+  // is no such record, so the secondary copy is current.
   if (mustRecordBeforeWritingAlone(records, volume, facts.primary) && hasAllRecords(facts, facts.secondary)) {
     return GOOD;
   }
@@ -178,8 +180,9 @@ function judgeSecondaryDisk(facts: MirrorFacts, copy: DiskCopyFacts): CopyState 
 }
 
 /**
- * Whether the secondary copy may lack acknowledged writes because the mirror used the asynchronous protocol
- * A. Such writes are lost while DRBD is still connected, so no ahead record shows them.
+ * Whether the secondary copy may lack acknowledged writes because the mirror used protocol A.
+ *
+ * These writes were made while DRBD was still connected, so no newer-data record covers them.
  * Scenario: `an-asynchronous-mirror-fails-over-only-with-consent`.
  */
 function mayLackUnsentWrites(end: DrbdDiskStateOnNode, isActive: boolean): boolean {
@@ -189,9 +192,11 @@ function mayLackUnsentWrites(end: DrbdDiskStateOnNode, isActive: boolean): boole
 }
 
 /**
- * Whether this partition's CIB is sure to have every record of a DRBD copy being ahead. That is so with a
- * majority of the nodes, or if `node` has been connected to a DRBD peer since it booted. In any other case
- * the absent nodes may have stored records while `node` was down.
+ * Whether this partition's CIB is sure to have all newer-data records. Either of these is enough:
+ * - The partition has a majority of the nodes.
+ * - `node` has been connected to a DRBD peer since it booted.
+ *
+ * Otherwise the absent nodes may have stored records while `node` was down.
  * Scenario: `one-of-two-nodes-that-boots-alone-does-not-trust-its-old-records`.
  */
 function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boolean {
@@ -201,16 +206,18 @@ function hasAllRecords({ hasMajority, answers }: MirrorFacts, node: string): boo
 }
 
 /**
- * Whether a DRBD secondary kept its connection until its peer was fenced or the guest was stopped. This is
- * the only evidence that the copy is current if the primary was free to write alone without recording that.
+ * Whether a DRBD secondary stayed connected until its peer was fenced or the guest was stopped.
+ *
+ * If so, the secondary has received every write. This evidence is needed when the CIB's newer-data records
+ * may be incomplete, for example after a `gnt-ha pause`.
  * Scenario: `a-node-that-wrote-alone-during-a-pause-is-not-failed-over`.
  */
 function hasStayedConnected(end: DrbdDiskStateOnNode, isActive: boolean, hasPeerAnswered: boolean): boolean {
   const { device } = end;
   const history = end.history;
 
-  // Without a device, the copy is trusted only after a clean stop. If a reboot has erased the connection
-  // history, the peer must also be reachable, so that DRBD itself can compare the two copies.
+  // The DRBD device is down, so trust the copy only if the instance was stopped cleanly. After a reboot, no
+  // connection history shows that. The peer must then be reachable, so that DRBD can compare the copies.
   if (device === undefined) {
     const wasStoppedCleanly = !isActive && history?.end !== 'lost';
     return wasStoppedCleanly && (hasPeerAnswered || history?.connectedMs !== undefined);
@@ -271,7 +278,8 @@ function decideMirrorState(
   if (isBehind) return 'behind';
   if (isRunning) return 'unknown';
 
-  // For a guest that does not run, an unknown secondary copy matters only if a failover might use it.
+  // The guest does not run. Report `unknown` only if a failover may need the secondary copy, and the state of
+  // that copy is not known.
   const { primary, secondary, answers } = facts;
   const mayNeedSecondary =
     answers.get(primary)?.kind !== 'answered' && answers.get(secondary)?.kind !== 'dead';
@@ -338,8 +346,8 @@ export function describeUnusableDrbdCopy({ node, kind, sinceMs }: UnusableDrbdCo
 }
 
 /**
- * Describes the writes whose loss was accepted, and names the DRBD copy that still has them. The text is
- * shown as a warning before any advice that would overwrite that copy.
+ * Returns a warning that only the old DRBD copy on `node` still has the writes that were given up. It is
+ * shown before any advice that would overwrite that copy.
  */
 export function describeAcceptedDataLoss({ node, sinceMs }: NonNullable<ObservedMirror['givenUp']>): string {
   return `its writes since ${formatTime(sinceMs)} were given up, and only its old copy on ${node} has them`;

@@ -47,17 +47,20 @@ export function decideMirrorJob(facts: MirrorJobFacts): ReconcileJobKind | undef
   const { state, mirror, apart, badCopies = [], primary } = facts;
   const isRunning = state.kind === 'running';
 
-  // Activate the disks again if a failed activation has left those of a running guest marked as inactive.
-  // With inactive disks, Ganeti would fail over without checking the mirror.
+  // A failed `activate-disks` can leave a running guest's disks marked as inactive. Activate them again, or
+  // Ganeti would skip its check of the mirror at the next failover.
   if (isRunning && mirror === 'in-sync' && !facts.isActive) return 'reconnect';
 
-  // No job helps if DRBD will reconnect by itself, or if one copy's writes were given up. In the latter case
-  // the copies have diverged, and DRBD never connects them again.
+  // Submit no job in these cases:
+  // - DRBD will reconnect by itself.
+  // - One copy's newer data were given up. The copies have diverged, so DRBD refuses to connect them.
   if (apart === undefined || facts.givenUp !== undefined) return undefined;
 
-  // A failed migration may leave only one node in dual-primary mode, and DRBD does not connect until Ganeti's
-  // migration cleanup resets that. The cleanup would be dangerous if another migration ran first and left two
-  // processes, but Ganeti refuses to migrate while the mirror is disconnected.
+  // A failed migration may leave dual-primary mode enabled on just one node. DRBD then does not connect until
+  // `migrate --cleanup` resets the mode.
+  //
+  // No new migration can get in before the cleanup and make it dangerous, because Ganeti refuses to migrate
+  // with a disconnected mirror.
   if (isRunning && apart === 'stand-alone' && facts.hasFailedMigration) return 'cleanup';
 
   // Do not activate the disks if a backing disk has failed. Ganeti would attach that disk again and, if that

@@ -29,8 +29,8 @@ export interface InstanceStateFacts {
   /** The id of an unfinished job that works on the instance and changes more than tags. */
   readonly job: number | undefined;
   /**
-   * Present if a job has stopped the guest or deactivated its disks although its admin state is `up`. `stop`
-   * is the id of the `--no-remember` shutdown job, if there is one.
+   * Set if the instance's admin state is `up`, but a job has stopped the guest or deactivated its disks. If
+   * that job was a `shutdown --no-remember`, `stop` is its id.
    */
   readonly endedByJob?: { readonly stop: number | undefined };
   /**
@@ -64,8 +64,11 @@ export function toGuestActivity({ status, migration = '' }: QemuState): GuestAct
 }
 
 /**
- * Whether a process is a migration's target that has not received the guest yet, or a source that has already
- * sent it. Neither runs the guest, so it may be killed without an administrator's consent.
+ * Whether a QEMU process belongs to a migration, but does not run the guest:
+ * - a target that has not received the guest yet
+ * - a source that has already sent the guest
+ *
+ * Such a process may be killed without an administrator's consent.
  */
 export function isMigrationLeftover({ activity }: Guest): boolean {
   return activity === 'receiving' || activity === 'sent';
@@ -102,8 +105,8 @@ export function decideInstanceState(facts: InstanceStateFacts): InstanceState {
     return findOpenMirror(guest, facts) ?? { kind: 'running', hasRuntime: guest.hasRuntime !== false };
   }
 
-  // A guest that our migration has left paused is reported as `paused` even while it has a job. As `busy` it
-  // would not be resumed until that job ends, which can take hours for a backup or a resync.
+  // If our migration has left the guest paused, `paused` takes precedence over `busy`. A `busy` guest is not
+  // resumed until its current job ends, which can take hours for a backup or a resync.
   const isFrozenOnPrimary = isOnlyOnPrimary && isFrozen(guest, facts);
   if (job !== undefined && !isFrozenOnPrimary) {
     return { kind: 'busy', because: `job ${job} works on it`, job, isAbsent: isUnexpectedlyDown(facts) };
@@ -188,7 +191,8 @@ function findOpenMirror(
   { hasTwoPrimaries }: Guest,
   { instance, job, offline, missing }: InstanceStateFacts,
 ): InstanceState | undefined {
-  // Ganeti's cleanup needs both nodes, and the repair of an offline node must not wait for that cleanup.
+  // Plan no `migrate --cleanup` if the primary or secondary node is offline. The cleanup needs both nodes, so
+  // waiting for it would block the instance's repair.
   const hasOfflineNode = [instance.primary, ...instance.secondaries].some((node) => offline.has(node));
   if (hasTwoPrimaries !== true || job !== undefined || hasOfflineNode) return undefined;
 
@@ -216,8 +220,10 @@ function planCleanup(
 }
 
 /**
- * Whether the guest runs on two nodes at once. Two processes prove nothing during a transfer or a job,
- * because the nodes answer at different moments and some hypervisors list both ends of a migration.
+ * Whether the guest runs on two nodes at once.
+ *
+ * During a migration or another job, two reported processes are not proof. The nodes answer at different
+ * moments, and some hypervisors list both ends of a migration.
  */
 function isRunningTwice(owners: readonly Guest[], { job, offline }: InstanceStateFacts): boolean {
   if (owners.length < 2) return false;
@@ -261,9 +267,10 @@ function explainSilentNode(
 }
 
 /**
- * Returns the nodes that do not answer and on which the instance may have a process. The primary node is
- * included even if the instance is marked as down, because `shutdown --ignore-offline` sets that state
- * without stopping the guest.
+ * Returns the unreachable nodes that may be running the guest.
+ *
+ * An unreachable primary node counts even if the instance is marked as down. `shutdown --ignore-offline` sets
+ * that mark without stopping the guest.
  */
 export function listUnreachablePossibleHosts(facts: InstanceStateFacts): readonly string[] {
   const possible = listPossibleNodes(facts, listOwners(facts));
@@ -271,8 +278,9 @@ export function listUnreachablePossibleHosts(facts: InstanceStateFacts): readonl
 }
 
 /**
- * Whether the guest could not be failed over if its primary node died now, because it might then be running
- * on another node that does not answer.
+ * Whether an unreachable node would block the failover if the guest's primary node died now.
+ *
+ * Example: the target of a failed migration does not answer, so the guest might be running there.
  * Scenario: `a-silent-target-of-a-migration-ends-the-protection`.
  * Scenario: `a-node-that-may-serve-another-master-ends-the-protection`.
  */
@@ -287,7 +295,7 @@ function listPossibleNodes(facts: InstanceStateFacts, owners: readonly Guest[]):
   const { instance, answers, unanswered } = facts;
   if (owners.length > 0) return [instance.primary];
 
-  // A node that obeys another master, after a split of the cluster, may run any guest that was not found.
+  // After a cluster split, a node may obey another master. That master may have started the guest there.
   const forked = unanswered.filter((node) => {
     const answer = answers.get(node);
     return answer?.kind === 'no-reply' && answer.servesOtherMaster === true;
@@ -343,8 +351,9 @@ function decideInterruptedMigration(facts: InstanceStateFacts, owners: readonly 
   }
   if (isOnPrimary) return { kind: 'interrupted', because, remedy: killOnly };
 
-  // Kill the source only if Ganeti's cleanup can follow: until Ganeti knows the new primary node, that
-  // process is all that keeps ganeti-watcher from starting a second copy.
+  // The guest has arrived on the migration's target. Kill the source QEMU only if `migrate --cleanup` can
+  // record the new primary node right away. Otherwise ganeti-watcher would find no process on the old primary
+  // node, and start the guest a second time.
   return planCleanup(because, { adopt: owner.node, kill }, facts.missing);
 }
 
@@ -367,7 +376,7 @@ function canAdopt(node: string, { instance, offline }: InstanceStateFacts): bool
   return instance.template !== 'drbd' || instance.secondaries.includes(node);
 }
 
-/** Decides the state of an instance without a process, once each possible host has answered or is dead. */
+/** Decides the state of an instance that is known to run on no node. */
 function decideWithoutGuest({ instance, answers, missing, endedByJob }: InstanceStateFacts): InstanceState {
   const { name, primary, secondaries, adminState } = instance;
   if (adminState !== 'up') return { kind: 'stopped' };

@@ -1,9 +1,6 @@
 // The conditions that forbid actions in the permissions table, and the exceptions that lift them.
 
-/**
- * The conditions that can forbid an action, such as a missing quorum, with their descriptions.
- * `buildPermissionContext` determines which of them currently apply.
- */
+/** The circumstances that can forbid an action, such as a missing quorum, each with its description. */
 export const FORBIDDING_CONDITIONS = {
   'no-quorum': 'This partition has no quorum, or Pacemaker does not answer.',
   minority: 'Like `no-quorum`, except that one of two nodes may continue alone.',
@@ -23,7 +20,7 @@ export const FORBIDDING_CONDITIONS = {
 
 export type ForbiddingCondition = keyof typeof FORBIDDING_CONDITIONS;
 
-/** The conditions that forbid fencing because of the state of the node to be fenced. */
+/** The reasons not to fence one particular node, for example that it is in standby. */
 export type FencingTargetCondition =
   | 'node-unknown'
   | 'node-in-maintenance'
@@ -34,8 +31,10 @@ export type FencingTargetCondition =
 export type ClusterCondition = Exclude<ForbiddingCondition, FencingTargetCondition>;
 
 /**
- * The special cases in which one forbidding condition is ignored. An exception applies only to the actions
- * whose rows in the permissions table name it.
+ * The special cases in which a normally forbidden action is allowed. For example, `reboot` lets instances
+ * leave a rebooting node although repairs are off.
+ *
+ * An exception applies only to the actions that name it in the permissions table.
  */
 export const PERMISSION_EXCEPTIONS = {
   'replaced-master': {
@@ -51,11 +50,9 @@ export const PERMISSION_EXCEPTIONS = {
 export type PermissionException = keyof typeof PERMISSION_EXCEPTIONS;
 
 /**
- * The maximum age of the cluster state on which a permission check is based. With older state, actions are
- * refused.
+ * An action is refused if the cluster's state was read longer ago than this.
  *
- * The limit equals the time that a repair pass may take before the maintenance daemon is restarted, so that
- * even a slow repair pass can still submit its failovers.
+ * The value equals the time limit of a repair pass, so that even a slow pass can submit its failovers.
  */
 export const MAX_PERMISSION_CONTEXT_AGE_MS = 180_000;
 

@@ -1,5 +1,5 @@
-// Builds the permission context: determines from the cluster's state which of the conditions that forbid
-// actions, such as a missing quorum, currently apply.
+// Finds out what currently forbids actions, such as a missing quorum or a `gnt-ha pause`. The result, a
+// `PermissionContext`, is the input of every permission check.
 
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
@@ -9,8 +9,10 @@ import { type AdminOverrides, describePauses, listActivePauses } from './overrid
 import type { ActionInitiator, PermissionContext, PermissionRefusal } from './table.ts';
 
 /**
- * The cluster state from which a permission context is built. If `cluster` or `overrides` is left out, each
- * action whose permission depends on that field is refused.
+ * The cluster state that permission checks are based on.
+ *
+ * An omitted field forbids the actions that depend on it. For example, without `cluster`, any action that
+ * needs quorum is refused.
  */
 export interface PermissionContextFacts {
   readonly clusterTags: readonly string[];
@@ -19,7 +21,7 @@ export interface PermissionContextFacts {
   /** When the reading of the cluster's state began, by the monotonic clock. */
   readonly observedMs: number;
   /**
-   * Pacemaker's answer, or `no-pacemaker` on a host without it, where `gnt-ha repair` relies on Ganeti alone.
+   * The cluster state from Pacemaker. `no-pacemaker` is for `gnt-ha repair` on a host that has only Ganeti.
    */
   readonly cluster?: PacemakerFacts | 'no-pacemaker' | undefined;
   readonly overrides?: AdminOverrides | undefined;
@@ -35,7 +37,7 @@ interface PacemakerFacts {
   readonly states?: readonly { readonly node: string; readonly state: string }[];
 }
 
-/** The conditions that forbid actions and can be determined from Ganeti's cluster tags alone. */
+/** The reasons to forbid an action that can be read from Ganeti's cluster tags. */
 export type ClusterTagCondition = 'observe-only' | 'repairs-off';
 
 type PacemakerCondition = 'no-quorum' | 'minority' | 'fencing-off' | 'maintenance-mode';
@@ -43,8 +45,8 @@ type PacemakerCondition = 'no-quorum' | 'minority' | 'fencing-off' | 'maintenanc
 type PauseCondition = 'pause' | 'timed-pause';
 
 /**
- * The type of a permission context that was built from the cluster tags and from those fields of
- * `PermissionContextFacts` that `Fact` names.
+ * The result type of `buildPermissionContext`. `Fact` names the input fields that were given. For example,
+ * the result covers pauses only if `Fact` includes `overrides`.
  */
 export type PermissionContextFrom<Fact extends PropertyKey> = PermissionContext<
   | ClusterTagCondition
@@ -54,8 +56,9 @@ export type PermissionContextFrom<Fact extends PropertyKey> = PermissionContext<
 const NOT_ASKED = 'it was not asked';
 
 /**
- * Builds a permission context from the cluster's state. The return type lists only the forbidding conditions
- * that can be checked with the fields present in `facts`.
+ * Finds out what currently forbids actions, such as a missing quorum or a `gnt-ha pause`.
+ *
+ * The return type records what could be checked with the given `facts`.
  */
 export function buildPermissionContext<Facts extends PermissionContextFacts>(
   purpose: ActionInitiator,
@@ -75,7 +78,7 @@ export function buildPermissionContext(
 }
 
 /**
- * Adds to a permission context whether the cluster tags select observe mode or switch repairs off.
+ * Returns `situation` plus the restrictions that cluster tags impose: observe mode and "repairs off".
  * Scenario: `observe-only-fences-no-missing-node-although-fencing-is-on`.
  */
 export function withTagConditions<Examined extends ForbiddingCondition>(
@@ -89,18 +92,17 @@ export function withTagConditions<Examined extends ForbiddingCondition>(
 }
 
 /**
- * The result of checking each forbidding condition: a message if the condition applies, false if it does not,
- * and undefined if it was not checked. `{ unknown }` has the message for a condition that is assumed to apply
- * because the check failed.
+ * The result of checking each reason to forbid an action, such as `no-quorum`:
+ * - a string: the reason applies, and this is its message
+ * - `false`: the reason does not apply
+ * - `undefined`: it was not checked
+ * - `{ unknown }`: the check failed, so the reason is assumed to apply
  */
 export type ConditionFindings<Examined extends ForbiddingCondition> = Readonly<
   Record<Examined, string | false | undefined | { readonly unknown: string }>
 >;
 
-/**
- * Adds the results of further checks to a permission context. A forbidding condition that already applies is
- * never removed.
- */
+/** Returns `situation` plus the restrictions in `findings`. Existing restrictions are never removed. */
 export function withConditions<Examined extends ForbiddingCondition, Added extends ForbiddingCondition>(
   situation: PermissionContext<Examined>,
   findings: ConditionFindings<Added>,
@@ -150,8 +152,8 @@ function examinePacemaker({
 function examinePauses({ overrides, nowMs }: PermissionContextFacts): ConditionFindings<PauseCondition> {
   if (overrides === undefined) return { pause: undefined, 'timed-pause': undefined };
 
-  // If the pauses cannot be read, assume that one is active, but do not set `timed-pause`. That condition
-  // delays Pacemaker's fencing, and without a known expiry time the delay might never end.
+  // If the `gnt-ha pause` entries cannot be read, assume that ganeti-ha is paused. Leave `timed-pause` false,
+  // because it delays Pacemaker's fencing. Without a known expiry time, that delay might never end.
   if (overrides.kind === 'unknown') {
     const unknown = `it is not known whether a pause is active: ${overrides.message}`;
     return { pause: { unknown }, 'timed-pause': false };
@@ -162,10 +164,7 @@ function examinePauses({ overrides, nowMs }: PermissionContextFacts): ConditionF
   return { pause: text, 'timed-pause': pauses.some(({ untilMs }) => untilMs !== undefined) && text };
 }
 
-/**
- * Returns the condition `queue-drained` for a permission context. `isDrained` is undefined if the state of
- * Ganeti's job queue is not known.
- */
+/** Converts the drain flag of Ganeti's job queue for `withConditions`. Pass undefined if it is not known. */
 export function toQueueDrainedCondition(isDrained: boolean | undefined): ConditionFindings<'queue-drained'> {
   return { 'queue-drained': isDrained && 'the job queue is drained (gnt-cluster queue undrain ends that)' };
 }
@@ -180,7 +179,7 @@ export function adviseOnRefusal({ kind }: PermissionRefusal): Remedy {
 export interface FencingTarget {
   /** The node's name in Pacemaker. */
   readonly name: string;
-  /** The clause that says why Pacemaker does not know the node, or false if it does. */
+  /** A message if Pacemaker does not know the node, and otherwise false. */
   readonly unknown: string | false;
   readonly isInMaintenance: boolean;
   readonly isInStandby: boolean;
@@ -188,7 +187,7 @@ export interface FencingTarget {
   readonly costsQuorum: boolean;
 }
 
-/** Adds to a permission context what may forbid fencing the target node, such as its being in maintenance. */
+/** Returns `situation` plus any reasons not to fence `target`, for example that it is in maintenance. */
 export function withFencingTarget<Examined extends ForbiddingCondition>(
   situation: PermissionContext<Examined>,
   target: FencingTarget,

@@ -1,5 +1,5 @@
-// Observe mode, in which ganeti-ha handles only the failure of a node that an administrator confirms to be
-// off.
+// Observe mode, in which ganeti-ha does not react to failures by itself. It recovers a failed node's
+// instances only after an administrator has declared that node to be powered off.
 
 import type { ClusterStateAnswer } from '../../pacemaker/crm-mon.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';

@@ -1,5 +1,6 @@
-// The administrator's overrides, and their format as cluster properties. An override either pauses ganeti-ha,
-// or lifts for one node the limit on how many nodes may be marked offline.
+// The administrator's overrides, which are stored as cluster properties. There are two kinds:
+// - A pause keeps ganeti-ha from starting new actions.
+// - A lifted limit lets one node be marked offline although too many nodes have failed.
 
 import { type Result, tryOrUndefined } from '../../env/attempt.ts';
 import { formatIsoSeconds, formatTimeToMinute } from '../../env/format.ts';
@@ -99,9 +100,10 @@ export function formatOverride({ untilMs, sinceMs, who, why }: StoredAdminOverri
 }
 
 /**
- * Parses a cluster property as a pause, or returns undefined if it is another property. A pause ends at most
- * a day after it began. If its value cannot be parsed, the pause lasts until it is removed, because the
- * property shows that an administrator wanted one.
+ * Parses a cluster property that `gnt-ha pause` has written. Returns undefined for any other property.
+ *
+ * The pause is capped at one day. An unreadable value gives a pause without an end, because the administrator
+ * evidently wanted a pause.
  */
 export function parsePause(name: string, value: string): Pause | undefined {
   if (!name.startsWith(PAUSE_PREFIX)) return undefined;

@@ -18,25 +18,30 @@ import { isObserveOnly } from './observe-only.ts';
 export type ActionInitiator = 'automatic' | 'rehearsal' | 'person';
 
 /**
- * One row of the permissions table: for each initiator, the conditions that forbid the action. An initiator
- * that has no list may never perform the action.
+ * One row of the permissions table, which says when an action is forbidden.
+ *
+ * Example: `automatic: ['no-quorum']` forbids the automatic action without quorum. If the row has no
+ * `automatic` list, the action is never done automatically.
  */
 export interface Permission
   extends Partial<Readonly<Record<ActionInitiator, readonly ForbiddingCondition[]>>> {
   /** The description of the action, as a verb phrase for messages and the reference page. */
   readonly does: string;
-  /** Whether observe mode allows the action for a node that an administrator has confirmed to be off. */
+  /**
+   * Whether even observe mode allows the action, once an administrator declares the failed node to be off.
+   */
   readonly isPartOfRecovery?: true;
-  /** The special case, from `PERMISSION_EXCEPTIONS`, in which one of this action's forbidding conditions is ignored. */
+  /** A special case that lifts one restriction on this action. See `PERMISSION_EXCEPTIONS`. */
   readonly exception?: PermissionException;
   /**
-   * Whether the action is exempt from `MAX_PERMISSION_CONTEXT_AGE_MS`. Such actions run while the master role starts
-   * or stops, where Pacemaker's operation timeout already limits the age of the cluster state.
+   * Whether the action is allowed however long ago the cluster's state was read.
+   *
+   * Such actions run while the master role starts or stops, so Pacemaker's timeout already limits that age.
    */
   readonly hasNoAgeLimit?: true;
 }
 
-/** The conditions under which another part of the cluster may have the real master. */
+/** The signs that the real master may be in another partition. */
 const NOT_MASTER = ['newer-master', 'no-quorum'] as const;
 
 /** The conditions that forbid even the most harmless jobs, which only write a repair's progress to tags. */
@@ -79,7 +84,7 @@ const NODE_FLAGS = {
 const ALWAYS = { automatic: [], rehearsal: [], person: [] } as const;
 
 const TABLE = {
-  // The actions in power.ts, which switch or confirm the power of a node.
+  // The actions in power.ts, which switch a node on or off, or tell Pacemaker that it is off.
   fence: {
     does: 'cut the power of a node that reports a fault or is named in a command',
     automatic: [...UNWANTED_FENCING, 'node-in-maintenance', 'pause', 'costs-quorum'],
@@ -232,8 +237,7 @@ const TABLE = {
     person: ATTENDED,
     isPartOfRecovery: true,
   },
-  // `gnt-ha pause` does not forbid resuming such a guest, because that only ends an outage which ganeti-ha
-  // itself has caused.
+  // Allowed even during a `gnt-ha pause`: resuming the guest only ends an outage that ganeti-ha has caused.
   'wake-guest': {
     does: 'resume a guest left paused by a migration that ganeti-ha started',
     automatic: [...NOT_MASTER, 'observe-only'],
@@ -269,8 +273,8 @@ const TABLE = {
   'set-up': { does: 'carry out a step of `gnt-ha setup`', person: ['newer-master'] },
 
   // The actions in firewall.ts.
-  // `block-dead-node` lacks the condition `newer-master`, because a node must block the traffic to fenced
-  // nodes before it has become the master.
+  // `block-dead-node` does not check whether another node is the master (`newer-master`). A node must already
+  // block traffic to fenced nodes while it is taking the master role.
   'block-dead-node': {
     does: 'reject traffic to a fenced node, and close the connections to it',
     automatic: ['no-quorum', 'observe-only'],
@@ -310,7 +314,7 @@ type NamedIn<Row> = Row extends unknown
 /** All conditions that can forbid `Action` according to the permissions table, whoever initiates it. */
 type ConditionOf<Action extends PermissionTableAction> = NamedIn<(typeof TABLE)[Action]>;
 
-/** A permission context that covers every condition which can forbid `Action`. */
+/** The input of a permission check for `Action`. It must cover everything that can forbid that action. */
 export type PermissionContextFor<Action extends PermissionTableAction> = PermissionContext<
   ConditionOf<Action>
 >;
@@ -323,42 +327,39 @@ export type UnconditionalAction = {
 /** The reason why an action is forbidden. */
 export interface PermissionRefusal {
   /**
-   * What forbids the action: the name of a condition, `purpose` if this initiator may never perform the
-   * action, or `age` if the cluster's state was read too long ago.
+   * What forbids the action:
+   * - a key of `FORBIDDING_CONDITIONS`, such as `no-quorum`
+   * - `purpose`: this initiator may never perform the action
+   * - `age`: the cluster's state was read too long ago
    */
   readonly kind: ForbiddingCondition | 'purpose' | 'age';
   /** The reason as a clause for the administrator. Code must not parse it. */
   readonly text: string;
-  /**
-   * Whether the forbidding condition is only assumed to apply because it could not be checked, for example
-   * because Pacemaker did not answer.
-   */
+  /** Whether the refusal is a precaution because a check failed, for example if Pacemaker did not answer. */
   readonly isUnknown?: true;
 }
 
 /**
- * The input of a permission check: who wants to act, and which forbidding conditions (such as a missing
- * quorum) apply at that moment. The context is plain data from `buildPermissionContext`, and uses Ganeti's node
- * names.
+ * The input of a permission check: who wants to act, and what currently forbids actions, such as a missing
+ * quorum. Node names are Ganeti's.
  *
- * `Examined` lists the conditions that the creator of the context checks. Using the context for an action
- * that depends on any other condition does not compile.
+ * `Examined` lists what was checked. For example, if it lacks `no-quorum`, using this value for an action
+ * that needs quorum does not compile.
  */
 export interface PermissionContext<Examined extends ForbiddingCondition = ClusterCondition> {
   readonly purpose: ActionInitiator;
   /** When the reading of the cluster's state began, by the monotonic clock. */
   readonly observedMs: number;
-  /**
-   * For each forbidding condition, whether it could be checked. An unchecked condition is assumed to apply.
-   */
+  /** Which checks were made, such as `no-quorum`. An action that depends on a missing check is refused. */
   readonly examined: Readonly<Record<Examined, boolean>>;
   /** The forbidding conditions that currently apply, such as a missing quorum, each with its message. */
   readonly conditions: readonly PermissionRefusal[];
   readonly exception?: PermissionException | undefined;
   /**
-   * The fenced nodes. In observe mode Pacemaker fences no node, so these are the nodes that an administrator
-   * has confirmed to be off. Being in this list therefore serves as the administrator's consent to recover a
-   * node, until that node rejoins.
+   * The nodes that Pacemaker counts as fenced.
+   *
+   * In observe mode, a node gets here only when an administrator declares it to be off. That counts as
+   * consent to recover its instances, until the node rejoins.
    */
   readonly fenced: readonly string[];
   /** The nodes whose failure is the reason for the action. */
@@ -366,8 +367,8 @@ export interface PermissionContext<Examined extends ForbiddingCondition = Cluste
 }
 
 /**
- * Returns the conditions that can forbid an action, without those that an exception waives. Returns undefined
- * if this initiator may never perform the action.
+ * Looks up in the permissions table what would forbid an action, and applies the exceptions. Returns
+ * undefined if the initiator in `situation` may never perform the action.
  */
 function listForbidding(
   situation: PermissionContext<never>,
@@ -388,12 +389,10 @@ function listForbidding(
 }
 
 /**
- * Returns the first condition that is known to forbid an action, ignoring the conditions that were not
- * checked.
+ * Predicts why an action will be refused. Anything that could not be checked is assumed to be fine.
  *
- * Planning code uses this function, because it also runs on hosts that cannot check every condition, to
- * explain what the master will do. An undefined result is no permission: the function that performs the
- * action checks the permissions table again.
+ * This lets a host with incomplete knowledge explain what the master will do. An undefined result does not
+ * permit the action: the full check follows when the action is performed.
  */
 export function predictPermissionRefusal(
   situation: PermissionContext<never>,
@@ -412,8 +411,8 @@ export function predictPermissionRefusal(
 }
 
 /**
- * Returns why an action is forbidden, or undefined if it is allowed. A forbidding condition that could not be
- * checked is assumed to apply.
+ * Returns why an action is forbidden, or undefined if it is allowed. If a required check could not be made,
+ * the action is forbidden.
  */
 export function findPermissionRefusal<Action extends PermissionTableAction>(
   situation: NoInfer<PermissionContextFor<Action>>,
@@ -428,8 +427,8 @@ export function findPermissionRefusal<Action extends PermissionTableAction>(
 }
 
 /**
- * Returns why an action is forbidden at the monotonic time `nowMs`. Unlike `findPermissionRefusal`, this function also
- * forbids the action if the cluster's state was read too long ago.
+ * Like `findPermissionRefusal`, but also refuses if the cluster's state was read too long ago. `nowMs` is a
+ * monotonic time.
  */
 export function findPermissionRefusalAtTime<Action extends PermissionTableAction>(
   nowMs: number,
@@ -455,10 +454,7 @@ export function isAllowed<Action extends PermissionTableAction>(
   return findPermissionRefusal(situation, action) === undefined;
 }
 
-/**
- * Returns the condition that forbids an action if it is one of `known`, for which the caller has its own
- * messages. Returns the generic `not-allowed` for any other reason.
- */
+/** Returns `refusal.kind` if it is in `known`, and otherwise the generic `not-allowed`. */
 export function narrowRefusalKind<Kind extends ForbiddingCondition>(
   refusal: PermissionRefusal,
   ...known: readonly Kind[]
@@ -467,8 +463,9 @@ export function narrowRefusalKind<Kind extends ForbiddingCondition>(
 }
 
 /**
- * Returns a copy of the permission context that names the nodes whose failure causes the action. Observe mode
- * allows recovery actions if one of these nodes is confirmed to be off.
+ * Tells the permission check which failed nodes an action is meant to recover from.
+ *
+ * Observe mode allows the recovery if an administrator has declared one of these nodes to be off.
  */
 export function withFailedNodesAsCause<Given extends PermissionContext<never>>(
   situation: Given,
@@ -477,15 +474,12 @@ export function withFailedNodesAsCause<Given extends PermissionContext<never>>(
   return { ...situation, causes };
 }
 
-/**
- * Returns a copy of the permission context that names all fenced nodes as the cause of the action, for
- * recovery actions that do not belong to one particular node.
- */
+/** Calls `withFailedNodesAsCause` with all fenced nodes, for an action that concerns no particular node. */
 export function withFencedNodesAsCause<Given extends PermissionContext<never>>(situation: Given): Given {
   return withFailedNodesAsCause(situation, ...situation.fenced);
 }
 
-/** Adds an exception, which waives one forbidding condition, to a permission context if `applies` is true. */
+/** Returns `situation` with one of the `PERMISSION_EXCEPTIONS` enabled, if `applies` is true. */
 export function withPermissionException<Given extends PermissionContext<never>>(
   situation: Given,
   exception: PermissionException,
