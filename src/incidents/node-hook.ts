@@ -36,7 +36,7 @@ const RECORD_LIFETIME_MS = 30 * 24 * 3_600_000;
  */
 const MAX_DIAGNOSE_OUTPUT_BYTES = 1_000_000;
 
-/** The maximum JSON length of one script's report, so that it cannot displace the reports of the others. */
+/** The maximum JSON length of one diagnose script's report. All reports of a node must fit into one reply. */
 const MAX_REPORT_LENGTH = 16_000;
 
 const MAX_ANSWER_LENGTH = 64_000;
@@ -49,8 +49,8 @@ const COMMAND_NAME = /^[\w-]+$/;
 const EVENT_ID = v.pipe(v.string(), v.regex(/^[A-Za-z0-9.-]{1,80}$/));
 
 const COMMAND_REQUEST = v.variant('kind', [
-  // Starts the repair command with the fault report on stdin, unless it was already started for this incident
-  // (`event`).
+  // Starts the repair command, with the fault report on stdin. `event` identifies the incident, for which the
+  // command runs only once.
   v.object({
     kind: v.literal('run-command'),
     event: EVENT_ID,
@@ -156,8 +156,9 @@ async function runScript(env: Env, script: string): Promise<ScriptResult> {
 }
 
 /**
- * Records the processes that have survived SIGKILL, as a script does while it waits for a broken disk. The
- * script is not run again while they exist, or each diagnosis would leave one more such process behind.
+ * Records the processes of a diagnose script that have survived SIGKILL, for example on a hung disk.
+ *
+ * The script is skipped while these processes exist. Otherwise each diagnosis would add another one.
  */
 function recordSurvivors(env: Env, file: string, killed: readonly number[]): void {
   const running = killed.filter((pid) => env.host.processStart(pid) !== undefined);

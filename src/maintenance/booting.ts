@@ -13,8 +13,9 @@ import { EXIT_SSH_FAILED, runOnNode, type SshTargets } from '../ganeti/ssh.ts';
 const MAX_BOOT_MS = 10 * 60_000;
 
 /**
- * How long to keep waiting for a node while its systemd does not confirm that it is booting. This covers the
- * time before sshd starts, and the time from the end of the boot until Pacemaker has joined.
+ * How long to wait for a node without evidence from its systemd that it is booting. There are two such gaps:
+ * - before sshd starts
+ * - after the boot, until Pacemaker has joined the cluster
  */
 const MARGIN_MS = 30_000;
 
@@ -69,8 +70,9 @@ interface BootingNode {
 }
 
 /**
- * Waits until `check` finds the node ready, or until nothing indicates a boot any more. There is no wait for
- * a node that has been up for long, and only half a minute for one that is off.
+ * Waits for a booting node until `check` returns `ready`.
+ *
+ * Gives up at once if the node finished booting long ago, and after half a minute if it is unreachable.
  *
  * @returns Whether there was any wait.
  */

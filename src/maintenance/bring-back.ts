@@ -56,7 +56,7 @@ interface ReturnSnapshot {
   readonly instances: readonly FailbackInstance[];
   readonly places: PlacementFacts;
   readonly isOffline: boolean;
-  /** Why no instance may be moved now, if anything forbids that. */
+  /** Why instances must not move back to the node now, or undefined if they may. */
   readonly refusal: string | undefined;
 }
 
@@ -120,8 +120,10 @@ async function takeNextStep(
 }
 
 /**
- * Runs one operation of moving an instance back, and records it in the history. If the same operation was run
- * before, it has evidently had no effect, and the instance is recorded as failed.
+ * Runs one step, such as a migration, of moving an instance back to its former node.
+ *
+ * No step runs twice. If the same step is planned again, its first run has had no effect, and the instance is
+ * recorded as failed.
  */
 async function takeStepOnce(
   call: LuxiCall,

@@ -37,7 +37,7 @@ export function runMaintenance(session: NodeMaintenanceSession, wanted: Directio
   return repeatUntilDone(session, () => runMaintenanceStep({ ...session, wanted, settled }));
 }
 
-/** A session that begins or ends the maintenance of its node. */
+/** A request to begin or end the maintenance of one node. */
 interface MaintenanceRequest extends NodeMaintenanceSession {
   readonly wanted: Direction;
   /**
@@ -59,8 +59,8 @@ export function runMaintenanceStep(
     const facts = await collectFacts(call, request);
     const step = DECIDE[wanted](facts);
 
-    // A maintenance begins only if it can empty the node. A node that shuts down anyway is emptied as far as
-    // possible.
+    // Refuse to begin if some instance could not leave the node. Skip this check if the node is already
+    // shutting down, because moving some instances is then better than none.
     if (isFirstStep(step, facts) && !isShutdown) {
       const predicted = predictNodeEvacuation(facts);
       if (predicted.kind === 'failed') return failure(`Nothing was done. ${predicted.message}`);

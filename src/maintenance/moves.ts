@@ -109,9 +109,10 @@ async function observeAfterMove(call: LuxiCall, session: NodeMaintenanceSession)
 }
 
 /**
- * Returns the result of a move: that of its job, or a failure if the guest does not run after a migration or
- * a start. The extra check is needed because Ganeti reports success without starting the guest if it finds a
- * leftover process.
+ * Returns whether moving an instance has succeeded. After a migration or a start, the guest must be running.
+ *
+ * A successful job does not prove that. If Ganeti finds a leftover process, it reports success without
+ * starting the guest.
  */
 export function checkMoveResult(
   { kind }: Pick<InstanceMove, 'kind'>,

@@ -24,10 +24,7 @@ import {
   withLocalLuxid,
 } from './session.ts';
 
-/**
- * Node fields to assume instead of the current ones, when checking in advance whether the node could be set
- * online.
- */
+/** Overrides of a node's fields, for asking "could the node be set online if it had these values?". */
 type EarlierChange = Partial<Pick<GanetiNode, 'offline' | 'tags'>>;
 
 /** A node that has passed the readmission checks. */

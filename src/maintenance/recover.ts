@@ -61,8 +61,8 @@ export interface RecoverCommandContext {
 }
 
 /**
- * Returns those of the nodes that are not yet recorded as fenced. The list may be empty if an interrupted
- * `gnt-ha recover` has already confirmed them all.
+ * Returns those of `nodes` that are not recorded as fenced yet. An earlier, interrupted `gnt-ha recover` may
+ * have recorded some or all of them.
  */
 export function listNodesNotConfirmedOff(
   nodes: readonly string[],
@@ -71,7 +71,9 @@ export function listNodesNotConfirmedOff(
   return nodes.filter((node) => !isPoweredOffByFencing(findNode(snapshot.cluster, node)));
 }
 
-/** Checks whether the nodes may be confirmed as off, and prints each objection. Changes nothing. */
+/**
+ * Whether it is safe to tell Pacemaker that the nodes are off. Prints each objection, and changes nothing.
+ */
 export async function mayConfirmNodesOff(
   recovery: RecoverCommandContext,
   status: ClusterStatus,
@@ -89,8 +91,8 @@ export async function mayConfirmNodesOff(
     }
   }
 
-  // Probe only the nodes that are not yet confirmed as off. This host's firewall may already block traffic to
-  // the others, which the resource agents probe themselves.
+  // Do not probe nodes that already count as fenced, because this host's firewall may block traffic to them.
+  // The resource agents probe those nodes.
   const unconfirmed = listNodesNotConfirmedOff(nodes, status);
   if (unconfirmed.length === 0) return true;
 
@@ -103,9 +105,10 @@ export async function mayConfirmNodesOff(
 }
 
 /**
- * Returns one line for each instance of the dead node whose surviving DRBD copy is not known to be current,
- * so that it is not started without an administrator's decision. The maintenance daemon applies the same test
- * before a failover.
+ * Returns a message for each instance of the dead node whose surviving DRBD copy may be outdated.
+ *
+ * The maintenance daemon makes the same check, and leaves the failover of such an instance to an
+ * administrator.
  */
 export async function describeUnusableDrbdCopies(
   env: Env,
@@ -236,9 +239,12 @@ async function askMaster(
 export const NOTHING_CHANGED_MESSAGE = 'Nothing was changed.';
 
 /**
- * Exempts failed nodes from the limit on how many nodes may be marked offline, from the cooldown after
- * exceeding it, and from the rule that most master candidates must remain. The nodes still need the usual
- * proof that they are off.
+ * Implements `gnt-ha recover --ignore-limit`. Lets these failed nodes be marked offline despite:
+ * - the limit on the number of offline nodes
+ * - the cooldown after that limit was exceeded
+ * - the rule that most master candidates must stay online
+ *
+ * The usual proof that a node is off is still required.
  * Scenario: `lifting-the-offline-limit-does-not-confirm-that-a-node-is-off`.
  */
 export async function liftOfflineLimit(
@@ -251,8 +257,8 @@ export async function liftOfflineLimit(
     return failure(`Already offline in Ganeti: ${nodes.join(', ')}. ${NOTHING_CHANGED_MESSAGE}`);
   }
 
-  // Refuse only nodes that are still cluster members. Unfenced nodes must be accepted, because
-  // `gnt-ha recover` does not confirm them as off while the offline limit blocks them.
+  // Refuse cluster members, but accept nodes that are not fenced yet. For those, the administrator has to
+  // lift the limit on offline nodes first, and can only then declare them off with `gnt-ha recover`.
   const member = states.find(({ state }) => state === 'member');
   if (member !== undefined) {
     return failure(
@@ -303,9 +309,11 @@ export async function forceQuorumOnLoneNode({ env, io, nodes }: RecoverCommandCo
 }
 
 /**
- * Waits until all members run `ganeti-node`, and returns the cluster status at that time. At the timeout, the
- * wait still succeeds in two cases: some members run the agent (the others may be in standby), or Pacemaker
- * starts no agent only because the `unconfirmed` nodes are not fenced.
+ * Waits until all cluster members run the `ganeti-node` agent, and returns the cluster status.
+ *
+ * A timeout still counts as success in two cases:
+ * - Some members run the agent. The others may be in standby.
+ * - Pacemaker will start the agents as soon as the dead nodes (`unconfirmed`) are fenced.
  */
 async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<Result<ClusterStatus>> {
   const endMs = env.clock.monotonic() + AGENT_MS;
@@ -330,9 +338,11 @@ async function waitForAgents(env: Env, unconfirmed: readonly string[]): Promise<
 }
 
 /**
- * Confirms to Pacemaker that the nodes are off, after which the recovery continues without this command. Each
- * step is safe to repeat. If the resource agents start only after the confirmation, it is repeated, because
- * they ignore one that is older than their own start.
+ * Tells Pacemaker that the nodes are off. The resource agents then do the rest of the recovery. This function
+ * is safe to repeat.
+ *
+ * An agent ignores a fencing that was confirmed before its own start. If the agents start only now, Pacemaker
+ * is therefore told a second time.
  * Scenario: `recover-handles-a-node-that-stays-dead-after-a-cold-start`.
  */
 export async function beginDeadNodeRecovery(
@@ -368,8 +378,9 @@ export async function beginDeadNodeRecovery(
 }
 
 /**
- * Confirms the `due` nodes as off. If the master is dead, first lets Pacemaker retry the role's failed
- * starts.
+ * Tells Pacemaker that the nodes in `due` are off.
+ *
+ * If the master is dead, first clears the failed starts of the master role, so that Pacemaker tries again.
  */
 async function confirmNodes(
   { env, io, nodes }: RecoverCommandContext,
@@ -393,9 +404,9 @@ async function confirmNodes(
     if (confirmed.kind === 'failed') return confirmed;
     io.print(`${node} now counts as fenced.\n`);
 
-    // Write the cluster property that marks the node's fencing delay as over. The master notices this change
-    // and handles the node at once. With fencing disabled, Pacemaker sends no notification, so the master
-    // would otherwise wait for its next monitor.
+    // Wake the master by writing a cluster property: the one that ends this node's fencing delay. With
+    // fencing disabled, Pacemaker sends no notification, so the master would not react before its next
+    // monitor.
     const over = {
       state: 'over',
       reason: 'answers',

@@ -49,21 +49,18 @@ type Flag = 'dryRun' | 'failover' | 'rolling' | 'reboot' | 'retry' | 'bringBack'
 export interface MaintenanceSession extends MaintenanceContext {
   readonly io: Pick<CommandIo, 'print' | 'warn'>;
   readonly options: Readonly<Partial<Record<Flag, boolean>>>;
-  /** The ID of the rolling maintenance to which the session belongs. */
+  /** The ID of the rolling maintenance, if this operation is part of one. */
   readonly run?: string;
 }
 
-/** A session on the master that works on one node. */
+/** The context of a maintenance operation that the master runs for one node. */
 export interface NodeMaintenanceSession extends MaintenanceSession {
   readonly ssconf: Ssconf;
   /** Ganeti's full name of the node. */
   readonly node: string;
 }
 
-/**
- * Returns on whose behalf the maintenance acts, which determines what it is permitted to do: an
- * administrator, a fencing rehearsal, or the daemon (`automatic`) during a node's shutdown.
- */
+/** Returns who has started the maintenance, which determines the actions that it may take. */
 function purposeOf({ isShutdown, isRehearsal }: MaintenanceContext): ActionInitiator {
   if (isShutdown) return 'automatic';
   return isRehearsal ? 'rehearsal' : 'person';
@@ -210,7 +207,7 @@ export async function runStepOnMaster<Done extends typeof DONE | Ok<unknown> = t
   return result.kind === 'failed' ? buildWaitAndRetryResult(result.message) : result.value;
 }
 
-/** Returns the entry for the reason trail of the session's jobs. */
+/** Returns the reason trail entry for a maintenance job, such as "maintenance of node2 by alice". */
 export function buildMaintenanceJobReason(
   { env, operator, options }: MaintenanceSession,
   node: string,

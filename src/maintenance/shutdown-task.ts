@@ -45,7 +45,8 @@ const TIMEOUT_MS = 10_000;
 const RETRY_MS = 5 * 60_000;
 
 /**
- * The in-memory state of a running maintenance. Losing it is harmless, as Ganeti and Pacemaker have the rest.
+ * The in-memory progress of a node's maintenance. If it is lost, the maintenance continues from the state in
+ * Ganeti and Pacemaker.
  */
 interface OpenMaintenance {
   readonly kind: ShutdownAction['kind'];
@@ -68,10 +69,7 @@ export class ShutdownTask implements PeriodicTask<RepairSnapshot> {
   readonly #work = new Map<string, OpenMaintenance>();
   /** The earliest time for the next attempt to return each node to service (monotonic clock). */
   readonly #retryMs = new Map<string, number>();
-  /**
-   * Whether any node may have the tag of a maintenance that its shutdown has started, or undefined before the
-   * first run.
-   */
+  /** Whether any node may be in maintenance because of its shutdown. Undefined until this task has run. */
   #hasTagged: boolean | undefined;
   #isTaggedInPass = false;
 
@@ -83,8 +81,8 @@ export class ShutdownTask implements PeriodicTask<RepairSnapshot> {
   }
 
   /**
-   * Notes whether a running node is still in the maintenance that its shutdown has started. Such a node must
-   * be returned to service even if migration at shutdown has been disabled since.
+   * Notes whether a node is up, but still tagged as shut down. This task must return such a node to service,
+   * even if migration at shutdown has been disabled since.
    */
   follow(pass: RepairPassOutcomeForTask<RepairSnapshot>): void {
     if (pass.kind === 'ok') {
@@ -107,8 +105,9 @@ export class ShutdownTask implements PeriodicTask<RepairSnapshot> {
     const nodes = await this.#observe();
     if (nodes === undefined) return false;
 
-    // If migrations are forbidden, a node normally shuts down without them. Keep it waiting if the reason is
-    // a newer master or a drained queue, because both occur briefly whenever the master role moves.
+    // While migrations are forbidden, a node normally shuts down without them. But it keeps waiting if the
+    // job queue is drained, or if the candidates name a newer master. Both happen briefly whenever the master
+    // role moves.
     const refusal = findPermissionRefusal(
       await observeMaintenancePermissions(this.#session),
       'move-instance',
@@ -155,8 +154,7 @@ export class ShutdownTask implements PeriodicTask<RepairSnapshot> {
   async #observe(): Promise<readonly ObservedShutdownNode[] | undefined> {
     const env = this.#env;
 
-    // While no node is in maintenance for a shutdown, ask only Pacemaker, and skip luxid unless a node has
-    // announced a shutdown.
+    // Avoid querying luxid in the usual case, in which no node is shutting down or returning from a shutdown.
     if (this.#hasTagged === false) {
       const answer = await queryClusterState(env, TIMEOUT_MS);
       if (answer.kind !== 'ok') return undefined;

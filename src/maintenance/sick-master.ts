@@ -45,8 +45,10 @@ interface OwnState {
 }
 
 /**
- * Updates the node attribute `ganeti-sick`, which says that this host cannot write its files or run the
- * maintenance daemon. On such a master, also tries to hand over the role.
+ * Sets or clears the node attribute `ganeti-sick`. A host is sick if it cannot write its files, or cannot run
+ * the maintenance daemon.
+ *
+ * If this host is the master and is sick, also tries to hand over the master role.
  *
  * @returns The problem that explains why a sick master keeps its role, if it does.
  */
@@ -94,9 +96,11 @@ async function writeSickMark(
 }
 
 /**
- * Ends each attempt to hand over the master role that has timed out, or that has made this node the master.
- * After a timeout, resets the attribute that makes Pacemaker prefer the successor, which could otherwise move
- * the role days later.
+ * Cleans up after attempts to hand over the master role. An attempt is over when it has timed out, or has
+ * made this node the master.
+ *
+ * After a timeout, Pacemaker's preference for the chosen successor is removed. It could otherwise move the
+ * role days later.
  * Scenario: `a-sick-master-that-pacemaker-does-not-move-takes-its-offers-back`.
  */
 async function closeOffers(env: Env, cluster: ClusterSnapshot, me: string): Promise<void> {
@@ -159,8 +163,8 @@ async function handOver(
   const preference = switchover.preferences.get(move.to);
   if (preference === undefined) return `Pacemaker cannot start the role on ${move.to}`;
 
-  // Record the attempt in the handover attribute of both nodes before asking Pacemaker to move the role. An
-  // unrecorded attempt would not count against the limit on attempts.
+  // Only a limited number of handovers may be tried. Record this one on the master and on its successor
+  // first, so that it is certain to be counted.
   const masterName = findNode(cluster, ssconf.masterNode).pacemaker?.name ?? '';
   const masterMarked = await setTimestampedAttribute(env, masterName, MASTER_HANDOVER_ATTRIBUTE, {
     word: 'over',

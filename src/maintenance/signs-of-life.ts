@@ -19,9 +19,11 @@ import { HOST_PROBE_TIMEOUT_MS } from '../instances/node-hook.ts';
 /** An indication that a node is still on, or a note that one of the checks was not possible. */
 export interface SignOfLife {
   /**
-   * What has answered: the node itself, one of its guests, or its DRBD connection (`mirror`), which may look
-   * connected for up to 21 s after the node's death. `unasked` marks a check that was not possible, and
-   * proves nothing.
+   * The source of the sign:
+   * - `host`: the node itself answers.
+   * - `guest`: one of its guests answers.
+   * - `mirror`: a DRBD peer is connected to it. DRBD may show that for up to 21 s after the node's death.
+   * - `unasked`: a check was not possible, which proves nothing.
    */
   readonly kind: 'host' | 'guest' | 'mirror' | 'unasked';
   /** The description of the sign, as a clause. */

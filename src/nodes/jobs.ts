@@ -66,8 +66,8 @@ export async function checkPendingJobs(pass: JobFollower): Promise<void> {
   const ids = pending.map(({ job }) => job);
   const outcomes = await queryJobOutcomes(call, ids);
 
-  // Handle the newest job first. Cancelling an offline job also ends the power job that depends on it, whose
-  // own cancellation would then fail and be reported as a problem.
+  // Go from newest to oldest, because a power-off job depends on the job that marks its node offline.
+  // Cancelling the older job first would end both, and the second cancellation would report an error.
   for (const job of pending.toReversed()) {
     const outcome: JobOutcome = outcomes.get(job.job) ?? { kind: 'gone' };
     if (outcome.kind !== 'unfinished') {
@@ -99,7 +99,10 @@ async function recordJobEnd(
   if (end.outcome === 'failed') eventLog.report(describeFailedJob(pending, end.text));
 }
 
-/** Returns the filter that rejected an offline job: Ganeti only reports a cancellation. Throws LuxiError. */
+/**
+ * Returns the job filter that has rejected a job to mark a node offline, if any. Ganeti shows a rejected job
+ * only as cancelled. Throws LuxiError.
+ */
 async function findRejectingFilter(
   call: LuxiCall,
   { job, what }: PendingJob,
@@ -113,9 +116,9 @@ async function findRejectingFilter(
 }
 
 /**
- * Cancels the offline and power-off jobs that ganeti-ha on a previous master has submitted for nodes that
- * have since rejoined. `checkPendingJobs` misses these jobs, because they are not in this host's event log.
- * Throws LuxiError.
+ * Cancels a previous master's ganeti-ha jobs that would mark a rejoined node offline, or power it off.
+ *
+ * `checkPendingJobs` misses these jobs, because they are not in this host's event log. Throws LuxiError.
  */
 export async function cancelJobsOfOldMaster(
   pass: JobFollower,
@@ -210,10 +213,12 @@ export function describeFailedJob(
 }
 
 /**
- * Finds offline jobs that luxid accepted although its reply was lost, and adds them to the event log. Without
- * the log entry, nobody would check the job's result or know who marked the node offline. This function
- * neither powers off the node, which may be booting again, nor tags it as offlined by ganeti-ha, because its
- * configuration may have changed since. Throws LuxiError.
+ * Recovers from a lost reply of luxid: finds our jobs that mark a node offline but are missing from the event
+ * log, and logs them. Only logged jobs have their result checked. Throws LuxiError.
+ *
+ * The usual follow-up jobs are not submitted here:
+ * - Powering the node off is unsafe, because it may be booting again.
+ * - Tagging it as offlined by ganeti-ha is unsafe, because somebody may have modified it since.
  * Scenario: `an-offline-job-whose-answer-is-lost-is-found-and-followed`.
  */
 export async function logUnacknowledgedOfflineJobs(
@@ -227,8 +232,8 @@ export async function logUnacknowledgedOfflineJobs(
     if ('job' in entry) known.add(entry.job);
   }
 
-  // This query misses a job that luxid accepts only later. The node may then get a second offline job, which
-  // does no harm.
+  // This query misses a job that luxid has yet to accept. The node may then be marked offline twice, which is
+  // harmless.
   const nodes = decisions.map(({ node }) => node);
   const offlineJobs = await queryNodeOffliningJobs(call, nodes);
   const jobs = offlineJobs.filter(({ id, source }) => !known.has(id) && isOcfAgentJobSource(source));

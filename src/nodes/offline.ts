@@ -18,7 +18,7 @@ interface OfflineSubmitter extends JobSubmissionContext {
   isExpired(): boolean;
 }
 
-/** The IDs of the offline jobs that have just been submitted, by node name. */
+/** For each node name, the ID of the job that was just submitted to mark the node offline. */
 type OfflineJobs = ReadonlyMap<string, number>;
 
 /**
@@ -96,8 +96,9 @@ export async function submitPowerOffJobs(
 }
 
 /**
- * Sets an ownership tag on each node, so that a later master knows that ganeti-ha marked the node offline.
- * The tag has a job of its own, because the offline job must not depend on it.
+ * Tags each node as marked offline by ganeti-ha, so that a later master knows that no administrator did it.
+ *
+ * The tag is set by a separate job, so that its failure cannot keep the node online.
  *
  * @returns The nodes for which a job was submitted.
  * @throws LuxiError
@@ -130,9 +131,8 @@ export async function tagNodesAsOfflinedByHa(
 /**
  * Describes a failed connection to luxid, and which nodes were therefore not marked offline (GNH302).
  *
- * @param waiting The nodes without a known offline job.
- * @param tried The nodes for which a job was being submitted. luxid may have accepted such a job, and the
- *   agent's next run looks for it.
+ * @param waiting The nodes that still need a job to mark them offline.
+ * @param tried The nodes whose job was sent. luxid may have accepted it despite the error.
  */
 export function describeLuxidFailure(
   { reason, method, message }: LuxiError,
@@ -167,8 +167,8 @@ interface SubmittedNodes {
 }
 
 /**
- * Describes the jobs that were skipped because luxid was so slow that the observed node states became too old
- * to act on (GNH302). Returns undefined if no job was skipped. Refused jobs are reported separately.
+ * Describes the jobs for failed nodes that were skipped because luxid was too slow (GNH302). Returns
+ * undefined if there are none.
  */
 export function describeJobsSkippedForSlowLuxid(
   wanted: readonly string[],

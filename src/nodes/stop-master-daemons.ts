@@ -10,10 +10,12 @@ import { type NodedEndpoint, readFileSizeOn } from '../ganeti/noded.ts';
 const STOP_WAIT = { pauseMs: 500, limitMs: 3_000 } as const;
 
 /**
- * Stops the master daemons on another node if they may run, and checks that they have ended. noded reports
- * success even if they still run (lib/backend.py, StopMasterDaemons). `stop` is the action that stops them.
- * It is also called if only the master IP is left, so that it can remove that address.
+ * Stops the master daemons on another node, and checks that they have ended.
  *
+ * The check is needed because noded reports success even if they still run (lib/backend.py,
+ * StopMasterDaemons).
+ *
+ * @param stop Stops the daemons. It is skipped if the node has neither master daemons nor the master IP.
  * @returns `keeps-ip` if the daemons have ended, but the node still has the master IP.
  */
 export async function ensureMasterDaemonsStopped(

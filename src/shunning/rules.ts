@@ -39,9 +39,10 @@ export function listAddressesToShun(
 }
 
 /**
- * Whether shunning the node with these Corosync entries could take down the master. Shunning a member splits
- * Corosync. A master without quorum stops, and a watchdog resets it with its guests. Of two members, either
- * may win and fence the other. Returns true if Corosync's vote counts are unknown.
+ * Whether cutting a node off the network could take down the master. That is so in three cases:
+ * - The master would lose quorum. It would stop, and a watchdog would reset it with its guests.
+ * - Corosync has only two members, so either could fence the other.
+ * - Corosync's vote counts are unknown.
  */
 export function wouldShunningEndangerMaster(
   answer: QuorumVotesResult,
@@ -70,9 +71,10 @@ export function mergeShunLists(...lists: readonly (readonly ShunEntry[])[]): rea
 }
 
 /**
- * Returns the serial number for a new shun entry, which is higher than all known ones even if a clock is
- * wrong. The serial is at least the current time, so that it normally also exceeds entries that exist only on
- * other nodes.
+ * Returns the serial number for a new entry in the shun list.
+ *
+ * The number exceeds all serials on this host, even if a clock is wrong. It is also at least the current
+ * time, so it normally exceeds the serials that only other nodes know.
  */
 export function computeNextShunEntrySerial(entries: readonly ShunEntry[], nowMs: number): number {
   return Math.max(nowMs, ...entries.map(({ serial }) => serial + 1));

@@ -23,8 +23,8 @@ export class ShunListSyncTask implements PeriodicTask {
   problems: readonly Problem[] = [];
   readonly #env: Env;
   /**
-   * The node lists, Corosync membership and shun list as of the last exchange that reached all nodes while
-   * none was shunned. No further exchange is needed until one of these changes.
+   * The cluster state at the last time when all nodes agreed that no node is shunned. The shun list is not
+   * sent again until that state changes.
    */
   #settled: unknown;
 
@@ -57,9 +57,10 @@ export class ShunListSyncTask implements PeriodicTask {
 }
 
 /**
- * Whether any node has `ganeti-shun` as its out-of-band program. The configuration has to be checked, as an
- * empty shun list on this host does not show that shunning is unused: a new master may have missed the first
- * entry.
+ * Whether any node has `ganeti-shun` as its out-of-band program.
+ *
+ * An empty shun list on this host does not prove that shunning is unused. A new master may have missed the
+ * first entry.
  */
 function isConfigured(env: Env): boolean {
   const config = readConfig(env);

@@ -26,7 +26,8 @@ export interface IncidentClosurePlan {
 type Node = Pick<GanetiNode, 'name' | 'tags' | 'offline' | 'drained'>;
 
 /**
- * Plans `gnt-ha readmit --retry`, which removes the incident tags, so that a lasting fault is handled again.
+ * Plans `gnt-ha readmit --retry`, which removes the node's incident tags. If the node still reports a fault,
+ * a new incident then starts.
  */
 export function planIncidentRetry({ name, tags, offline }: Node): IncidentClosurePlan | Failure {
   const incidents = readIncidentTags(tags);
@@ -55,8 +56,10 @@ export function planIncidentRetry({ name, tags, offline }: Node): IncidentClosur
 }
 
 /**
- * Plans how `gnt-ha readmit` closes the incidents of a repaired node. The node's own scripts must confirm the
- * repair, or it would get instances and be evacuated again. A cancelled fault remains ignored.
+ * Plans how `gnt-ha readmit` closes the incidents of a repaired node.
+ *
+ * Fails if the node still reports a fault, because it would get instances only to be evacuated again. Ignores
+ * faults whose incident an administrator has cancelled.
  * Scenario: `an-incident-ends-only-when-its-node-no-longer-reports-the-fault`.
  *
  * @param answer What the node's diagnose scripts report now.
@@ -84,8 +87,8 @@ export function planIncidentClosure(
   }
   if (answer.problems.length > 0) return unknown(answer.problems.join(' '));
 
-  // `WAS_DRAINED_TAG` keeps a node drained after its maintenance. If the drain came from the evacuation that
-  // is being closed, remove that tag, so that the end of the maintenance undrains the node.
+  // `WAS_DRAINED_TAG` means "leave this node drained when its maintenance ends". Remove that tag if the node
+  // was drained for the fault that is now repaired.
   const drainTags = ending.wasEvacuated && tags?.includes(WAS_DRAINED_TAG) ? [WAS_DRAINED_TAG] : [];
   const ignoredTags = ignored.map(({ tag }) => tag);
   const remove = [...ending.remove, ...drainTags].filter((tag) => !ignoredTags.includes(tag));

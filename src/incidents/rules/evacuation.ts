@@ -55,8 +55,9 @@ export function blockEvacuationOnMajorityFault({
 }
 
 /**
- * Returns why the faulty node must not be evacuated now. Only one node is evacuated at a time, and fewer than
- * half of all nodes may be out of service, although one always may.
+ * Returns why a faulty node must not be evacuated now, if there is a reason. The main rules are:
+ * - Only one node is evacuated at a time.
+ * - Fewer than half of the nodes may be out of service (in a two-node cluster, one node).
  */
 export function findEvacuationBlocker(
   faulty: FaultyNode,
@@ -91,9 +92,11 @@ export function findEvacuationBlocker(
 }
 
 /**
- * Returns why a node that has lost its storage must not be fenced. Fencing stops all guests of the node, so
- * it is allowed only if the storage works on another node, and no instance may have its only good copy on
- * this one.
+ * Returns why a node that has lost its storage must not be fenced, if there is a reason.
+ *
+ * Fencing stops the node's guests, so they must be able to restart elsewhere:
+ * - The storage must work on another node of the group.
+ * - Each instance must have a good copy of its disks outside the faulty node.
  */
 function findFenceObstacle(
   { node, snapshot, answers }: FaultyNode,

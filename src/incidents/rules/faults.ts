@@ -14,7 +14,7 @@ export interface NodeDiagnoses {
   readonly healthy?: ReadonlyMap<string, readonly string[]>;
 }
 
-/** A fault from a single answer of a node, before it is confirmed. */
+/** A fault as one diagnosis reports it, regardless of how long it has lasted. */
 export type Fault = Omit<FaultReport, 'isConfirmed'>;
 
 /** One answer of a node about its faults. */
@@ -26,8 +26,10 @@ export interface ReportedFaults {
 }
 
 /**
- * Merges a node's latest diagnosis into its known faults. A fault becomes confirmed once it has been reported
- * at least twice, and `hasLasted` says that it is old enough.
+ * Merges a node's latest diagnosis into its known faults.
+ *
+ * Sets `isConfirmed` on each fault that is ready to start an incident. Such a fault was reported before, and
+ * is old enough according to `hasLasted`.
  */
 export function mergeFaultReports(
   before: readonly FaultReport[],
@@ -62,8 +64,10 @@ export interface FaultOnMostNodes {
 }
 
 /**
- * Returns the faults that more than half of the polled nodes have or may have, in the cluster or in one node
- * group. Reports from the same script count as the same fault, whichever action they ask for.
+ * Returns the faults that affect more than half of the polled nodes, in the cluster or in one node group.
+ *
+ * Two nodes have the same fault if the same diagnose script reports it. A node whose diagnosis has failed may
+ * count as affected too.
  * Scenario: `nothing-moves-if-most-nodes-report-the-same`.
  */
 export function findFaultsOnMostNodes(
@@ -104,7 +108,7 @@ function listEvacuatingScripts(node: string, answers: NodeDiagnoses): readonly s
   return reports.filter(({ action }) => action !== 'live-repair').map(({ script }) => script);
 }
 
-/** Whether the node's diagnosis has errors, and the script has not reported the node as healthy. */
+/** Whether a failed diagnosis leaves open if the node has the fault that `script` checks for. */
 function mayHideFault(node: string, script: string, answers: NodeDiagnoses): boolean {
   const problems = answers.problems.get(node) ?? [];
   return problems.length > 0 && answers.healthy?.get(node)?.includes(script) !== true;

@@ -51,9 +51,10 @@ export function findLiveRepairBlocker({
 }
 
 /**
- * Returns why no repair command may start if the `other` node has run one, and is not known to be healthy
- * since. The earlier repair is recognized by its incident tag, which stays until an administrator closes the
- * incident.
+ * Returns why the repair command of node `name` must wait for node `other`, if it must.
+ *
+ * It waits if `other` has run a repair command and is not known to be healthy again. The incident tag on
+ * `other` shows such a repair until an administrator closes the incident.
  */
 function checkEarlierRepair(
   name: string,

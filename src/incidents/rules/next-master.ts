@@ -71,8 +71,8 @@ export function decideSwitchover(
     );
   }
 
-  // Wait for unfinished jobs, because the `ganeti-master` agent moves the role without waiting, which makes
-  // them fail.
+  // Moving the master role makes running Ganeti jobs fail. The `ganeti-master` agent does not wait for them,
+  // so wait here.
   const job = snapshot.facts.jobs.find(({ status }) => status === 'unfinished');
   if (job !== undefined && !isUrgent) {
     return { kind: 'wait', text: `the master role moves when job ${job.id} has ended` };
@@ -82,8 +82,8 @@ export function decideSwitchover(
 }
 
 /**
- * Whether the node is known to have no fault, so that as master it would not have to pass the role on again.
- * Faults whose incident an administrator has cancelled are ignored.
+ * Whether a possible next master is known to have no fault. Ignores faults whose incident an administrator
+ * has cancelled.
  */
 function isHealthy(name: string, { facts }: RepairSnapshot, { reports, problems }: NodeDiagnoses): boolean {
   const node = facts.nodes.get(name);

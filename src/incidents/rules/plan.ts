@@ -36,19 +36,14 @@ import type { NodeDiagnoses } from './faults.ts';
 import { findLiveRepairBlocker } from './live-repair.ts';
 import { decideSwitchover, type SwitchoverFacts, type SwitchoverStep } from './next-master.ts';
 
-/**
- * The progress of an incident's repair command according to its node, or of its fencing according to
- * Pacemaker.
- */
+/** The progress of a repair command on a faulty node. The same type tracks the fencing of a faulty node. */
 export type RepairCommandState =
   | { readonly kind: 'running' }
   | { readonly kind: 'ended'; readonly success: boolean; readonly text: string }
   /** The node has never started the command. */
   | { readonly kind: 'unknown' };
 
-/**
- * The input of `decideIncidents` besides the state of nodes and instances, mainly the nodes' fault reports.
- */
+/** The fault reports of all nodes, and the progress of the reactions to them. */
 export interface IncidentFacts extends NodeDiagnoses {
   readonly master: string;
   /**
@@ -59,15 +54,9 @@ export interface IncidentFacts extends NodeDiagnoses {
   readonly kept?: readonly StoredFaultReport[];
   /** The state of each repair command or fencing operation, by `formatRepairCommandId`. */
   readonly commands: ReadonlyMap<string, RepairCommandState>;
-  /**
-   * The node for which the job that starts an evacuation has just been submitted, while Ganeti does not show
-   * its incident tag yet.
-   */
+  /** The node whose evacuation has only just begun, so that luxid does not show its incident tag yet. */
   readonly starting: string | undefined;
-  /**
-   * The node for which the job that starts a live repair has just been submitted, while Ganeti does not show
-   * its incident tag yet.
-   */
+  /** The node whose live repair has only just begun, so that luxid does not show its incident tag yet. */
   readonly startingRepair?: string | undefined;
 }
 
@@ -107,8 +96,8 @@ export type LastIncidentJobByNode = Map<
 >;
 
 /**
- * The time after which a job that should have changed a node's incident tags is submitted again if the tags
- * are unchanged. The value is well above the delay with which luxid shows a successful change.
+ * How long to wait for a job to change a node's incident tags before submitting the job again. luxid normally
+ * shows the new tags much sooner.
  */
 export const INCIDENT_JOB_RETRY_MS = 60_000;
 
@@ -128,9 +117,10 @@ export function formatRepairCommandId({ uuid, since }: Pick<OpenIncident, 'uuid'
 }
 
 /**
- * Decides how to react to the faults that nodes report. For an evacuation, the steps only drain and tag the
- * node, and mark it offline once it is empty. The instances are moved by the daemon's instance repairs, which
- * take the node's incident tag as permission.
+ * Decides the next step for each node that reports a fault.
+ *
+ * No step moves instances. To evacuate a node, one step drains it and sets an incident tag. That tag allows
+ * the maintenance daemon's instance repairs to empty the node. A last step marks the node offline.
  */
 export function decideIncidents(snapshot: RepairSnapshot, facts: IncidentFacts): readonly IncidentDecision[] {
   const nodes = [...snapshot.facts.nodes.values()];
@@ -184,7 +174,7 @@ function listIncidents(
     const action = report?.action ?? ('action' in tagOrReport ? tagOrReport.action : undefined);
     const status: IncidentStatus = 'status' in tagOrReport ? tagOrReport.status : 'noted';
 
-    // An incident that has not ended shows the tag that it will get on success.
+    // For an open incident, `tag` is the tag that the node will get if the incident succeeds.
     const hasEnded = 'status' in tagOrReport && tagOrReport.status !== 'pending';
     const tag = hasEnded ? tagOrReport.tag : formatFinalTag('repairready', uuid);
     const text = hasEnded ? describeEnd(tagOrReport, node.name) : next.text;
@@ -259,7 +249,7 @@ function decideStep(nodeCase: NodeCase): IncidentStep {
   return forgetCanceledFault(nodeCase) ?? wait('');
 }
 
-/** Starts an incident for the fault, once the fault is confirmed and nothing blocks the reaction. */
+/** Returns the step that starts an incident for a new fault, or why the incident cannot start yet. */
 function decideOnNewFault(nodeCase: NodeCase, report: FaultReport): IncidentStep {
   const { node, snapshot } = nodeCase;
   const isLiveRepair = report.action === 'live-repair';
@@ -272,7 +262,10 @@ function decideOnNewFault(nodeCase: NodeCase, report: FaultReport): IncidentStep
   return block ?? startIncident(node, report, snapshot);
 }
 
-/** Removes the tag of a cancelled incident once a complete diagnosis no longer contains its fault. */
+/**
+ * Returns the step that removes a cancelled incident's tag from the node, once the fault is gone. The fault
+ * counts as gone only if all diagnose scripts ran without errors.
+ */
 function forgetCanceledFault({ node, tags, answers }: NodeCase): IncidentStep | undefined {
   const reports = answers.reports.get(node.name);
   const isDiagnosisComplete = reports !== undefined && answers.problems.get(node.name)?.length === 0;
@@ -300,14 +293,17 @@ function findObstacle(nodeCase: NodeCase, report: FaultReport): IncidentStep | u
 }
 
 /**
- * How long after the start of its incident a fenced node may take to be marked offline. After that the
- * incident fails, because the node has either rebooted or never lost power.
+ * The deadline for fencing a faulty node and marking it offline, counted from the start of the incident.
+ *
+ * A fenced node that is still in service by then has rebooted or never lost power, so the incident fails.
  */
 const FENCING_MS = 600_000;
 
 /**
- * Returns the next step of an incident that asks for fencing. Anybody who may write tags can forge its tag,
- * so the node's own report and all rules are checked again before the node is fenced.
+ * Returns the next step for a node whose incident tag says that it is to be fenced.
+ *
+ * The tag alone is not trusted, because anybody who may write node tags can forge it. The node must still
+ * report the fault, and must pass the safety checks for fencing again.
  */
 function continueFencing(nodeCase: NodeCase, incident: OpenIncident): IncidentStep {
   const { snapshot, answers } = nodeCase;
@@ -380,7 +376,10 @@ function endIncidents(
   return { kind: 'tag', outcome, uuids, set, remove, text };
 }
 
-/** Waits while instances can still leave the node, and otherwise ends its open incidents. */
+/**
+ * Returns the next step of a running evacuation. Waits until no more instances can leave the node, and then
+ * ends the node's incidents.
+ */
 function continueEvacuation(nodeCase: NodeCase, open: readonly OpenIncident[]): IncidentStep {
   const { name, state } = nodeCase.node;
   const { facts, plan } = nodeCase.snapshot;
@@ -421,8 +420,8 @@ function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncid
   const completion = endIncidents(open, 'completed', `${node.name} is empty`);
   if (node.state !== 'drained') return completion;
 
-  // Do not mark the node offline while a job replaces a DRBD secondary. That job holds a lock on the node
-  // until its resync ends. An offline job that waits behind it would lock all nodes for just as long.
+  // A job that replaces a DRBD secondary locks this node until the resync ends. Do not mark the node offline
+  // yet: our job would wait for that lock, and keep all other nodes locked meanwhile.
   const mirrorJob = snapshot.facts.jobs.find(
     ({ status, step }) => status === 'unfinished' && step === 'replace-secondary',
   );
@@ -432,9 +431,10 @@ function finishEvacuation({ node, snapshot }: NodeCase, open: readonly OpenIncid
 }
 
 /**
- * Returns a reason not to mark the node offline if a guest may still be running on the node. Ganeti's
- * configuration does not prove that a node is empty, and once the node is offline, no job can reach a guest
- * there.
+ * Checks that no guest still runs on an evacuated node. Otherwise returns why the node must stay online.
+ *
+ * Ganeti's configuration does not prove that a node is empty. Once the node is offline, no job can reach a
+ * guest there.
  */
 function findRemainingGuest(name: string, { instancesSnapshot }: RepairSnapshot): IncidentStep | undefined {
   const answer = instancesSnapshot.answers.get(name);
@@ -492,8 +492,10 @@ function continueLiveRepair({ node, answers }: NodeCase, incident: OpenIncident)
 }
 
 /**
- * Returns the node for which a job that starts an evacuation or a live repair has just been submitted, but
- * whose incident tag luxid does not show yet.
+ * Returns a node whose incident has only just begun: the job that tags the node was submitted, but luxid does
+ * not show the tag yet.
+ *
+ * @param isOfKind Selects either evacuations or live repairs, by their tags.
  */
 export function findNodeAwaitingIncidentTag(
   { facts }: RepairSnapshot,

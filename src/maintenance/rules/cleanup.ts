@@ -22,8 +22,8 @@ export interface CibCleanupFacts {
   /** Ganeti's name of the master. */
   readonly master: string;
   /**
-   * Ganeti's names of the nodes that are known not to be in `gnt-ha maintenance`. Only their standby may be
-   * removed, because a node in maintenance is in standby on purpose.
+   * Ganeti's names of the nodes that are known not to be in `gnt-ha maintenance`. Only these nodes may be
+   * taken out of standby.
    */
   readonly inService: readonly string[];
   /** The node IDs in corosync.conf, or an empty list if they are not known. */
@@ -104,9 +104,10 @@ function isUnsafeProperty({ name, value }: Pair): boolean {
 }
 
 /**
- * Returns why maintenance mode or an unmanaged state must not be ended, if Pacemaker is stopped on the
- * master. Pacemaker leaves unmanaged resources running when it stops, so managing the role again would start
- * a second master.
+ * Returns an error message if Pacemaker is stopped on the master node.
+ *
+ * Pacemaker must not resume managing the master role then. It has left the unmanaged role running on that
+ * node, and would start a second master elsewhere.
  */
 function findUnwatchedMaster({ cluster, master }: CibCleanupFacts): string | undefined {
   const { state, pacemaker } = findNode(cluster, master);
@@ -173,9 +174,11 @@ function isUnmanagedSetting({ name, value }: Pair): boolean {
 }
 
 /**
- * Returns the location constraints that are left over from a manual move or ban (their IDs begin with
- * `cli-`), or that ban a resource from a node which needs it. Other bans may be intended: of a fence device
- * from its own node, or of our agents from a host that is not in Ganeti.
+ * Returns the location constraints to remove:
+ * - leftovers of a manual move or ban, whose IDs begin with `cli-`
+ * - bans of a resource from a node that needs it
+ *
+ * Other bans may be intended, such as that of a fence device from the node that it fences.
  */
 function listBans({ configuration, cluster }: CibCleanupFacts): readonly CibSettingBlockingHa[] {
   const agents = listConfiguredAgents(configuration).flatMap(({ id, containers }) => [

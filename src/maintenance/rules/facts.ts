@@ -46,9 +46,7 @@ export interface MaintenanceFacts {
    * one of them.
    */
   readonly places: PlacementFacts;
-  /**
-   * The nodes to which each instance's latest migration has failed, oldest failure first, by instance name.
-   */
+  /** The target nodes of each instance's failed migrations, oldest failure first. */
   readonly tried?: ReadonlyMap<string, readonly string[]>;
   readonly instances: readonly InstanceMaintenanceFacts[];
   /**
@@ -71,8 +69,8 @@ export interface MaintenanceFacts {
    */
   readonly isRehearsal?: boolean;
   /**
-   * Whether the maintenance was triggered by a `reboot` or `poweroff` on the node, which goes down in any
-   * case. The node has then put itself in standby, so the maintenance does not.
+   * Whether somebody has run `reboot` or `poweroff` on the node, and thereby started this maintenance. Such a
+   * node puts itself in standby, and goes down even if instances remain.
    */
   readonly isShutdown?: boolean;
 }
@@ -84,8 +82,10 @@ export interface MaintenanceFacts {
 export interface InstanceMove {
   readonly instance: string;
   /**
-   * The operation. `move` fails over a stopped instance, `mirror` makes the target the secondary node, and
-   * `forget` leaves the instance where it is and removes the tags that name its original node.
+   * What to do with the instance. The less obvious values are:
+   * - `move`: fail it over while it is stopped.
+   * - `mirror`: make `target` its DRBD secondary.
+   * - `forget`: leave it where it is, and remove the tags that name its original node.
    */
   readonly kind: 'migrate' | 'move' | 'mirror' | 'stop' | 'start' | 'connect' | 'forget';
   readonly text: string;
@@ -102,6 +102,6 @@ export interface InstanceMove {
   readonly connects: boolean;
   /** The instance tags to set before the move. */
   readonly set: readonly string[];
-  /** The instance tags to remove: before the move if `set` has tags, and otherwise after it. */
+  /** The instance tags to remove. That happens after the move if `set` is empty, and otherwise before it. */
   readonly remove: readonly string[];
 }

@@ -39,8 +39,11 @@ export interface InstanceFailbackFacts {
 export type InstanceFailbackStep =
   | { readonly kind: 'remove-volumes'; readonly volumes: readonly string[] }
   /**
-   * A change of the instance's nodes. `mirror` makes the node the secondary, `connect` reconnects an existing
-   * mirror on it, and `move` fails over a stopped instance.
+   * An operation that brings the instance back to the readmitted node:
+   * - `mirror`: make that node the DRBD secondary.
+   * - `connect`: reconnect the DRBD copy that the node already has.
+   * - `migrate`: migrate the running instance.
+   * - `move`: fail over the stopped instance.
    */
   | { readonly kind: 'mirror' | 'connect' | 'migrate' | 'move' }
   | { readonly kind: 'untag'; readonly tags: readonly string[] };
@@ -98,8 +101,9 @@ type PlanPart = Pick<InstanceFailbackPlan, 'steps' | 'left'>;
 const NOTHING: PlanPart = { steps: [], left: [] };
 
 /**
- * Whether the instance may have old volumes on the node, or still has the tag which records that a repair has
- * replaced its DRBD copy there.
+ * Whether anything may need cleaning up after the instance has left the node:
+ * - old volumes on the node
+ * - the instance tag that says "the DRBD copy on this node was replaced"
  */
 function mayHaveLeftovers({ oldVolumes, tags }: FailbackInstance, node: string): boolean {
   return oldVolumes === undefined || oldVolumes.length > 0 || tags.includes(formatReplacedDrbdCopyTag(node));
@@ -110,8 +114,7 @@ function findWait(instance: FailbackInstance, isReturning: boolean): string | un
   const { state, mirror, tags } = instance;
   if (state.kind === 'busy' || state.kind === 'interrupted') return describeState(state);
 
-  // Wait for a running repair of an instance that is down, because the repair will next try to start it on
-  // the readmitted node.
+  // If the instance is down and being repaired, wait. The repair is about to start it on the readmitted node.
   // Scenario: `a-guest-returns-to-the-only-node-that-has-its-disk`.
   const isUnderRepair = state.kind === 'down' && readRepairTagState(tags).active !== undefined;
   if (isReturning && isUnderRepair) return 'its repair has not started it yet. See: gnt-ha status --all';
@@ -136,8 +139,10 @@ function planRemoval(instance: FailbackInstance, node: string): PlanPart {
 }
 
 /**
- * Returns why the instance's old volumes must not be removed, or undefined if that is safe. A volume's name
- * shows its owner, but not that its data exists elsewhere: a reinstalled instance reuses the same names.
+ * Returns why the instance's old volumes must not be removed, or undefined if that is safe.
+ *
+ * The volumes may hold the only copy of some data. For example, a reinstalled instance has new volumes with
+ * the same names, but without the old data.
  * Scenario: `old-volumes-stay-if-a-repair-has-given-up-their-data`.
  */
 function findDoubtAboutVolumes(

@@ -85,8 +85,8 @@ function planDeparture(
   const place = placement?.kind === 'fits' ? placement : undefined;
   const broken = place?.broken ?? [];
 
-  // If the instance is here only because of another node's maintenance, it should still return to that other
-  // node in the end.
+  // Keep the instance's original node across several maintenances. After moving from A to B and on to C, the
+  // instance returns to A.
   const earlier = parseTemporaryMoveTags(tags);
   const home = earlier?.at === primary ? earlier.home : primary;
   const set = formatTemporaryMoveTags({ home, at: place?.node ?? primary });

@@ -60,9 +60,10 @@ export function predictMaintenanceSteps(
 }
 
 /**
- * Returns the state of the node and its instances as it will be once all jobs and resyncs have ended, so that
- * the simulation does not stop at a wait and miss a later obstacle. Instances with a job are left out,
- * because it is unknown where the job will leave them.
+ * Predicts the state of the node and its instances after all current jobs and resyncs. This lets a simulated
+ * maintenance skip the wait, and find later obstacles.
+ *
+ * An instance on which a job is running is left out, because the job's outcome is unknown.
  */
 function predictWaits(facts: MaintenanceFacts): MaintenanceFacts {
   const { node } = facts;
@@ -130,8 +131,8 @@ function predictMoves(facts: MaintenanceFacts, moves: readonly InstanceMove[]): 
     if (moved.has(instance.name)) {
       settled.set(instance.name, DONE);
     } else if (placement?.kind === 'no-place') {
-      // Record that this instance has no target. The simulation does not deduct the memory of moved
-      // instances, so its next iteration would wrongly find room.
+      // Remember that no node has room for this instance. The simulation does not track the memory that moved
+      // instances use, so its next round would wrongly find room.
       settled.set(instance.name, failure(explainNoMigration(instance, placement, places)));
     }
   }

@@ -33,7 +33,7 @@ export interface DeadNodeRecoveryFacts {
    */
   readonly isQueueDrained: boolean;
   /**
-   * Whether Corosync has `two_node`, with which a node lacks quorum only until it has first seen its peer.
+   * Whether corosync.conf sets `two_node`. A node that boots alone then has no quorum until it sees its peer.
    */
   readonly isTwoNode: boolean;
 }
@@ -76,7 +76,8 @@ export function listRecoveryObstacles(
   }
   if (clusterObstacles.length > 0) return clusterObstacles;
 
-  // Without quorum no agent runs, so their decisions cannot be predicted yet.
+  // The remaining checks predict what the resource agents will do. Skip them without quorum, when no agent
+  // runs.
   return answer.value.quorum ? listLaterObstacles(nodes, facts) : [];
 }
 
@@ -136,7 +137,10 @@ function findNodeObstacle(node: string, { cluster }: NodesSnapshot): string | un
   return isUnmanaged ? formatWithRemedy(why, advise('See', 'gnt-ha check')) : undefined;
 }
 
-/** Predicts what would block the master role or the offline jobs once the nodes count as fenced. */
+/**
+ * Assumes that `nodes` are fenced, and returns what would still stop their recovery. Either there would be no
+ * working master, or it could not mark the nodes offline.
+ */
 function listLaterObstacles(nodes: readonly string[], facts: DeadNodeRecoveryFacts): readonly string[] {
   const { snapshot } = facts;
   const states = snapshot.cluster.states.map((state) =>
@@ -223,8 +227,8 @@ function findSuccessor(
 ): Result<string> {
   const { ssconf, cluster } = snapshot;
 
-  // Judge the successors by the state after the recovery, in which failed starts are cleared, and the agents
-  // that were waiting for the fencing have started.
+  // Look ahead to Pacemaker's state after `gnt-ha recover`. By then, failed starts are cleared, and the
+  // `ganeti-node` agents no longer wait for the fencing.
   const placementAfter = placement && {
     ...placement,
     bans: placement.bans.filter(({ kind }) => kind !== 'failed'),

@@ -14,8 +14,10 @@ export interface ShutdownFacts {
    */
   readonly master: 'elsewhere' | 'moving' | 'none';
   /**
-   * The progress of migrating this node's instances: `not-wanted` if migration at shutdown is not configured,
-   * and `ended` once the master has migrated all that it can.
+   * The progress of migrating this node's instances:
+   * - `not-wanted`: migration at shutdown is not configured.
+   * - `open`: the master has not finished.
+   * - `ended`: the master has migrated all that it can.
    */
   readonly migration: 'not-wanted' | 'open' | 'ended';
 }
@@ -27,10 +29,11 @@ export interface ShutdownDecision {
 }
 
 /**
- * Decides whether the shutdown of this node may proceed. systemd stops Ganeti and Pacemaker in parallel, so
- * the node first waits until the master role has moved and our agents have stopped. The next master still
- * needs this node's confd and noded, and an agent that supervises Ganeti's daemons would mistake their stop
- * for a failure.
+ * Decides whether this node may continue its shutdown, in which systemd stops Ganeti and Pacemaker in
+ * parallel. Before that:
+ * - The master role must have moved, because the next master needs this node's confd and noded to take over.
+ * - Our resource agents must have stopped, or they would report Ganeti's stopped daemons as failed.
+ * - The instances must have migrated, if that is configured.
  * Scenario: `the-master-role-moves-before-a-plain-reboot`.
  */
 export function decideShutdownWait({
@@ -50,8 +53,9 @@ export function decideShutdownWait({
 }
 
 /**
- * Returns the DRBD minors that only mirror a guest of another node, and can be disconnected. If that guest's
- * own disk has failed or is still syncing, it depends on the copy here, which therefore stays connected.
+ * Returns the local DRBD secondaries that are safe to disconnect before a shutdown.
+ *
+ * The primary's disk must be UpToDate. Otherwise its guest depends on the copy on this node.
  */
 export function listDisconnectableMinors(devices: readonly Device[]): readonly number[] {
   return devices
@@ -83,9 +87,10 @@ export interface ShutdownAction {
 }
 
 /**
- * Returns the master's work for the nodes that are shutting down or have come back. The latter come first,
- * because they can take the instances of the others. A maintenance that an administrator has begun is
- * neither continued nor ended.
+ * Plans what the master does for nodes that are shutting down or have rebooted.
+ *
+ * Rebooted nodes return to service first, so that they can take instances from the others. A maintenance that
+ * an administrator has begun is left alone.
  * Scenario: `a-plain-reboot-does-not-end-the-maintenance-of-an-administrator`.
  */
 export function planShutdownActions(

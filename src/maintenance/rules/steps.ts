@@ -39,8 +39,9 @@ export function isInstanceOnOrMovedFromNode(
 }
 
 /**
- * Describes what a maintenance has to wait for in the job queue: a drain, or a job on one of these `names` of
- * nodes and instances. Returns undefined if there is neither.
+ * Returns why a maintenance must wait for Ganeti's job queue, if it must:
+ * - The queue is drained.
+ * - An unfinished job concerns a node or an instance in `names`.
  */
 export function describeJobQueueWait(
   names: readonly string[],
@@ -73,9 +74,7 @@ export type MaintenanceStep =
   /** No step remains. `left` describes each instance that is not where it should be. */
   | { readonly kind: 'done'; readonly left: readonly string[] };
 
-/**
- * Decides the next step until the node may be switched off. Every step can be interrupted and decided again.
- */
+/** Decides the next step in preparing a node to be switched off. Each step is safe to interrupt. */
 export function decideEnterMaintenance(facts: MaintenanceFacts): MaintenanceStep {
   const { node, busy, isShutdown = false } = facts;
   const obstacle = findEmptyingObstacle(facts);
@@ -145,14 +144,16 @@ function decideStandby(
 }
 
 /**
- * Decides whether a maintenance fails or waits when its next action is not permitted. If ganeti-ha is paused,
- * a new maintenance fails, but one that has begun waits, so that no node is left half emptied.
+ * Decides whether a maintenance fails or waits when its next action is forbidden.
+ *
+ * For example, while ganeti-ha is paused, a new maintenance fails. One that has begun waits instead, so that
+ * its node is not left half emptied.
  */
 function refuseOrWait(refusal: PermissionRefusal, { tags, isMaster }: NodeUnderMaintenance): MaintenanceStep {
   if (refusal.kind === 'observe-only') return { kind: 'refuse', text: MASTER_MOVE_REFUSED_MESSAGE };
 
-  // During the master's own maintenance, a report of a newer master is expected, because the maintenance has
-  // moved the role. Wait then, as the local ssconf names the new master a moment later.
+  // The maintenance of the master moves the role away. Other nodes may then name the new master a moment
+  // before the local ssconf does. That is no error, so wait.
   const isHandingOver = isMaster && isInMaintenance(tags);
   const isReplaced = refusal.kind === 'newer-master' && !isHandingOver;
   const isPausedAtStart = refusal.kind === 'pause' && !isInMaintenance(tags);
@@ -200,7 +201,10 @@ function isInDoubt({ state }: InstanceMaintenanceFacts): boolean {
   return state.kind === 'twice' || state.kind === 'unknown' || state.kind === 'paused';
 }
 
-/** Returns what keeps the node from counting as empty after all possible migrations, if anything does. */
+/**
+ * Checks the guests after the migrations off the node. Returns `wait` if one is still busy, and `refuse` if
+ * one is in an unexpected state, such as paused.
+ */
 function findUnsettledDeparture({ node, instances, settled }: MaintenanceFacts): MaintenanceStep | undefined {
   const concerned = instances.filter(
     ({ name, primary }) => primary === node.name || node.guests.includes(name) || settled.has(name),
@@ -225,9 +229,9 @@ function findUnsettledDeparture({ node, instances, settled }: MaintenanceFacts):
 }
 
 /**
- * Returns the step `wait` or `refuse` while a running guest still needs its DRBD copy on the node. Ganeti
- * cannot migrate a guest during its resync, and a guest on another node may have its only usable copy on this
- * one.
+ * Checks whether DRBD keeps the node from being switched off, and returns `wait` or `refuse` if so:
+ * - A guest on the node is resyncing, so Ganeti cannot migrate it yet.
+ * - A guest elsewhere has its only usable copy on the node.
  * Scenario: `a-node-with-the-only-usable-copy-of-a-guest-is-not-empty`.
  */
 function findNeededCopy({ node, instances, settled }: MaintenanceFacts): MaintenanceStep | undefined {
@@ -329,9 +333,10 @@ function decideMovesBack(facts: MaintenanceFacts): MaintenanceStep | undefined {
 }
 
 /**
- * Whether to give up instead of waiting for the node, because Pacemaker is in maintenance mode, which only an
- * administrator can end. A fencing rehearsal or a rolling maintenance waits anyway, so that it does not leave
- * its current node out of service.
+ * Whether to stop waiting for a node to return to service. That is the case in Pacemaker's maintenance mode,
+ * which only an administrator can end.
+ *
+ * A fencing rehearsal or a rolling maintenance keeps waiting, so that it leaves no node out of service.
  */
 function isWaitingInVain({ situation, node }: MaintenanceFacts): boolean {
   const isPartOfRun = node.tags.some(

@@ -18,7 +18,7 @@ export interface PlannedSwitchoverFacts {
   /** Whether Pacemaker runs the role on the master, and is not starting, stopping or fencing anything. */
   readonly isAtRest: boolean;
   readonly successors: MasterSuccessors;
-  /** The nodes of `successors.able` to which Pacemaker can be asked to move the role. */
+  /** The possible next masters that can be selected by setting a Pacemaker node attribute. */
   readonly preferable: readonly string[];
   /**
    * Whether the CIB offers a way to steer the master role to a chosen node: either promotion scores, or the

@@ -10,8 +10,9 @@ import {
 } from '../../state/maintenance-tags.ts';
 
 /**
- * Returns a node tag of a rolling maintenance. The `rolling` tag marks the current node, and holds the ID of
- * the command. The `boot` tag holds the node's boot ID at the time when the command was started.
+ * Returns a tag for the node on which `gnt-ha maintenance --rolling` is working. `value` depends on `kind`:
+ * - `rolling`: a hash of the administrator's command
+ * - `boot`: the node's boot ID from before that command ran
  */
 export function formatRollingMaintenanceTag(kind: 'rolling' | 'boot', value: string): string {
   return `${MAINTENANCE_TAG_PREFIX}${kind}:${value}`;
@@ -69,17 +70,19 @@ export function formatInstanceMovedTag(instance: string): string {
 }
 
 /**
- * Returns the node tag which records that the node's maintenance has stopped this instance. The tag lets the
- * end of this maintenance restart the instance, even if it came here from another node's maintenance.
+ * Returns the node tag that means "the maintenance of this node has stopped this instance".
+ *
+ * The instance is restarted when the maintenance ends, even if it originally came from another node.
  */
 export function formatInstanceStoppedTag(instance: string): string {
   return `${MAINTENANCE_TAG_PREFIX}stopped:${instance}`.slice(0, MAX_TAG_LENGTH);
 }
 
 /**
- * Returns the instance's tags, without those that claim a move for maintenance unless the original node has a
- * matching tag. Instance tags alone are not trusted, because less privileged users may be allowed to set
- * them.
+ * Returns the instance's tags, minus any forged tags that say "a maintenance has moved me from node X".
+ *
+ * Such tags are trusted only if node X has a matching tag, because less privileged users may be able to tag
+ * instances.
  */
 export function dropUnverifiedInstanceMoveTags(
   { name, tags }: { readonly name: string; readonly tags: readonly string[] },

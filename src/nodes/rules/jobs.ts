@@ -47,10 +47,7 @@ export function listEndedJobs(
     .filter((entry) => entry.node === node && entry.what === purpose);
 }
 
-/**
- * Returns when the offline jobs of this host were submitted. These times are needed to limit how many nodes
- * are marked offline within a time window.
- */
+/** Returns the nodes that this host has asked Ganeti to mark offline, and when. */
 export function listSubmittedOfflineJobs(entries: readonly LogEntry[]): readonly NodeMarkedOfflineEvent[] {
   return entries
     .filter((entry) => entry.event === 'offline-submitted')
@@ -58,13 +55,14 @@ export function listSubmittedOfflineJobs(entries: readonly LogEntry[]): readonly
 }
 
 /**
- * The wait after the first failed offline job. It doubles with each further failure, up to `MAX_RETRY_MS`.
+ * The delay before retrying a failed job to mark a node offline. It doubles with each further failure, up to
+ * `MAX_RETRY_MS`.
  */
 const FIRST_RETRY_MS = 30_000;
 
 const MAX_RETRY_MS = 15 * 60_000;
 
-/** A node whose offline job failed, and that waits for the next attempt. */
+/** The next attempt to mark a node offline, after a failed job. */
 export interface ScheduledOfflineRetry {
   readonly node: string;
   /** When the next attempt is due, in milliseconds since the epoch. */
@@ -128,7 +126,7 @@ export function hasUnfinishedJob(
  */
 const OVERDUE_MS = 30_000;
 
-/** An offline job that has not ended after `OVERDUE_MS`. */
+/** A job that should mark a node offline, but has not ended after `OVERDUE_MS`. */
 export interface OverdueJob extends Pick<PendingJob, 'job' | 'node'> {
   readonly status: UnfinishedJob['status'];
   /**
@@ -162,9 +160,10 @@ export function listOverdueJobs(
 }
 
 /**
- * For how long after the decision to mark a node offline the queue is searched for a job whose submission
- * luxid never confirmed. While the node still has to be marked, the decision is logged again every
- * `DECISION_RELOG_INTERVAL_MS`, which restarts this period.
+ * How long to search Ganeti's queue for a job after luxid's reply to its submission was lost.
+ *
+ * The time counts from the logged decision to mark the node offline. That decision is logged again every
+ * `DECISION_RELOG_INTERVAL_MS` for as long as it holds.
  */
 const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 
@@ -172,9 +171,11 @@ const SEARCH_WINDOW_MS = 10 * 60 * 1000;
 type DecisionWithEvidence = LogEntryOf<'decided'> & { readonly evidence: readonly NodeStateEvidence[] };
 
 /**
- * Returns decisions to mark a node offline that have no job in the event log. Either the agent was killed
- * before it logged the job, or luxid did not answer in time. Log entries without an `evidence` field are left
- * out, because they only note that another user's job is marking the node offline.
+ * Returns the logged decisions to mark a node offline for which no job was logged. Either the agent was
+ * killed in between, or luxid did not answer in time.
+ *
+ * A decision without `evidence` is skipped. It only notes that another user's job is marking the node
+ * offline.
  */
 export function findOfflineDecisionsWithoutJob(
   entries: readonly LogEntry[],
@@ -199,11 +200,15 @@ export function findOfflineDecisionsWithoutJob(
 }
 
 /**
- * How long after its offline job a node may be powered off. Later, somebody may be working on the machine.
+ * How long after marking a node offline ganeti-ha may still power it off. Later, somebody may be working on
+ * the machine.
  */
 const POWER_WINDOW_MS = 5 * 60 * 1000;
 
-/** Returns the offline jobs of the last minutes that have not failed, and that no power job has followed. */
+/**
+ * Returns the recent jobs that mark a node offline, for nodes that have no power-off job yet. Failed jobs are
+ * left out.
+ */
 export function findOfflineJobsAwaitingPowerOff(
   entries: readonly LogEntry[],
   nowMs: number,

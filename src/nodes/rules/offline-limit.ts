@@ -10,9 +10,10 @@ export interface NodeMarkedOfflineEvent {
 }
 
 /**
- * Returns how many nodes may be marked offline within the window of the offline limit. The default is fewer
- * than half of the nodes, but at least one. A fraction is rounded down, but allows at least one node unless
- * it is 0. A count of 0 allows none.
+ * Returns how many nodes may be marked offline within `OFFLINE_LIMIT_WINDOW_MS`.
+ *
+ * The default is fewer than half of the nodes. A fraction is rounded down. The result is at least 1, unless
+ * the limit is set to 0.
  */
 export function countAllowedOfflineNodes(limit: OfflineNodeLimit | undefined, nodeCount: number): number {
   if (limit === undefined) return Math.max(1, Math.ceil(nodeCount / 2) - 1);
@@ -22,9 +23,10 @@ export function countAllowedOfflineNodes(limit: OfflineNodeLimit | undefined, no
 }
 
 /**
- * Returns the nodes that count against the offline limit: those that were marked offline within its time
- * window, and are still offline or about to be. A node that an administrator has set online no longer counts.
- * Timestamps in the future count, so that setting the clock back does not lift the limit.
+ * Returns the nodes in `stillOffline` that were marked offline within the last `OFFLINE_LIMIT_WINDOW_MS`.
+ * These count against the limit on offline nodes.
+ *
+ * Times in the future count too, so that setting the clock back does not lift the limit.
  */
 export function listRecentlyOfflinedNodes(
   recent: readonly NodeMarkedOfflineEvent[],
@@ -75,11 +77,11 @@ type Decision =
   | { readonly kind: 'offline' | 'nothing' };
 
 /**
- * Returns the new state of the mass failure, given the latest decisions on which nodes to mark offline.
+ * Returns whether a mass failure begins, continues or ends. In a mass failure, more nodes have failed than
+ * may be marked offline.
  *
- * @param isLimitReached Whether the offline limit was used up before these decisions. A mass failure starts
- *   only then, so that the nodes within the limit are still marked offline if a job failed or luxid did not
- *   answer.
+ * @param isLimitReached Whether the allowed number of nodes is already marked offline. A mass failure must
+ *   not begin earlier, because it would block those nodes too.
  */
 export function advanceMassFailureState(
   before: MassNodeFailureState,
@@ -101,8 +103,8 @@ export function advanceMassFailureState(
 }
 
 /**
- * The interval at which an ongoing mass failure is logged again, so that it stays within the recent part of
- * the event log, from which the state is read back.
+ * How often an ongoing mass failure is logged again. Only the recent part of the event log is read, so a
+ * single old entry would be forgotten.
  */
 const LOG_AGAIN_MS = 3_600_000;
 
@@ -114,8 +116,10 @@ export function readMassFailureState(entries: readonly LogEntry[]): MassNodeFail
 }
 
 /**
- * Returns the event to log if a mass failure starts, continues or ends. The caller must submit the offline
- * jobs that fit within the limit first, because a logged mass failure would block them too.
+ * Returns the event to log if a mass failure starts, continues or ends.
+ *
+ * Once a mass failure is logged, no more nodes are marked offline. The caller must therefore first submit the
+ * jobs for as many nodes as the limit allows.
  */
 export function buildMassFailureLogEvent(
   decisions: readonly Decision[],

@@ -45,22 +45,19 @@ export interface OfflineDecisionFacts {
   /** Ganeti's name of the current master. If it is not known, no node is marked offline. */
   readonly master: string | undefined;
   readonly offlineInGaneti: readonly string[];
-  /** Nodes with an offline job that has not ended, or that failed and is tried again later. */
+  /** The nodes that already have a job to mark them offline: either unfinished, or awaiting a retry. */
   readonly pendingJobs: readonly string[];
-  /** Nodes with an offline job that has not ended. */
+  /** The nodes that an unfinished job is marking offline. */
   readonly beingMarked: readonly string[];
   /**
-   * Nodes with an offline job that failed. Their retries take precedence over newly failed nodes under the
-   * limit on offline nodes.
+   * The nodes that an earlier job has failed to mark offline. They go first if the limit on offline nodes
+   * does not cover all failed nodes.
    */
   readonly retries: readonly string[];
   readonly recentOfflinings: readonly NodeMarkedOfflineEvent[];
   readonly limit: OfflineNodeLimit | undefined;
   readonly massFailure: MassNodeFailureState;
-  /**
-   * For how long no further node is marked offline after more nodes have failed than the offline limit
-   * allows. 0 disables this cooldown.
-   */
+  /** How long to stop marking nodes offline after too many have failed at once. 0 disables this cooldown. */
   readonly cooldownMs: number;
   /** Ganeti's master candidates that are not offline, including the master. */
   readonly candidates: readonly string[];
@@ -93,17 +90,17 @@ export type ReasonNotToMarkOffline =
   | 'candidates';
 
 /**
- * Whether this rule keeps a node from being marked offline only because too many nodes have failed at once.
- * `gnt-ha recover --ignore-limit` overrides these rules.
+ * Whether `rule` is one of the safeguards against marking too many nodes offline at once.
+ * `gnt-ha recover --ignore-limit` overrides these.
  */
 export function isOfflineLimitRule(rule: string): boolean {
   return rule === 'limit' || rule === 'cooldown' || rule === 'candidates';
 }
 
 /**
- * Whether a node is kept from being marked offline for a reason that may end unnoticed, so that the decision
- * has to be repeated. The only lasting reason is a node name that does not match between Ganeti and
- * Pacemaker, which an administrator must correct.
+ * Whether a node cannot be marked offline now, but should be checked again later.
+ *
+ * Every obstacle may clear by itself, except a node name that differs between Ganeti and Pacemaker.
  */
 export function isOffliningTemporarilyBlocked(decision: OfflineDecision): boolean {
   return decision.kind === 'blocked' && decision.rule !== 'name';
@@ -188,8 +185,8 @@ function blockerOfUnknown(state: ObservedNodeState): ReasonNotToMarkOffline {
  * role or a pending job can still prevent that.
  */
 function decideFailedNode(node: string, because: string, input: OfflineDecisionFacts): OfflineDecision {
-  // If ganeti-ha is paused, give that as the reason only after the checks below. That the node is the master,
-  // or already has an offline job, holds during a pause too and is the more specific reason.
+  // A pause of ganeti-ha is handled further down, so that more specific reasons come first, such as "the node
+  // is the master".
   const refusal = predictPermissionRefusal(withFailedNodesAsCause(input.situation, node), 'mark-offline');
   if (refusal !== undefined && refusal.kind !== 'pause') return refuse(node, because, refusal);
 
@@ -208,9 +205,12 @@ function decideFailedNode(node: string, because: string, input: OfflineDecisionF
 }
 
 /**
- * Selects the failed nodes that may be marked offline now, under the offline limit, the cooldown after a mass
- * failure, and the rule that most master candidates must remain. Nodes that an administrator has exempted are
- * always selected. Next come the nodes whose offline job is being retried, and then newly failed nodes.
+ * Selects the failed nodes that may be marked offline now, without taking too many offline at once.
+ *
+ * Nodes are considered in this order:
+ * 1. Nodes from `gnt-ha recover --ignore-limit`, which are always selected.
+ * 2. Nodes that an earlier job has failed to mark offline.
+ * 3. Newly failed nodes.
  */
 function selectWithinLimits(
   wanted: readonly OfflineRequest[],
@@ -246,8 +246,9 @@ function selectWithinLimits(
 }
 
 /**
- * Returns why a node cannot be marked offline if the offline limit is used up, counting the `nodesAhead`
- * failed nodes that are handled before it.
+ * Returns a refusal if marking one more node offline would exceed the limit on offline nodes.
+ *
+ * @param nodesAhead How many other failed nodes are in line before this one.
  */
 function findLimitBlock(nodesAhead: number, input: OfflineDecisionFacts): SlotBlock | undefined {
   const taken = listNodesCountedAgainstLimit(input);
@@ -263,8 +264,8 @@ function findLimitBlock(nodesAhead: number, input: OfflineDecisionFacts): SlotBl
 }
 
 /**
- * Returns why a node cannot be marked offline during a mass failure or the cooldown after it. Retries of a
- * failed offline job are exempt.
+ * Refuses to mark a node offline during a mass failure, and during the cooldown after it. Retrying a failed
+ * job is still allowed.
  */
 function findCooldownBlock(
   node: string,
@@ -284,9 +285,10 @@ function findCooldownBlock(
 }
 
 /**
- * Postpones marking a failed master candidate offline while other candidates are being marked offline, unless
- * more than half of the candidates remain. Ganeti needs their copies of the configuration to promote others.
- * If no other candidate is affected, the node is marked at once, because it is dead anyway.
+ * Returns a reason to wait if too many master candidates would be marked offline at the same time.
+ *
+ * More than half must remain, because Ganeti needs their copies of the configuration to promote other nodes.
+ * Marking one candidate at a time is always allowed, since it is dead anyway.
  * Scenario: `two-of-three-candidates-that-fail-are-marked-offline-one-after-the-other`.
  */
 function findCandidateBlock(
@@ -391,11 +393,14 @@ function offlineEvents({
 }
 
 /**
- * Returns the nodes that the previous master marked offline, with the time at which this host saw their
- * fencing. Ganeti's own timestamp comes from that master's clock, which if wrong could put the nodes outside
- * the time window of the offline limit. The list is empty unless this node became master recently: later its
- * own event log covers the window, and a long-offline node that is fenced again would wrongly count against
- * the limit.
+ * Returns the nodes that the previous master has marked offline, so that they count against the limit on
+ * offline nodes.
+ *
+ * Each node gets the time at which this host saw it fenced. Ganeti's timestamp is not used, because the
+ * previous master's clock may have been wrong.
+ *
+ * The list is empty unless this host has recently become master. Later its own event log is sufficient, and
+ * this list would wrongly count a long-offline node that is fenced again.
  * Scenario: `a-wrong-clock-on-the-old-master-does-not-reset-the-offline-limit`.
  */
 function offlinedByPreviousMaster(snapshot: NodesSnapshot): readonly NodeMarkedOfflineEvent[] {

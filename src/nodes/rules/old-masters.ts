@@ -12,8 +12,8 @@ import type { Ssconf } from '../../ganeti/ssconf.ts';
 import { advise, type Remedy } from '../../problems/remedy.ts';
 
 /**
- * What the master knows about another candidate. The optional fields are fetched only when the rule needs
- * them.
+ * What the master knows about a candidate that may still run master daemons. The optional fields are fetched
+ * only when `decideWhetherToStopOldMaster` asks for them.
  */
 export interface OldMasterFacts {
   readonly node: string;
@@ -23,10 +23,7 @@ export interface OldMasterFacts {
    * know of the failover.
    */
   readonly isRetry: boolean;
-  /**
-   * The node from which the agent has taken the master role, or undefined if this node was already the master
-   * when the agent started.
-   */
+  /** The previous master, or undefined if this host was already master when the resource agent started. */
   readonly takenFrom: string | undefined;
   /** The answers of the candidate's noded and, in a retry, of its confd. */
   readonly answers?: PeerReplies;
@@ -61,11 +58,14 @@ function askNoded(nodes: readonly string[], timeoutMs = NODED_TIMEOUT_MS): PeerQ
 }
 
 /**
- * Decides whether to stop the master daemons on another candidate, or names the fact that is still needed.
+ * Decides whether to stop the master daemons on another candidate, or returns which fact to fetch first.
  *
- * A node that names this node as master must not run master daemons. An old master that was isolated during
- * the failover still names itself, and has the master IP. If it has left Pacemaker or is in standby, no local
- * agent stops its daemons, so this master has to.
+ * The daemons are stopped in two cases:
+ * - The candidate agrees that this host is the master.
+ * - It names another master, but has an older configuration.
+ *
+ * The second case is typically an old master that was isolated during the failover. If it is in standby or
+ * has left Pacemaker, no agent there stops its daemons.
  * Scenario: `an-isolated-old-master-is-stopped-as-soon-as-it-is-reachable-again`.
  */
 export function decideWhetherToStopOldMaster(facts: OldMasterFacts): OldMasterStopDecision | MissingFact {
@@ -121,9 +121,11 @@ function decideWithoutNoded(
 }
 
 /**
- * Whether the candidate's configuration is older than this master's. If confd does not report the serial, the
- * configuration is assumed to be older only if this node took the role from that candidate, and no majority
- * of nodes names the same master as the candidate does.
+ * Whether the candidate's Ganeti configuration is older than this master's, by serial number.
+ *
+ * If the candidate's confd reports no serial, the result is true only if both of these hold:
+ * - The candidate is the previous master.
+ * - The node that it regards as master (`named`) is not backed by a majority of the nodes.
  */
 function hasOlderConfiguration(
   { node, ssconf, takenFrom, own, allNodes }: OldMasterFacts,

@@ -12,9 +12,10 @@ import type { OfflineDecision } from './offline.ts';
 const KEEP_PAUSE_MS = 3_600_000;
 
 /**
- * Returns the names of the Pacemaker properties that store an expired pause of ganeti-ha, or a node's expired
- * exemption from the offline limit. An exemption covers one failure only, so it also ends once its node is
- * marked offline or has rejoined.
+ * Returns the names of the Pacemaker properties whose override has expired. There are two kinds:
+ * - A pause of ganeti-ha.
+ * - A node's exemption from the limit on offline nodes. It covers one failure, so it also expires when the
+ *   node is marked offline or rejoins.
  */
 export function findExpiredOverrideProperties(
   answer: AdminOverrides,

@@ -54,13 +54,12 @@ export type PlannedNodeAction =
       readonly evidence: readonly NodeStateEvidence[];
     }
   /**
-   * Powers the node off. `offlineJob` is set only if an earlier run of the agent has submitted the offline
-   * job.
+   * Powers a failed node off. `offlineJob` is the ID of the job that marks the node offline. It is unset if
+   * that job is part of the same plan.
    */
   | { readonly do: 'power'; readonly node: string; readonly offlineJob?: number }
   /**
-   * Tags the node as marked offline by ganeti-ha. `serial` is the node's serial number before its offline
-   * job.
+   * Tags a node as marked offline by ganeti-ha. `serial` is its `serial_no` from while it was still online.
    */
   | { readonly do: 'tag-offline'; readonly node: string; readonly serial: number }
   | { readonly do: 'push-config'; readonly nodes: readonly string[]; readonly because: string }
@@ -125,8 +124,10 @@ export function planNodePass(snapshot: NodesSnapshot): NodePassPlan {
 }
 
 /**
- * Checks whether the other master candidates name this node as master. A candidate with an outdated
- * configuration is listed only if sending it the current one is permitted now.
+ * Checks whether the other master candidates name this node as master.
+ *
+ * The result's `outdated` lists the candidates that need the current configuration. It omits those that this
+ * master is forbidden to update now.
  */
 function assessPeers(snapshot: NodesSnapshot, { situation }: OfflineDecisionFacts): PeerAgreement {
   const { masterNode } = snapshot.ssconf;
@@ -180,8 +181,9 @@ export function needsLuxidForJobs(snapshot: NodesSnapshot, plan: NodePassPlan): 
 }
 
 /**
- * Whether acting on the decision needs luxid: to submit the offline job, or to list the offline nodes, on
- * which the cooldown after a mass failure depends.
+ * Whether luxid is needed for this decision on a failed node:
+ * - To mark the node offline, luxid must accept a job.
+ * - To check the cooldown after a mass failure, luxid must list the offline nodes.
  */
 function dependsOnLuxid(decision: OfflineDecision): boolean {
   return decision.kind === 'offline' || (decision.kind === 'blocked' && decision.rule === 'cooldown');
@@ -226,8 +228,8 @@ export function needsMasterIpActivation({ isMasterIpMissing, trigger }: NodesSna
 }
 
 /**
- * Whether this master may submit any job at all. Tests the permission to change tags, because no other job
- * has fewer restrictions.
+ * Whether this master may submit any Ganeti job at all. Changing tags is the least restricted job, so it
+ * serves as the test.
  */
 export function maySubmitJobs({ situation }: Decisions): boolean {
   const refusal = predictPermissionRefusal(situation, 'change-tags');
@@ -242,8 +244,8 @@ function planActions(plan: Decisions, snapshot: NodesSnapshot): readonly Planned
     plan.unasked.length === 0 && snapshot.network.every(({ answers }) => answers !== undefined);
   if (ganeti === undefined || !maySubmitJobs(plan) || !wereAllAsked) return [];
 
-  // With a drained queue, plan only to set rejoined nodes online. The check before that job then tells the
-  // administrator that the drained queue prevents it.
+  // A drained queue accepts no jobs. Still plan to set rejoined nodes online, because that attempt tells the
+  // administrator why they stay offline.
   const readmissions = planReadmissions(plan);
   if (ganeti.queueDrained) return readmissions;
 
@@ -275,9 +277,11 @@ function planReadmissions(plan: Decisions): readonly PlannedNodeAction[] {
 }
 
 /**
- * Plans to reject this host's traffic to fenced nodes, which would delay the offline jobs: luxid copies each
- * job and each configuration change to all candidates, and waits for dead ones. Fenced nodes that the offline
- * limit keeps online are included, because they cause the same delay.
+ * Plans firewall rules that reject this host's traffic to fenced nodes.
+ *
+ * This speeds up marking nodes offline: luxid copies each job and each configuration change to all
+ * candidates, and waits for dead ones. A fenced node causes that delay even if the limit on offline nodes
+ * keeps it online, so it is blocked too.
  */
 function planTrafficBlock(
   plan: Decisions,
@@ -300,7 +304,10 @@ function planTrafficBlock(
   return states.length === 0 ? [] : [{ do: 'block-traffic', states }];
 }
 
-/** Plans the offline, power and tag jobs. Skips nodes that are offline, or that a job is marking offline. */
+/**
+ * Plans the jobs that mark failed nodes offline, power them off and tag them. Skips nodes that are already
+ * offline, or about to be.
+ */
 function planOfflineJobs(
   plan: Decisions,
   snapshot: NodesSnapshot,
@@ -335,9 +342,11 @@ function planOfflineJobs(
 }
 
 /**
- * Returns the earlier offline jobs whose nodes are still gone, and have not got their power-off job yet. That
- * job is postponed if luxid was slow to accept the offline job. luxid is usually that slow in a cluster
- * without fencing, where the power-off job isolates the node through `ganeti-shun`.
+ * Finds the failed nodes whose power-off was postponed because luxid was slow. Returns the jobs that marked
+ * them offline.
+ *
+ * This is the usual case in a cluster without fencing, where the power-off isolates a node with
+ * `ganeti-shun`.
  * Scenario: `after-a-slow-luxid-the-next-pass-submits-the-poweroff-job`.
  */
 function listLatePowerOffs(states: readonly ClusterNode[], snapshot: NodesSnapshot): readonly PendingJob[] {

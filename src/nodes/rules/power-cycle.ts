@@ -25,15 +25,18 @@ export interface PowerCycleFacts extends Omit<MissingNodeFacts, 'signOfLife' | '
 }
 
 /**
- * How long a rebooted node may take to rejoin before it is confirmed as fenced. An earlier confirmation would
- * keep the node out: its Pacemaker starts some seconds after noded, and stops again if it learns that its own
- * node was fenced.
+ * How long a power-cycled node gets to rejoin before Pacemaker is told that it was fenced.
+ *
+ * Telling Pacemaker earlier would keep the node out. Pacemaker starts there some seconds after noded, and
+ * stops if it learns that its own node was fenced.
  */
 const JOIN_MS = 30_000;
 
 /**
- * Decides whether to power-cycle an unfenced node that has left Corosync, to confirm it as fenced after its
- * reboot, or to wait. Anything that forbids the power cycle also restarts the delay before it.
+ * Decides the next step for a node that has left Corosync and is not fenced:
+ * - Power-cycle it, after a delay. The delay restarts whenever a power cycle is forbidden.
+ * - Once it has rebooted, tell Pacemaker that it was fenced.
+ * - Otherwise wait.
  */
 export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): MissingNodeDecision {
   const { boot, cycledBootId, isOffline } = facts;
@@ -67,8 +70,9 @@ export function decidePowerCycle(missing: MissingNode, facts: PowerCycleFacts): 
 }
 
 /**
- * Returns an obstacle if a partition without a majority would power-cycle the master. In a two-node cluster
- * both halves have quorum, and each would reboot the other, so only the master may power-cycle its peer.
+ * Refuses to power-cycle the master from a partition that lacks a majority of the nodes.
+ *
+ * When a two-node cluster splits, both nodes keep quorum. Without this check, each would reboot the other.
  * Scenario: `of-two-nodes-only-the-master-power-cycles-the-other`.
  */
 function findTie({ node }: MissingNode, { master, cluster }: PowerCycleFacts): string | undefined {

@@ -151,10 +151,7 @@ function tagsOf(node: string, { ganeti }: NodesSnapshot): readonly string[] {
   return ganeti?.nodes.find(({ name }) => name === node)?.tags ?? [];
 }
 
-/**
- * Returns a problem if the node is offline because of a fault that it reported, and that has to be fixed
- * first.
- */
+/** Returns a problem if this offline node has reported a fault that is not fixed yet. */
 function findReportedFault(node: string, snapshot: NodesSnapshot): Problem | undefined {
   if (findUnfixedFaults(tagsOf(node, snapshot)).length === 0) return undefined;
 
@@ -181,9 +178,8 @@ export function describeRejoinedNode(
     return { code, node, text: readmission.text, remedy: advise('Wait until then.'), isPublic: true };
   }
 
-  // Give the reason why the node stays offline, unless it is merely the default of the setting `on-return`.
-  // The problem is not marked `isPublic`, because the reason may quote text that an administrator has
-  // entered.
+  // Say why the node stays offline, unless automatic readmission (`on-return`) is simply not enabled. The
+  // reason may contain text from an administrator, so the problem is not `isPublic`.
   if (readmission?.kind === 'blocked' && readmission.rule !== 'on-return') {
     return { code, node, text: readmission.text };
   }
