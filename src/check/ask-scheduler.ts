@@ -17,9 +17,10 @@ import { type CheckFacts, listPacemakerNodes, type SimulatedFailure } from './ru
 type CibFacts = Pick<CheckFacts, 'snapshot' | 'votes' | 'placement'>;
 
 /**
- * The most node failures that each get a scheduler run of their own. Beyond this number, nodes are simulated
- * in groups to save CPU time: one run takes 0.07 s in a cluster of 6 nodes and 2 s in one of 32, regardless
- * of how many nodes fail in it (observed with Pacemaker 2.1.5).
+ * Up to this many node failures are simulated one by one. If there are more, they are simulated in groups.
+ *
+ * Grouping saves CPU time, because a scheduler run costs the same however many nodes fail in it: 0.07 s in a
+ * cluster of 6 nodes, and 2 s in one of 32 (Pacemaker 2.1.5).
  */
 const MAX_SINGLE_RUNS = 4;
 
@@ -79,9 +80,11 @@ async function askTogether(
 }
 
 /**
- * Groups the nodes whose failures can be simulated together: those that are not the master, and whose loss
- * keeps quorum. Members and remote nodes form separate groups, because the failure of a member also breaks
- * its connections to remote nodes.
+ * Groups the nodes whose failures can be simulated in one scheduler run. The master is left out, and so is
+ * any node that the cluster needs for quorum.
+ *
+ * Members and remote nodes form separate groups, because a member's failure also breaks its connections to
+ * remote nodes.
  */
 function groupPlainNodes(facts: CibFacts, nodes: readonly string[]): readonly (readonly string[])[] {
   if (facts.placement === undefined) return [];

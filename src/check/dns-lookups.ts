@@ -21,7 +21,7 @@ export const DNS_REPORT_SCHEMA = v.object({
   names: v.array(v.string()),
   /** The host names of BMCs and other fence devices that are missing from /etc/hosts. */
   devices: v.array(v.string()),
-  /** The names whose address, as setup wrote it to /etc/hosts, no longer matches Ganeti's. */
+  /** The names that setup added to /etc/hosts and whose address has since changed in Ganeti. */
   outdated: v.optional(v.array(v.string())),
   /** Whether the resolver asks a name server before it reads /etc/hosts. */
   isServerFirst: v.boolean(),

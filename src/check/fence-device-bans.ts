@@ -23,8 +23,8 @@ export async function updateFenceDeviceBans(env: Env, facts: CheckFacts): Promis
   const nodes = listPacemakerNodes(snapshot).map(({ name }) => name);
   const { added, ended } = planFenceDeviceBans(collectFencingFacts(facts, setup), nodes);
 
-  // Add the new bans before lifting old ones. Otherwise a device whose old fault has been replaced by a new
-  // one would briefly be usable.
+  // Add new bans before lifting old ones. A fence device may lose one ban and get another for a different
+  // fault, and must not be usable in between.
   const stored = await Promise.all(added.map((record) => storeIfCertain(env, snapshot, record)));
   const deleted = await Promise.all(ended.map((record) => liftFenceDeviceBan(env, record)));
   return [...stored, ...deleted].includes(true);
@@ -38,8 +38,10 @@ async function storeIfCertain(env: Env, snapshot: NodesSnapshot, record: FenceDe
 }
 
 /**
- * Whether a node has kept running since the cluster state was read. Only then is a fence device that reports
- * "off" faulty: a node that has just lost power remains a member for some seconds, although it really is off.
+ * Whether a node has kept running since the cluster state was read.
+ *
+ * Call this before banning a fence device for reporting a member as "off". The device may be right, because a
+ * node that loses power remains a member for some seconds.
  * Scenario: `a-node-that-dies-during-a-check-is-fenced-by-its-bmc`.
  */
 async function hasStayedUp(env: Env, { cluster, ssconf }: NodesSnapshot, name: string): Promise<boolean> {

@@ -72,8 +72,10 @@ const ALSO_LOADED = [
 ];
 
 /**
- * Checks that `gnt-cluster` starts. Loading its 300 modules is a quarter of a check's cost on a node, so with
- * `mayRemember` a recent success is reused unless a loaded file has changed. A failure is never cached.
+ * Checks that `gnt-cluster` can start.
+ *
+ * The test loads 300 Python modules, which is a quarter of a node's work for `gnt-ha check`. With
+ * `mayRemember`, a recent success is therefore reused if the program's files have not changed.
  */
 async function tryGntCluster(env: Env, mayRemember: boolean): Promise<MasterRoleObstacle | undefined> {
   const program = 'gnt-cluster';

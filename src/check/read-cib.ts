@@ -32,8 +32,8 @@ export interface PacemakerSetup {
   readonly ownConnections: readonly { readonly name: string; readonly address: string }[];
   readonly hasStartupFencing: boolean;
   /**
-   * Whether `stonith-max-attempts` is so low that Pacemaker would give up a fencing that ganeti-ha keeps
-   * delaying while an administrator has paused it.
+   * Whether `stonith-max-attempts` is too low. While ganeti-ha is paused, it delays fencing by making each
+   * attempt fail. With a low limit, Pacemaker would stop trying.
    */
   readonly givesUpFencing: boolean;
   /** Whether a failed stop of ganeti-node gets its node fenced. */
@@ -75,7 +75,9 @@ interface ConstraintSetup {
   readonly order: 'none' | 'mandatory' | 'optional';
   /** Whether a rule keeps the master role off nodes that are not master candidates. */
   readonly candidates: boolean;
-  /** Whether a rule makes Pacemaker follow a manual failover. */
+  /**
+   * Whether a rule moves the master resource to the new master after a manual `gnt-cluster master-failover`.
+   */
   readonly manualFailover: boolean;
 }
 

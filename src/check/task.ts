@@ -28,8 +28,8 @@ interface CheckPace {
   /** How long to wait between a change in the cluster and the check, so that one check covers a burst. */
   readonly settleMs: number;
   /**
-   * The maximum age at which the check reuses the daemon's cached cluster status. A value above 20 s saves a
-   * query, because the task that sends notifications refreshes the cache that often.
+   * How old the daemon's cached cluster status may be for the check to use it. The notification task
+   * refreshes that cache every 20 s, so a higher value saves a query.
    */
   readonly maxStatusAgeMs: number;
 }
@@ -45,7 +45,7 @@ const IDLE_PACE: CheckPace = { settleMs: 30_000, maxStatusAgeMs: 60_000 };
  */
 const ASK_AGAIN_MS = { min: 15_000, max: 240_000 } as const;
 
-/** The minimum gap between two checks: `min`, plus the duration of the last check capped at `max`. */
+/** The pause between two checks is at least `min + Math.min(duration of the last check, max)`. */
 const REST_MS = { min: 2_000, max: 8_000 } as const;
 
 /** The facts that the last full check collected, with fingerprints that show whether they are still valid. */
@@ -74,7 +74,7 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
    * A counter that the task increments to make the daemon run a new repair pass, which rereads all instances.
    */
   changes = 0;
-  /** The cluster's fingerprint and the time of the last check, as of the last request for a repair pass. */
+  /** The argument of the last `#requestPass` call, kept to avoid requesting the same repair pass twice. */
   #occasion: unknown;
   readonly #env: Env;
   readonly #getStatus: StatusCache;
@@ -87,9 +87,7 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
   #changedMs: number | undefined;
   #checkedStatus: ClusterStatus | undefined;
   #answers: CachedAnswers | undefined;
-  /**
-   * A key made from the problems that the last check found, and the host's uptime when they first appeared.
-   */
+  /** Tracks how long the checks have been finding the same problems. `sinceMs` is a host uptime. */
   #findings = { key: '', sinceMs: 0 };
 
   constructor(env: Env, getStatus: StatusCache, isRecovering: () => boolean) {
@@ -142,8 +140,8 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
     if (pass === undefined || status === this.#checkedStatus) return false;
     if (!status?.isSetUp || !status.snapshot.onMaster) return false;
 
-    // Skip the check while a node is changing state. A recovery may then have begun, although the daemon has
-    // not recorded a failure yet.
+    // Skip the check while a node is changing state. A failover may be starting, and the check would slow it
+    // down.
     if (status.plan.nodes.some(isNodeStateChangePending)) return false;
 
     const problems = listHealthProblemsNotFromCheck(status);
@@ -181,11 +179,10 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
   }
 
   /**
-   * Asks the daemon for a new repair pass, unless it was already asked with the same argument. Returns
-   * whether the check must wait for that pass.
+   * Asks the daemon for a new repair pass, once per `occasion`. Returns whether the check must wait for it.
    *
-   * The check uses the facts of the last repair pass. Those may be stale, because pausing ganeti-ha or
-   * draining the job queue does not trigger a new pass.
+   * The check uses the facts that the last repair pass collected. They may be stale, because pausing
+   * ganeti-ha or draining the job queue does not trigger a new pass.
    * Scenario: `the-protection-is-known-soon-after-each-change`.
    */
   #requestPass(occasion: readonly unknown[]): boolean {
@@ -198,7 +195,8 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
   }
 
   /**
-   * Asks Pacemaker, the nodes and the fence devices, or reuses their answers if only instances have changed.
+   * Collects the facts for the check from Pacemaker, the nodes and the fence devices. Reuses recent facts if
+   * only instances have changed.
    */
   async #collectAnswers(
     status: ClusterStatus,
@@ -208,8 +206,8 @@ export class PeriodicCheckTask implements PeriodicTask<RepairSnapshot> {
     const read = readNodeRequirements(env);
     const needs = JSON.stringify(read.kind === 'ok' && [...read.value.ofInstances]);
 
-    // Reuse the cached facts only if their time is that of the stored check result. If the times differ, a
-    // manual `gnt-ha check` has stored a result since, from facts that may be different.
+    // A manual `gnt-ha check` may have stored a result from newer facts. Reuse the cached facts only if their
+    // timestamp matches the stored result.
     const cached = this.#answers?.basis === basis ? this.#answers : undefined;
     if (isRecent && cached?.needs === needs && cached.atMs === last?.askedMs) return cached;
 
@@ -233,8 +231,8 @@ async function loadRepairFacts(
 
   const facts = await loadPlacementFacts(env, pass);
 
-  // Ask `hail` only if some node may lack a bridge, file or storage that an instance needs. Otherwise the
-  // choice of the target node does not affect whether the instance would start.
+  // Ask `hail` for target nodes only if some node may lack a bridge, file or storage. If all nodes have
+  // everything, it does not matter which one `hail` chooses.
   const isLacking = [...(master?.readiness.values() ?? [])].some(
     (answer) => answer.kind === 'unknown' || answer.value.missing.length > 0,
   );

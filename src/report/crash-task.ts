@@ -87,8 +87,8 @@ export class GuestCrashRecordingTask implements PeriodicTask<RepairSnapshot> {
       crashes: updateCrashRecords(content.crashes, crashed, running, pass.facts.nowMs),
     });
 
-    // Writing to the event log also triggers a new repair pass, after which `follow` reports the instances
-    // that have now crashed repeatedly.
+    // Logging the crashes also triggers a new repair pass. After that pass, `follow` reports any instance
+    // that keeps crashing.
     logEvents(this.#env, 'maintd', crashed.map(toEvent));
   }
 
@@ -97,8 +97,7 @@ export class GuestCrashRecordingTask implements PeriodicTask<RepairSnapshot> {
     { instancesSnapshot, facts }: RepairSnapshot,
   ): Promise<readonly GuestCrash[]> {
     const answer = await withLuxi(this.#env, LUXI_TIMEOUT_MS, queryInstanceJobs);
-    // Record no crash if luxid does not list the jobs, because an administrator's job may have ended the
-    // guest.
+    // Without luxid's job list, a crash looks the same as a stop by an administrator. Record nothing.
     if (answer.kind !== 'ok') return [];
 
     const jobs = answer.value.map(createJobShortNameExpander(instancesSnapshot.cluster));

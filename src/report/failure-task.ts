@@ -35,9 +35,10 @@ const LUXI_TIMEOUT_MS = 3_000;
 const RETRY_MS = 10_000;
 
 /**
- * Records a failure of the master node in observe mode, where no new master starts that could record it. The
- * agent's monitor operation on one candidate writes the failure into the logbook of all candidates, and a
- * cron job sends the notification.
+ * Records a failure of the master node in observe mode.
+ *
+ * Normally the new master records the failure, but observe mode starts no new master. Instead, one surviving
+ * candidate writes the record and copies it to the others. A cron job sends the notification.
  * Scenario: `a-dead-master-is-recovered-from-another-node`.
  */
 export async function recordMasterNodeFailure(
@@ -172,8 +173,8 @@ export class NodeFailureRecordingTask implements PeriodicTask<RepairSnapshot> {
 }
 
 /**
- * The logbook's change counter and Corosync's ring number when the logbook was sent to a master candidate.
- * The logbook is sent again if either has changed.
+ * Identifies the logbook copy that was last sent to a master candidate. A new copy is sent when the logbook's
+ * change counter or Corosync's ring number changes.
  */
 type CopyVersion = readonly [changes: number, ring: number | undefined];
 
@@ -181,9 +182,8 @@ type CopyVersion = readonly [changes: number, ring: number | undefined];
 export class LogbookSyncTask implements PeriodicTask {
   readonly name = 'logbook';
   /**
-   * A counter that the task increments to request a new repair pass. The task does so when another
-   * candidate's logbook has a failure that this master missed, because failure records are closed only after
-   * such a pass.
+   * Incrementing this counter requests a new repair pass. The task does so when it receives a failure record
+   * from another candidate, because records are closed only after a repair pass.
    */
   changes = 0;
   readonly #env: Env;
@@ -278,9 +278,10 @@ function listChangedNodes(
 }
 
 /**
- * Returns when Corosync's membership last changed, as an estimate of when a node failure was noticed. Returns
- * undefined if the change came before this node's agent started, because it may then be just the start of the
- * cluster.
+ * Returns when Corosync's membership last changed. This estimates when a node failure was noticed.
+ *
+ * Returns undefined if the change happened before ganeti-node started on this host. Such a change may be just
+ * the cluster starting up.
  */
 function readRingTime(env: Env): number | undefined {
   const ringMs = Math.round(env.clock.now() - readRingAgeMs(env));
@@ -289,9 +290,10 @@ function readRingTime(env: Env): number | undefined {
 }
 
 /**
- * Returns from which node this master took over, and when its luxid started. The event log is not used,
- * because it shows a takeover only once the master role has fully started, possibly after the recovery has
- * ended.
+ * Returns the last master failover to this node: the previous master, and when luxid started here.
+ *
+ * The event log would show the failover too late. Its entry is written only when the master role has fully
+ * started, which can be after the recovery has ended.
  */
 function readTakenRole(env: Env, { masterNode }: Ssconf): FailureTrackingFacts['taken'] {
   const from = readOldMasterStopSchedule(env)?.takenFrom;
@@ -301,7 +303,7 @@ function readTakenRole(env: Env, { masterNode }: Ssconf): FailureTrackingFacts['
     : undefined;
 }
 
-/** Returns ssconf with the offline nodes as the repair pass saw them, so that it matches that pass's plan. */
+/** Returns a copy of ssconf whose list of offline nodes is taken from the repair pass, so that both agree. */
 function withNodesOf({ instancesSnapshot }: RepairSnapshot, ssconf: Ssconf): Ssconf {
   const offlineNodes = instancesSnapshot.cluster.nodes
     .filter(({ offline }) => offline)

@@ -59,21 +59,16 @@ const HIT_INSTANCE = v.object({
   from: v.string(),
   to: v.nullable(v.string()),
   runningMs: MAYBE_TIME,
-  /**
-   * The node on which the instance ran again. Set only if it started after the automatic recovery had ended.
-   */
+  /** The node on which the instance started, if that happened only after the automatic recovery had ended. */
   lateOn: v.optional(v.string()),
   /** Whether the guest had no outage, because a migration had moved it to `to` before its node failed. */
   hasKeptRunning: v.optional(v.literal(true)),
   /**
-   * Whether the guest was seen down after its node had rejoined. If so, the guest really had an outage, and
-   * the node was not just cut off from the network.
+   * Whether the guest was seen down after its node had rejoined. This distinguishes a real outage from a node
+   * that only lost its network.
    */
   wasDown: v.optional(v.literal(true)),
-  /**
-   * Set if the instance was started on an outdated DRBD copy: the time from which its writes are missing
-   * there, because they reached only the failed node.
-   */
+  /** Set if the instance was started on an outdated DRBD copy. Its writes from this time on were lost. */
   givenUpSinceMs: v.optional(TIME),
 });
 

@@ -78,9 +78,10 @@ export const AGENT_RESOURCES_XML = `<configuration>
 `;
 
 /**
- * Returns `AGENT_RESOURCES_XML` without the cluster properties that the CIB already has. Setup does not
- * overwrite those, because other resources may depend on their values. `conflicts` has a message for each
- * such property whose value differs from the recommended one.
+ * Returns `AGENT_RESOURCES_XML` without the cluster properties that are already set in the CIB. Other
+ * resources may depend on their current values.
+ *
+ * `conflicts` has a message for each current value that differs from the recommended one.
  */
 export function buildAgentResourcesXml(present: XmlElement | undefined): {
   xml: string;
@@ -121,10 +122,11 @@ export const MASTER_ON_MEMBERS_ONLY_XML = `<configuration>
 /**
  * The XML that disables clone notifications, for a cluster with remote nodes.
  *
- * If a dead member held the connection to a remote node, Pacemaker still routes that node's notification
- * through the member (`pcmk__connection_host_for_action`, 2.1.5 and 3.0.0). No master then starts until the
- * `notify` timeout and `cluster-delay` have passed, which takes two minutes. Without notifications, the node
- * agent learns of the failure at its next monitor operation, which is sooner.
+ * Pacemaker sends a remote node's notifications through the member that holds its connection, even if that
+ * member is dead (`pcmk__connection_host_for_action`, 2.1.5 and 3.0.0). This delays the new master by two
+ * minutes: the `notify` timeout plus `cluster-delay`.
+ *
+ * Without notifications, ganeti-node notices the failure at its next monitor operation, which is sooner.
  */
 export const DISABLE_CLONE_NOTIFY_XML = formatResourcesXml(
   `    <clone id="ganeti-node-clone">\n${formatAttributesXml('ganeti-node-clone', { notify: 'false' }, 'meta')}    </clone>\n`,
@@ -133,9 +135,11 @@ export const DISABLE_CLONE_NOTIFY_XML = formatResourcesXml(
 /**
  * Returns the XML of the connection resources for the remote nodes.
  *
- * The master role cannot start while Pacemaker tries to connect to a dead node. The XML therefore sets a
- * short start timeout and a long `reconnect_interval`, and `on-fail=stop` keeps the other members from
- * repeating a failed connection attempt.
+ * The master role cannot start while Pacemaker tries to connect to a dead node. Three settings limit this
+ * delay:
+ * - a short start timeout ends each attempt quickly;
+ * - a long `reconnect_interval` makes attempts rare;
+ * - `on-fail=stop` keeps the other members from trying too.
  */
 export function buildRemoteNodesXml(
   nodes: readonly { readonly name: string; readonly address: string }[],
@@ -194,10 +198,10 @@ export function toFenceDeviceId({ node, cord }: Pick<FenceDevice, 'node' | 'cord
 }
 
 /**
- * Reads the fence devices of one level that setup has created with `buildFenceDevicesXml`.
+ * Reads from the CIB the primary (`first`) or fallback (`second`) fence devices that setup has created.
  *
- * @param isOffIncluded Whether to list the devices while fencing is disabled. By default the list is then
- *   empty, so that no hook enables fencing again.
+ * @param isOffIncluded Whether to list the devices even if fencing is disabled. The default is false, because
+ *   a Ganeti hook that rewrote the devices would also enable fencing.
  */
 export function readManagedFenceDevices(
   configuration: XmlElement | undefined,
@@ -275,9 +279,10 @@ ${parameters}${formatRetryXml(id)}      <operations>
 }
 
 /**
- * Returns the meta attributes that make Pacemaker retry a fence device ten minutes after a failed start. They
- * include `resource-stickiness`, or Pacemaker would move a device that works elsewhere back to the node that
- * cannot reach the BMC whenever the failure expires.
+ * Returns the meta attributes that make Pacemaker retry a fence device ten minutes after a failed start.
+ *
+ * The device may have started on another node by then. `resource-stickiness` keeps it from moving back to the
+ * node where it failed.
  */
 function formatRetryXml(id: string): string {
   return formatAttributesXml(id, { 'failure-timeout': '10min', 'resource-stickiness': '1' }, 'meta');
@@ -303,9 +308,10 @@ export function toFencingLevelId({ node, index }: Pick<PlannedFencingLevel, 'nod
 }
 
 /**
- * Returns the XML of a level's fencing-delay device, the pseudo fence device that postpones a fencing by
- * failing the request. Retries are disabled, because the fencer would repeat each such deliberate failure.
- * The device has no monitor, and its start cannot fail.
+ * Returns the XML of the pseudo fence device that delays fencing in level `index`.
+ *
+ * The device delays a fencing by failing on purpose, so retries are disabled. It has no monitor, and its
+ * start cannot fail.
  */
 function formatWaitDeviceXml(index: number): string {
   const id = formatFenceDelayDeviceId(index);
@@ -350,8 +356,8 @@ export function buildFencingLevelsXml(
 }
 
 /**
- * Returns the ids of the elements of `wanted` that are missing from `present` or have another value there.
- * The children of such an element are not listed.
+ * Compares two CIB trees. Returns the ids of the elements in `wanted` that are missing or different in
+ * `present`. If an element differs, its children are not compared.
  */
 export function listDifferingCibElementIds(
   wanted: XmlElement,

@@ -55,8 +55,8 @@ class FileReader {
   /** The validation errors. No message quotes a value, because the value might be a secret. */
   readonly mistakes: ConfigMistake[] = [];
   /**
-   * The line number, from 1, of each dotted key such as `corosync.token`. The key '' has the line of the
-   * syntax error, or line 1 if there is none.
+   * Maps each key, such as `corosync.token`, to its line number in the file. The empty key maps to the line
+   * with a syntax error, or to line 1 if the syntax is valid.
    */
   readonly lines = new Map<string, number>();
   readonly #text: string;

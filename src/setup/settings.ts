@@ -51,9 +51,7 @@ export interface SetupSettings {
   explain(found: ConfigMistake): string;
 }
 
-/**
- * The contents of the files that the previous setup distributed, by path, and its record of what it applied.
- */
+/** What the previous `gnt-ha setup` left on a node. `texts` holds the content of each file, by path. */
 interface StoredSetup {
   readonly texts: ReadonlyMap<string, string>;
   readonly record: SetupRecord | undefined;
@@ -64,10 +62,10 @@ const NEW_FILE = `# The configuration file of ganeti-ha. All settings: ${SETUP_E
 `;
 
 /**
- * Loads the configuration file, applies the command-line options to it, and reads the secrets that it names.
+ * Loads the configuration file, applies the command-line options, and reads the secret files.
  *
- * @param isForHook Whether setup runs from a hook, where nobody reviews the plan. Only the entries of nodes
- *   then change, and a file that was edited since the last setup is neither used nor copied.
+ * @param isForHook Whether setup runs unattended from a Ganeti hook. Such a run changes only per-node
+ *   settings. It ignores a configuration file that was edited since the last setup.
  * @returns The settings, or a failure. `isUsageError` means that the mistake is in `options`.
  */
 export async function loadSettings(
@@ -201,8 +199,8 @@ function toCopy(source: string, content: string): SharedFile {
 }
 
 /**
- * Returns the files to distribute, and the record of their hashes, when a Ganeti hook has started setup. Such
- * a run reuses the stored secrets instead of reading the administrator's source files again.
+ * Returns the files to distribute when setup runs from a Ganeti hook. Such a run reuses the secrets that the
+ * previous setup stored. It does not read the administrator's original files again.
  *
  * @param edited The new text of the configuration file, if it changes.
  */
@@ -319,8 +317,8 @@ function readSecret(
   const isOlder = read.kind === 'ok' && read.mtimeMs < (record?.timeMs ?? 0);
   const isOutdated = isOlder && applied !== undefined && hashTrimmedText(read.value) !== applied.hash;
 
-  // An outdated source file is an error, except in a switch to observe mode. Turning automatic failover off
-  // may be urgent, so that run keeps the secret in use and continues.
+  // Refuse a source file that is older than the secret in use. A switch to observe mode may be urgent, so it
+  // continues with the current secret instead.
   if (isOutdated && given.mode !== 'observe') {
     return failure(`${source} ${OUTDATED} To apply it, first run: touch ${source}`);
   }
@@ -330,8 +328,8 @@ function readSecret(
 }
 
 /**
- * Returns the stored password files that a fence device may read although the configuration file does not
- * mention them. Such a file is older than the configuration file, or was installed by hand.
+ * Returns the password files to keep although the configuration file does not mention them. A fence device
+ * may still read such a file, for example one that an administrator installed by hand.
  */
 function keepUnnamedPasswords({ devices }: ConfigFileValues, { texts, record }: StoredSetup): SharedFiles {
   const sharedPaths = DEVICE_SECRET_FILES.map(({ password }) => password);

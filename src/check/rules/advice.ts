@@ -26,8 +26,8 @@ export function advisePacemakerSetting(change: string): Remedy {
 }
 
 /**
- * Returns advice about nodes that have not answered. Uses the first advice that comes with one of the failed
- * queries, and otherwise advises starting noded.
+ * Returns the remedy for nodes that did not answer a query. By default, the remedy is to start noded. If a
+ * failed query has its own remedy, that one is used.
  */
 export function adviseOnUnresponsiveNodes(answers: Iterable<ValueOrUnknown<unknown>>): Remedy {
   for (const answer of answers) {

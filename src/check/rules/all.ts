@@ -62,7 +62,7 @@ export function evaluateChecks(facts: CheckFacts): CheckReport {
   return { status: worst ?? (onlyOnMaster.length === 0 ? 'ok' : 'unknown'), results, onlyOnMaster };
 }
 
-/** A check result that stands for all results with the same cause. */
+/** Several check results with the same cause, shown as one. */
 export interface CheckResultGroup extends CheckResult {
   /** The ids of all checks that have this cause. */
   readonly ids: readonly string[];
@@ -88,8 +88,8 @@ export function groupResultsByCause({ results }: CheckReport): readonly CheckRes
       : `${status} ${cause?.key ?? text}`;
   };
 
-  // Results that merely follow from another failed check are grouped under their likely root cause: the first
-  // critical result, or else the result of the check named `failover`.
+  // Guess the root cause: the first critical result, or else the result of the `failover` check. Results that
+  // are marked `isConsequence` join its group.
   const root =
     problems.find(({ status }) => status === 'critical') ?? problems.find(({ id }) => id === 'failover');
   const groups = Map.groupBy(problems, (result) => toKey((result.isConsequence && root) || result));
@@ -105,14 +105,15 @@ export function groupResultsByCause({ results }: CheckReport): readonly CheckRes
 }
 
 /**
- * The checks whose problems also appear in the simulation of each node's failure, which shows the instances
- * that they endanger. If any other check is critical, the instances of all nodes are considered at risk.
+ * The checks whose failure may endanger only some nodes. The failover simulation shows which instances are
+ * affected. If any other check is critical, all instances count as at risk.
  */
 const PER_NODE = ['fencing-device', 'fencing-answer', 'failover', 'offline', 'successor', 'agents'];
 
 /**
- * The checks whose failure is a root cause, not the consequence of another problem. Each check maps to the
- * codes of the health problems that describe the same fault, so that the fault is not reported twice.
+ * The checks that find root causes, rather than symptoms of other problems.
+ *
+ * Each value lists the health problem codes for the same fault, so that the fault is not reported twice.
  */
 const INDEPENDENT: Readonly<Record<string, readonly ReasonCode[]>> = {
   'fencing-device': [],
@@ -140,18 +141,19 @@ function toProblem({ id, text, remedy, isDue }: CheckResult): LastClusterCheckRe
 }
 
 /**
- * Lists the existing health problems that can explain a failed check, which then needs no report of its own.
+ * Lists the current health problems that may be the cause of a failed check. They are used to avoid reporting
+ * both a cause and its symptom.
  */
 function listExplanations(
   { problems }: CheckFactsOnMaster,
   risks: readonly (NoFailoverReason | undefined)[],
 ): readonly Problem[] {
   return problems.filter(({ code }) => {
-    // Exclude a stuck repair lock. The check has found that problem itself, and the health status does not
-    // show it until the maintenance daemon reports it a minute later.
+    // A stuck repair lock must not suppress the report of a failed check. The health status shows that lock
+    // only a minute later, so it would show nothing until then.
     const isLock = code === Reason.repairsAlreadyRunning;
-    // Exclude "the node is back but still offline" if a failure would leave the cluster without a master.
-    // That problem rarely has this effect, so an administrator who saw only it would not suspect the risk.
+    // The problem "node is back but still offline" looks harmless. It must not suppress the warning that the
+    // next failure would leave the cluster without a master.
     const hidesLostMaster = code === Reason.nodeBackButOffline && risks.includes('no-master');
     return !isLock && !hidesLostMaster;
   });
@@ -184,8 +186,10 @@ function selectUnreported(
 }
 
 /**
- * Returns the failover protection status of the instances whose simulated failover succeeds. They are
- * `protected` unless a cluster-wide check is critical, or the cluster is in observe mode.
+ * Returns the protection status for instances whose simulated failover succeeds:
+ * - `check-fails` if a check that affects all nodes is critical;
+ * - `after-recover` in observe mode, where a failover needs `gnt-ha recover`;
+ * - `protected` otherwise.
  */
 function findBestProtection(
   { snapshot }: CheckFactsOnMaster,

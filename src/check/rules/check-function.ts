@@ -51,13 +51,13 @@ export function splitNodesByResponsiveness<T>(
   return { known, unresponsive: mergeWorstFindings(missing) };
 }
 
-/** Formats the nodes of these answers as a short list. */
+/** Formats node names for a message, and truncates a long list. */
 export function formatNodeNames(answers: readonly { readonly node: string }[]): string {
   return formatTruncatedList(answers.map(({ node }) => node));
 }
 
 /**
- * Merges the selected health problems into one finding. Returns undefined if none is selected.
+ * Merges the health problems that match `isSelected` into one finding. Returns undefined if none matches.
  *
  * @param isFatal Whether a problem is critical. By default each is a warning.
  */

@@ -53,8 +53,10 @@ export function assessDrbd({ master, snapshot }: CheckFactsOnMaster): Finding {
 }
 
 /**
- * A node's DRBD settings. `mustRecordBeforeWritingAlone` is true if, according to the CIB, the node always records that its DRBD
- * copy is ahead before it writes without its peer.
+ * A node's DRBD settings.
+ *
+ * `isGuarded` comes from the CIB. It means that the node always stores a newer-data record before it writes
+ * without its DRBD peer. That record keeps a failover from using the peer's outdated copy.
  */
 type DrbdReadiness = NonNullable<FailoverReadinessReport['drbd']> & { readonly isGuarded: boolean };
 

@@ -101,7 +101,8 @@ export interface MasterOnlyFacts {
   /** Ganeti's DRBD parameters, or undefined if its configuration cannot be read. */
   readonly drbd: DrbdParameters | undefined;
   /**
-   * The CIB's records of which DRBD copies are ahead of their peers. Undefined if Pacemaker does not answer.
+   * The newer-data records in the CIB, which say which DRBD copies have writes that their peers lack.
+   * Undefined if Pacemaker does not answer.
    */
   readonly drbdRecords: DrbdCibState | undefined;
 }

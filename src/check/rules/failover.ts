@@ -199,8 +199,8 @@ function findExposed(facts: CheckFactsOnMaster): Finding | undefined {
 }
 
 /**
- * Reports the instances that should be running but are already down, and that no simulated failure covers,
- * for example because their primary node is offline.
+ * Reports instances that should be running but are already down, for example on an offline node. Instances
+ * that appear in a failover prediction are left out.
  */
 function findStranded(
   { instances }: RepairFacts,

@@ -21,7 +21,7 @@ import { advise, type Remedy } from '../../problems/remedy.ts';
 import type { FailoverReadinessReport } from '../node-hook.ts';
 import { FIX_FENCE_DEVICE_ADVICE } from './advice.ts';
 
-/** The ways in which Pacemaker would fence a node if none of its fence devices were banned as faulty. */
+/** The ways to fence a node, including those that use a fence device that is banned as faulty. */
 export interface FencingMethods {
   /** The fencing levels. Each lists the devices that must all succeed to fence the node. */
   readonly levels: readonly (readonly string[])[];
@@ -108,8 +108,8 @@ function examineSwitch(
     );
   }
 
-  // Two nodes' fence devices may point at the same BMC. If only this node reports that BMC as its own, this
-  // node's device is correct, and the other node's device is the faulty one.
+  // If two nodes' fence devices point at the same BMC, one of them is wrong. This device is the right one if
+  // only its node reports having that BMC.
   const isConfirmed = listOwners(facts, id).join() === node;
   const shared = isConfirmed ? undefined : findNodeWithSameTarget(facts, node, device);
   note('unclear-target', findConflictingTargetOptions(device) ?? shared);
@@ -136,8 +136,10 @@ export function isBannedDeviceStillConfigured(
 }
 
 /**
- * Returns a message if another node's fence device would power off the same machine as this device. Banned
- * devices are compared even if their node is down, or the conflict would seem resolved whenever that node is.
+ * Returns a message if another node's fence device would power off the same machine as `device`.
+ *
+ * The comparison includes the banned devices of nodes that are down. Otherwise, shutting one of the two nodes
+ * down would hide the conflict.
  */
 function findNodeWithSameTarget(
   facts: FenceDeviceCheckFacts,
@@ -243,8 +245,9 @@ export function planFenceDeviceBans(
 }
 
 /**
- * Whether there is positive evidence that a banned fence device has been corrected. That the check did not
- * find the fault again is not enough, because the device or the node may just not have answered.
+ * Whether there is proof that a banned fence device has been corrected.
+ *
+ * A fault can also seem to be gone just because the device or its node did not answer. That is no proof.
  * Scenario: `a-bmc-that-said-off-does-not-fence-until-it-says-on`.
  */
 function isDisproved(facts: FenceDeviceCheckFacts, record: FenceDeviceBan): boolean {
@@ -263,8 +266,8 @@ function isDisproved(facts: FenceDeviceCheckFacts, record: FenceDeviceBan): bool
       return hasReported(facts, record, 'on') && !isOwnBmcUnknown;
     }
     default:
-      // The remaining kinds of fault are visible in the CIB, so not finding one again proves that it is
-      // fixed.
+      // All other faults are configuration errors in the CIB. The check no longer finds the error there, so
+      // it has been fixed.
       return true;
   }
 }

@@ -71,8 +71,8 @@ export function collectFencingFacts(
     const levels = listLevels(setup, target);
 
     return {
-      // Keep the levels whose devices are all usable, and also those with a device that is banned as faulty.
-      // No fencer lists a banned device, but it must be examined again to see whether its fault persists.
+      // Keep the fencing levels whose devices are all usable. Also keep those with a banned device, so that
+      // the check can see whether that device is still faulty.
       levels: listCandidateLevels(levels, [...usable, ...banned]).filter(
         (level) => level.every((id) => usable.includes(id)) || level.some((id) => banned.includes(id)),
       ),
@@ -133,8 +133,8 @@ export function planFencing(
     by,
     devices: isReset && devices.length === 0 ? [WATCHDOG_DEVICE_ID] : devices,
     deviceProblem: harm ?? (hasMethod ? undefined : describeMissing(facts, name, unresponsive)),
-    // Add the watchdog as a fencing method without a problem (undefined), so that a failed test of a fence
-    // device is only a warning.
+    // The extra `undefined` stands for a working watchdog. With that fallback, a fence device that fails its
+    // test causes only a warning.
     answerProblem: joinAnswers(isReset ? [...answers, undefined] : answers),
     needsPower:
       !isReset &&
@@ -156,9 +156,10 @@ function listHarmfulDevices(facts: FencingFacts, name: string, usableLevels: Lev
 /**
  * Whether Pacemaker would use watchdog fencing for the node.
  *
- * If the node has fencing levels, one of them must list the watchdog. Without levels, Pacemaker falls back to
- * the watchdog when no device is left to try (fenced_remote.c, request_peer_fencing). If a `fence_watchdog`
- * device has a host list, the node must also be in that list.
+ * A node with fencing levels needs a level that lists the watchdog. For a node without levels, the watchdog
+ * is the automatic last resort (fenced_remote.c, request_peer_fencing).
+ *
+ * The host list of a `fence_watchdog` device can limit watchdog fencing to some nodes.
  */
 function reliesOnWatchdog(
   setup: FencingSetup,
@@ -184,7 +185,7 @@ function listLevels(setup: FencingSetup, target: PacemakerNode): Levels {
   return setup.levels.filter((level) => isLevelOf(level, target)).map(({ devices }) => devices);
 }
 
-/** Returns the configured levels or, if there are none, one level for each of the node's devices. */
+/** Returns a node's fencing levels. If it has none, each of its fence devices counts as one level. */
 function listCandidateLevels(levels: Levels, devices: readonly string[]): Levels {
   return levels.length > 0 ? levels : [...new Set(devices)].map((id) => [id]);
 }
@@ -240,10 +241,7 @@ function describeMissing(
       ]);
 }
 
-/**
- * How often an agent contacts its device to fence a node: for the status, to switch, and for the status
- * again.
- */
+/** The number of requests that a fence agent sends per fencing: read the power state, switch, read again. */
 const CALLS_PER_FENCING = 3;
 
 /** The result of one member's test of a fence device. */
@@ -321,7 +319,8 @@ function assessDuration(
 const POWER_WAIT_SECONDS = 2;
 
 /**
- * Merges the findings of a node's levels. A failing level is only a warning if Pacemaker can use another one.
+ * Merges the test results of a node's fencing levels. If one level works, a failure of another level is only
+ * a warning.
  */
 function joinAnswers(answers: readonly (Finding | undefined)[]): Finding | undefined {
   const worst = mergeWorstFindings(answers);

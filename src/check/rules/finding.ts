@@ -46,8 +46,8 @@ export interface Finding {
 export const PROBLEM_STATUSES = ['critical', 'warning', 'unknown'] as const;
 
 /**
- * Merges the findings that have the worst status into one, with the first remedy. Returns undefined if all
- * are ok.
+ * Merges the findings that have the worst status. The result has the remedy of the first of them. Returns
+ * undefined if all findings are ok.
  */
 export function mergeWorstFindings(findings: readonly (Finding | false | undefined)[]): Finding | undefined {
   const all = findings.filter((finding) => typeof finding === 'object');

@@ -162,7 +162,7 @@ function assessClocks({ master: { nodes } }: CheckFactsOnMaster): Finding {
 
 const DAY_MS = 86_400_000;
 
-/** How many days before a certificate expires the check warns, and fails. Both match `gnt-cluster verify`. */
+/** The days before a certificate's expiry at which the check starts to warn, as in `gnt-cluster verify`. */
 const WARN_DAYS = 30;
 const FAIL_DAYS = 7;
 
@@ -252,8 +252,9 @@ function findDifference<T extends { readonly node: string }>(
 }
 
 /**
- * Reports the nodes that lack Ganeti hooks of ganeti-ha. Ganeti runs jobs without a hook silently, so nothing
- * else would notice the loss of the hook that keeps an instance from starting twice.
+ * Reports the nodes on which hooks of ganeti-ha are missing.
+ *
+ * One of these hooks keeps an instance from starting twice. Ganeti itself never warns about a missing hook.
  */
 function findMissingHooks(
   known: readonly (FailoverReadinessReport & { node: string })[],
@@ -279,12 +280,12 @@ function findMissedSetup(
   );
 }
 
-/** Reports cluster tags and configuration files that have changed since the last setup, if there was one. */
+/** Reports cluster tags and configuration files that have changed since the last `gnt-ha setup`. */
 function assessDrift({ master, snapshot }: CheckFacts): Finding | undefined {
   const answers = splitNodesByResponsiveness(master?.readiness).known;
 
-  // Take the expected tags from the candidate with the most recent `gnt-ha setup`, because the current master
-  // may have been offline during that run.
+  // Each master candidate remembers the cluster tags that `gnt-ha setup` wrote. Use the newest list, because
+  // the current master may have been offline during the last setup.
   const newest = answers
     .toSorted((a, b) => (b.setupMs ?? 0) - (a.setupMs ?? 0))
     .find(({ setupTags }) => setupTags);

@@ -74,8 +74,8 @@ function findOutdated({ corosyncNodes, setup, snapshot }: CheckFacts): Finding |
 }
 
 /**
- * Reports the link addresses in corosync.conf that no working network interface of their node has. This check
- * also covers a corosync.conf that setup did not write.
+ * Reports each link address in corosync.conf that is missing on its node, or whose interface is down. This
+ * also works for a hand-written corosync.conf.
  */
 function findLost(facts: CheckFacts): Finding | undefined {
   const { corosyncNodes, master, snapshot } = facts;

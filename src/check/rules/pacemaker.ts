@@ -83,7 +83,8 @@ function assessAgents({ agents }: PacemakerSetup): Finding {
 }
 
 /**
- * Checks that clone notifications are on, or off if there are remote nodes (see `DISABLE_CLONE_NOTIFY_XML`).
+ * Checks the `notify` option of the ganeti-node clone. It should be on, except in a cluster with remote
+ * nodes. `DISABLE_CLONE_NOTIFY_XML` explains why.
  */
 function assessNotify({ agents, hasRemoteNodes }: PacemakerSetup): Finding {
   const nodes = agents.filter(({ type }) => type === 'ganeti-node');
@@ -119,7 +120,7 @@ function assessTimeouts({ agents, neverRetried }: PacemakerSetup): Finding {
   return mergeWorstFindings([...ofAgents, ofRetries]) ?? ok('all operations have enough time');
 }
 
-/** Whether a problem from a resource agent is reported by another check than the one named `monitors`. */
+/** Matches the resource agent problems that the `monitors` check skips, because other checks report them. */
 const isCoveredElsewhere = matchProblemCodes(
   Reason.simulated,
   Reason.internalError,

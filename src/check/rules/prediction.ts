@@ -57,10 +57,7 @@ export interface FailureHandlingPrediction {
   readonly master: string | null;
   /** What would go wrong in Pacemaker or with the master role. */
   readonly problem: Finding | undefined;
-  /**
-   * Whether Pacemaker and the nodes answered all queries for this prediction. If not, a fencing or a master
-   * failover may succeed although the prediction does not show it.
-   */
+  /** Whether Pacemaker and the nodes answered all queries. If not, the prediction may be too pessimistic. */
   readonly isCertain: boolean;
   /** The first step of the recovery that would fail, or undefined if the nodes would be marked offline. */
   readonly risk: NoFailoverReason | undefined;
@@ -68,9 +65,7 @@ export interface FailureHandlingPrediction {
 
 interface NodePrediction {
   readonly node: string;
-  /**
-   * The members that could fence the node, of which Pacemaker chooses one, or none if it would not be fenced.
-   */
+  /** The members that could fence the node. Empty if the node would not be fenced. */
   readonly fencedBy: readonly string[];
   readonly devices: readonly string[];
   readonly isMarkedOffline: boolean;
@@ -110,8 +105,8 @@ export function predictNodeFailureHandling(
   const fencingProblems = fenced.map(({ problem }) => problem);
   const problems = [...fencingProblems, next.problem];
 
-  // Also require that Pacemaker still runs all recurring monitors. If the agent's notify action fails to mark
-  // the node offline, only a later monitor operation tries again.
+  // Marking a node offline is reliable only while Pacemaker runs all recurring monitors. The first attempt
+  // can fail, and only a monitor operation retries it.
   const isOfflineAssured = nodes.every((node) => node.isMarkedOffline) && facts.lostMonitors?.length === 0;
   const offlineRisk = isOfflineAssured ? undefined : 'not-offline';
 
@@ -127,7 +122,7 @@ export function predictNodeFailureHandling(
   };
 }
 
-/** Applies the rule for marking nodes offline to the cluster as it would be after the failure. */
+/** Predicts which of the failed nodes ganeti-ha would mark offline in Ganeti. */
 function predictOffline(
   after: NodesSnapshot,
   fenced: readonly NodeFencingPrediction[],
@@ -186,8 +181,8 @@ function predictFencing(
     return unfenced(toFinding(text, advise('See', `gnt-ha why ${node}`)));
   }
 
-  // In observe mode, no fencing is expected, so report no problem. The prediction assumes that an
-  // administrator confirms with `gnt-ha recover` that the node is off.
+  // Observe mode never fences, so an unfenced node is not a problem. Assume that an administrator runs
+  // `gnt-ha recover` to declare that the node is powered off.
   if (isForbiddenByObserveMode(snapshot.ssconf.clusterTags, 'fence')) return unfenced();
 
   const isFencingOff = answer.kind === 'ok' && !answer.value.stonithEnabled;
@@ -298,8 +293,9 @@ function predictMaster(
 }
 
 /**
- * Predicts whether a candidate would be allowed to run `gnt-cluster master-failover --no-voting`. Uses the
- * answers that the candidate got, during this check, from the nodes that would not vote.
+ * Predicts whether ganeti-ha would let a candidate run `gnt-cluster master-failover --no-voting`.
+ *
+ * That depends on what the non-voting nodes answer. The candidate has queried them earlier in this check.
  */
 function predictVote(
   { master }: CheckFactsOnMaster,
@@ -370,8 +366,10 @@ export function assessMasterCandidate(
 }
 
 /**
- * Reports nodes that disagree about which node is the master. If this host is confirmed as the current
- * master, some node has merely missed a master failover, and the advice is `gnt-cluster redist-conf`.
+ * Reports nodes that disagree about which node is the master.
+ *
+ * If no candidate knows of a newer master than this host, some node has merely missed a master failover. The
+ * advice is then `gnt-cluster redist-conf`.
  * Scenario: `in-observe-mode-the-advice-updates-a-node-that-missed-a-failover`.
  */
 function describeDissent(
@@ -401,9 +399,8 @@ function findSilentCandidates(snapshot: NodesSnapshot, node: string): Finding | 
   const silent = answers.filter(({ peer, report }) => {
     if (report.kind !== 'no-reply' || findNodeState(snapshot.cluster, peer) !== 'member') return false;
 
-    // The new master needs no answer from its own ConfD, so ignore that one unless the cause is a wrong
-    // clock. With a wrong clock, the ConfD of the other candidates would ignore the new master's queries as
-    // well.
+    // The new master needs no answer from its own ConfD. A silent ConfD there matters only if the cause is a
+    // wrong clock, because the other candidates would then ignore that node's queries.
     return peer !== node || (report.clockMs !== undefined && answers.length > 1);
   });
   if (silent.length === 0 || node === snapshot.ssconf.masterNode) return undefined;
@@ -490,7 +487,7 @@ interface InstanceRecovery {
   readonly from: string;
   /** The node on which the instance would start, or null if it would stay down. */
   readonly to: string | null;
-  /** Why the instance would stay down, or else the placement rules that it would break on `to`. */
+  /** Why the instance would stay down. If it would start: the placement rules that its new node violates. */
   readonly because: string;
   readonly protection: FailoverProtectionStatus;
 }

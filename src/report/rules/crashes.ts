@@ -129,8 +129,8 @@ export function detectGuestCrash(
     (opcodes.some((id) => RESTARTS.includes(id)) && (isReplaced || status === 'failed'));
   if (recentJobs.some(mayHaveEnded)) return undefined;
 
-  // Date the crash no later than the job that restarted the guest. ganeti-watcher may have run that job
-  // minutes ago, because its jobs do not wake the maintenance daemon.
+  // If a job has already restarted the guest, use the job's end as the crash time. That may be minutes ago,
+  // because a restart by ganeti-watcher does not wake the maintenance daemon.
   const start = recentJobs.find(({ opcodes }) => opcodes.includes('OP_INSTANCE_STARTUP'));
   return { ...guest, atMs: Math.min(nowMs, start?.endedMs ?? nowMs) };
 }

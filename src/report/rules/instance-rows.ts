@@ -46,8 +46,10 @@ export function listInstanceRows(instances: readonly InstanceOutage[]): readonly
 }
 
 /**
- * Returns one report row for instances with the same outcome. A row for several instances gives their number,
- * and adds their names only if any of them was not restarted or is unavailable now.
+ * Returns one report row for instances with the same outcome.
+ *
+ * Several instances are shown as a count, such as "5 instances". Their names are added if any of them needs
+ * attention.
  */
 export function toInstanceRow(group: readonly InstanceOutage[]): InstanceRow {
   const names = group.map(({ instance }) => instance);

@@ -8,8 +8,10 @@ const MAX = { failures: 200, crashes: 500, messages: 60, characters: 400_000 } a
 const SAME_FAILURE_MS = 300_000;
 
 /**
- * Merges two copies of the logbook. A message is delivered, and a problem is resolved, if either copy says
- * so. If two masters have each recorded the same failure, the record in `own` is kept.
+ * Merges two copies of the logbook.
+ * - A notification counts as delivered if either copy says so.
+ * - A problem counts as resolved if either copy says so.
+ * - If two masters have each recorded the same failure, the record in `own` is kept.
  */
 export function mergeLogbooks(own: Logbook, other: Logbook): Logbook {
   const onlyOwn = own.failures.filter(({ id }) => !other.failures.some((copy) => copy.id === id));
@@ -44,8 +46,8 @@ function isSameFailure(left: FailureRecord, right: FailureRecord): boolean {
 }
 
 /**
- * Keeps each instance's latest crash record. Of two records of the same crash, prefers the one that also has
- * the restart or the notification.
+ * Keeps each instance's latest crash record. If two records describe the same crash, keeps the more complete
+ * one.
  */
 function mergeCrashes(records: readonly GuestCrashRecord[]): GuestCrashRecord[] {
   const progress = ({ restart, isTold }: GuestCrashRecord): number =>

@@ -173,8 +173,8 @@ function listFencingNotes(nodes: readonly FailedNode[]): readonly string[] {
     if (hasFailedFencing) notes.push(`Attempts to fence ${node} have failed. See: gnt-ha check`);
   }
 
-  // Add a note if an administrator has confirmed that the node is off. Skip the note if `gnt-ha recover` also
-  // requested the fencing, because `describeCause` then says the same.
+  // Mention it if an administrator declared the node powered off with `gnt-ha recover`. If that command is
+  // also the fencing requester, `describeCause` has already mentioned it.
   for (const { node, isConfirmed, request } of nodes) {
     if (isConfirmed && parseFencingRequester(request?.client ?? '') !== 'recover') {
       notes.push(`An administrator confirmed with gnt-ha recover that ${node} is off.`);
@@ -373,8 +373,8 @@ function listRemainingWork(
 ): readonly string[] | null {
   if (health === undefined) return null;
 
-  // List all current problems of the cluster as remaining work while the recovery is running, or while any
-  // node or instance of this failure is still unhealthy.
+  // The failure is open until the recovery has ended and the affected nodes and instances are healthy. Until
+  // then, every current problem of the cluster counts as remaining work.
   const isOpen =
     endedMs === null ||
     nodes.some(({ node }) => health.problems.some((problem) => problem.node === node)) ||

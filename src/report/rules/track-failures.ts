@@ -19,7 +19,7 @@ export interface FailureTrackingFacts {
   readonly cluster: Pick<ClusterSnapshot, 'answer' | 'states'>;
   /** This host's event log entries of the last `RECENT_FAILURE_WINDOW_MS`. */
   readonly entries: readonly LogEntry[];
-  /** When Corosync's membership last changed, or undefined if this host joined with that change. */
+  /** When Corosync's membership last changed. Undefined if that change was this host joining the cluster. */
   readonly ringMs: number | undefined;
   /** The last master failover to this node: the previous master, and when luxid started here. */
   readonly taken: FailureRecord['masters'][number] | undefined;
@@ -104,9 +104,10 @@ function beginRecord(node: string, { nowMs }: FailureTrackingFacts): FailureReco
 }
 
 /**
- * Returns a node's failure if it has not been recorded yet. The event log and the fencing history are
- * searched too, because by the time a new master looks, the node may already be marked offline or have
- * rebooted.
+ * Returns a node's failure if it has not been recorded yet.
+ *
+ * The node's current state is not enough: by the time a new master starts, the node may have rebooted or been
+ * marked offline. The event log and the fencing history are therefore searched too.
  */
 function findNewFailure(
   node: string,
@@ -132,14 +133,14 @@ function findNewFailure(
   const isGone = isLostOrFenced(state) || wasMaster;
   if (!isMarkedOffline && (!isGone || ssconf.offlineNodes.includes(node))) return undefined;
 
-  // Distinguish a node that failed by itself from a running node that was fenced. Corosync loses both, but
-  // only the former gets a time of death in the report.
+  // Did the node fail by itself, or was it fenced while still running? The report shows a time of death only
+  // for a node that failed by itself.
   // Scenario: `a-node-that-is-fenced-alive-has-no-time-of-death`.
   const request = findRequest(node, sinceMs, facts);
   const hasFailed = request === null ? state === 'lost' : GONE_REASONS.includes(request.reason);
 
-  // Use Corosync's last membership change as the time at which the failure was noticed, but only if the loss
-  // of this node can have caused that change.
+  // Corosync's last membership change tells when the failure was noticed. Ignore a change that cannot be due
+  // to this failure, such as one after the fencing.
   const isNoticed =
     hasFailed &&
     ringMs !== undefined &&
@@ -169,12 +170,12 @@ function findRequest(node: string, sinceMs: number, facts: FailureTrackingFacts)
   const pending = fenceEvents.find(({ status }) => status === 'pending');
   const last = findLastFencing(fenceEvents);
 
-  // If the node is fenced now, accept its last fencing even with an old timestamp, because the clock of the
-  // node that did the fencing may be wrong.
+  // If the node is currently fenced, its last fencing counts as recent whatever the timestamp says. The
+  // timestamp comes from another node, whose clock may be wrong.
   const isRecent = (last?.completedMs ?? 0) > sinceMs || findNodeState(cluster, node) === 'fenced';
 
-  // Prefer Pacemaker's own failed fencing attempt, which shows the original cause, to a later request with
-  // which an administrator completed the fencing.
+  // Pacemaker's fencing may have failed, and an administrator may then have fenced the node by hand. Prefer
+  // Pacemaker's request, because it shows the original cause.
   // Scenario: `a-report-counts-the-time-in-which-the-fencing-failed`.
   const tried = fenceEvents.find(
     ({ status, client, completedMs = 0 }) =>
@@ -230,8 +231,9 @@ function followRecord(record: FailureRecord, facts: FailureTrackingFacts): Failu
 }
 
 /**
- * Records the node of each instance that started only after the recovery had ended. The report would
- * otherwise rely on the instance's current state, and an unrelated later outage would change the report.
+ * Records where instances started after the recovery had ended.
+ *
+ * Without this, the report would show their current state, and would change with any later outage.
  * Scenario: `a-later-outage-does-not-change-a-report`.
  */
 function addLateStarts(
@@ -314,8 +316,10 @@ function isRequestedBy(fencing: FenceEvent | undefined, requester: 'recover' | '
 }
 
 /**
- * Returns the fencing request if ganeti-ha fenced the node by a power cycle through noded, and otherwise
- * null. The report shows such a request instead of Pacemaker's earlier one.
+ * Returns the request behind `fencing` if ganeti-ha power-cycled the node through noded. Returns null for any
+ * other kind of fencing.
+ *
+ * In the report, this request replaces Pacemaker's earlier fencing request.
  */
 function toPowerCycleRequest(fencing: FenceEvent | undefined): FailedNode['request'] {
   if (fencing === undefined || !isRequestedBy(fencing, 'powercycle')) return null;
@@ -391,8 +395,8 @@ function followInstance(
 }
 
 /**
- * Ends the outage of an instance that runs again on the node `to`. Returns undefined if the instance never
- * stopped, because its node was only cut off.
+ * Records that an instance runs again on the node `to`. Returns undefined if the instance never stopped, as
+ * when its node only lost the network.
  */
 function endOutage(
   { instance, from, wasDown }: AffectedInstance,
@@ -433,8 +437,9 @@ function dropUnwanted(
 }
 
 /**
- * Begins the outage of an instance on a failed node. A guest that already runs on another node without a
- * failover job is recorded as having kept running.
+ * Creates the outage record for an instance whose primary node has failed.
+ *
+ * A migration may have moved the guest away just before the failure. It is then marked `hasKeptRunning`.
  * Scenario: `a-guest-that-was-never-away-has-no-outage-in-the-report`.
  */
 function beginOutage(
@@ -485,11 +490,10 @@ function hasEnded(
 }
 
 /**
- * Whether the instances of a failed node are still expected to start without a failover by ganeti-ha.
- *
- * A node that boots before it is marked offline starts its instances once its daemons are up. In observe mode
- * the wait is longer, because the instances are started only by ganeti-watcher, which runs every five
- * minutes, or by the administrator who has marked the node offline.
+ * Whether to keep waiting for a failed node's instances to start without a failover by ganeti-ha.
+ * - If the node reboots before it is marked offline, its instances start there soon afterwards.
+ * - In observe mode, the wait is longer. Only an administrator or ganeti-watcher starts the instances, and
+ *   the watcher runs every five minutes.
  * Scenario: `observe-only-waits-for-the-watcher-and-for-a-person-before-it-reports`.
  */
 function isStartExpected({ withheld, fencedMs, offlineMs, returnedMs }: FailedNode, nowMs: number): boolean {

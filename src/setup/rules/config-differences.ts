@@ -27,8 +27,8 @@ export function decideQdeviceChange(
   const report = findMasterHostReport(facts);
   const host = readConfValue(parseConf(report?.corosyncConf ?? ''), 'quorum.device.net.host');
 
-  // Leave a quorum device that is already set up alone, unless the command line names it. Setting it up needs
-  // ssh to its host, so every run of setup would otherwise fail while that host is unreachable.
+  // Set up an existing quorum device again only if the command line asks for it. This needs ssh to the
+  // device's host, and an outage of that host must not make every setup fail.
   const isSetUp = wanted === host && Boolean(report?.qdevice.authorityHash);
   if (isSetUp && !given['corosync.qdevice']) return undefined;
 
@@ -36,9 +36,10 @@ export function decideQdeviceChange(
 }
 
 /**
- * Returns true to enable watchdog fencing, false to disable it, or undefined to leave it unchanged. A
- * watchdog that is already off yields undefined rather than false, because only then does
- * `planDisableUnusedSbd` disable the sbd service on new nodes.
+ * Returns true to enable watchdog fencing, false to disable it, or undefined to leave it unchanged.
+ *
+ * If watchdog fencing is already off, the result is undefined rather than false. With false,
+ * `planDisableUnusedSbd` would not disable sbd on new nodes.
  */
 export function decideWatchdogChange(
   entries: ConfigFileValues,
@@ -64,9 +65,11 @@ function listAbsent(entries: ConfigFileValues, { nodes }: SetupFacts): readonly 
 }
 
 /**
- * Returns the edits that delete from the configuration file the settings of nodes that have left Ganeti but
- * are still in Pacemaker. If the settings stayed, a new node with the same name would inherit the old BMC
- * address, and fencing that node would power off the old machine.
+ * Returns the edits that delete the settings of removed nodes from the configuration file. A node counts as
+ * removed if Pacemaker still has it but Ganeti does not.
+ *
+ * Otherwise a new node with the same name would inherit the old BMC address. Fencing it would power off the
+ * old machine.
  */
 export function planConfigEditsForRemovedNodes(
   entries: ConfigFileValues,

@@ -154,8 +154,8 @@ export function explainUnknownKey(key: string): string | undefined {
   const indexed = key.replace(/^fencing\.devices\.(?=\D)/, `${FENCE_DEVICES_KEY}.0.`);
   if (indexed !== key && !explainUnknownKey(indexed)) return `unknown key (did you mean ${indexed}?)`;
 
-  // Also compare only the last parts of the keys, at the cost of one extra edit, so that a setting in the
-  // wrong section still gets a suggestion.
+  // Also compare the keys without their sections, so that `fencing.token` suggests `corosync.token`. A wrong
+  // section counts as one typo.
   const distanceTo = (known: string): number =>
     Math.min(countEdits(key, known), 1 + countEdits(key.replace(/.*\./, ''), known.replace(/.*\./, '')));
   const [nearest = ''] = KNOWN.toSorted((left, right) => distanceTo(left) - distanceTo(right));

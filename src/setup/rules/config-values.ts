@@ -47,7 +47,7 @@ export function toConfigMistake(message: string, key?: string): ConfigMistake {
 }
 
 /**
- * Returns the key under which a map refers to a node, by its short or its full name.
+ * Finds the key for `node` in a per-node map. The key may be the node's short or fully qualified name.
  *
  * @param nodes The names of all nodes in Ganeti. `node` need not be among them.
  */

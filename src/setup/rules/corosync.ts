@@ -39,8 +39,9 @@ export function readMembersIfWrittenBySetup(conf: string): readonly CorosyncNode
 }
 
 /**
- * Returns the new corosync.conf, based on the master's file. An offline member stays in the list, because it
- * may come back. An offline node that never was a member is added only once it is online.
+ * Returns the new corosync.conf, based on the master's file.
+ *
+ * Nodes that are offline in Ganeti are neither added to the node list nor removed from it.
  *
  * @param facts The setup facts, without the remote nodes.
  */

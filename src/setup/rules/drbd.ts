@@ -52,8 +52,8 @@ export function planEnableFencePeerHandler(
   const text = 'enable the fence-peer handler of DRBD, which prevents failovers to an outdated copy';
   const steps: SetupStep[] = [];
 
-  // Install our usermode helper on the nodes before any DRBD device gets the fencing policy. With the policy
-  // but without our helper, a device that loses its peer would suspend I/O and never resume it.
+  // Install our usermode helper before setting DRBD's `--fencing` option. With that option but no helper, a
+  // DRBD device that loses its peer would suspend I/O forever.
   const isInstalled = hasProperty && parameters.helper === DRBD_HELPER_PATH;
   if (!isInstalled) {
     steps.push(
@@ -73,9 +73,12 @@ export function planEnableFencePeerHandler(
 }
 
 /**
- * Plans the steps that disable the fence-peer handler. They remove, in this order: the fencing policy from
- * Ganeti's disk parameters, the cluster property that declares the handler active, and the handler from the
- * nodes. The cluster thus never relies on a handler that is gone.
+ * Plans the steps that disable the fence-peer handler:
+ * 1. Remove DRBD's `--fencing` option from Ganeti's disk parameters.
+ * 2. Delete the cluster property that marks the handler as active.
+ * 3. Disable the handler on the nodes.
+ *
+ * In this order, the cluster never relies on a handler that is gone.
  */
 export function planDisableFencePeerHandler(
   facts: SetupFacts,

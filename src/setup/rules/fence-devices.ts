@@ -100,8 +100,10 @@ export function parseOptionsFile(text = ''): ValuesByNodeOrOption | undefined {
 }
 
 /**
- * Returns an error if the fence agent is unsafe, is a BMC agent that is listed as the fallback device, or is
- * given an address or login that it does not use.
+ * Validates the agent of a fence device. Returns an error if:
+ * - the agent is unsafe;
+ * - the fallback device uses a BMC, which loses power together with its node;
+ * - `fence_ganeti` is given an address or a login, which it does not use.
  */
 function findAgentMistake(entry: FenceDeviceSettings, index: number): ConfigMistake | undefined {
   const agent = toFenceAgentName(entry);
@@ -171,7 +173,7 @@ function listOnline({ nodes }: SetupFacts): readonly { readonly name: string; re
     .filter((node) => node !== undefined);
 }
 
-/** Returns a node's value in a per-node map, by its Ganeti name. */
+/** Looks up a node in a per-node setting, such as the map of BMC addresses. `node` is a Ganeti name. */
 function findValue(
   pairs: ValuesByNodeOrOption | undefined,
   node: string,
@@ -299,10 +301,12 @@ export interface FenceDeviceChange {
 }
 
 /**
- * Compares a planned fence device with the one in the CIB. Options that an administrator has added in the CIB
- * are kept, except that a change of the fence agent drops all but the generic `pcmk_*` options.
+ * Compares a planned fence device with the one in the CIB.
  *
- * @param optionNames The options that the configuration file has ever set, and that setup therefore manages.
+ * Options that an administrator has added in the CIB are kept. If the fence agent changes, only the `pcmk_*`
+ * options among them are kept.
+ *
+ * @param optionNames All options that the configuration file has ever set. Setup may delete these.
  */
 export function compareFenceDeviceWithCib(
   planned: FenceDevice,
@@ -347,11 +351,10 @@ export function compareFenceDeviceWithCib(
 const ADDED_BY_LEVELS = /^pcmk_(?:off|reboot)_(?:retries|timeout)$/;
 
 /**
- * Returns the option that delays the fencing of the master in a two-node cluster without a quorum device.
+ * Returns the option that delays the fencing of the master in a two-node cluster without a quorum device. The
+ * delay keeps the two nodes from fencing each other at the same moment.
  *
- * Without a delay, two nodes that lose contact would fence each other at the same moment. If either node's
- * device already has a delay, none is added. Otherwise a setup after a master failover would delay both
- * nodes.
+ * Only one node may have the delay. If a node already has it, for example a former master, none is added.
  */
 function planHeadStart(
   facts: SetupFacts,
@@ -369,11 +372,12 @@ function planHeadStart(
 }
 
 /**
- * Plans fence devices for new nodes, and leaves the existing devices alone except for `pcmk_delay_base` in a
- * two-node cluster. Setup uses this plan when a Ganeti hook has started it, or when the configuration file
- * lists no fence device.
+ * Plans fence devices for new nodes. Setup uses this plan if it runs from a Ganeti hook, or if the
+ * configuration file lists no fence device.
  *
- * @param described The devices that the configuration file asks for.
+ * The other nodes keep their devices. In a two-node cluster, one device may gain `pcmk_delay_base`.
+ *
+ * @param described The devices in the configuration file.
  */
 export function planDevicesForNewNodes(
   facts: SetupFacts,
@@ -412,7 +416,7 @@ export function planDevicesForNewNodes(
   return { kind: 'planned', devices };
 }
 
-/** What a hook knows about the BMC of a new node. */
+/** The BMC address that a new node has reported during `gnt-node add`. */
 export interface ReportedBmcAddress {
   readonly address?: string;
   /** Whether setup may use the node's reported address without confirmation. */
@@ -460,9 +464,10 @@ export function isNewOrReinstalledNode(facts: SetupFacts, name: string): boolean
 }
 
 /**
- * Returns a node's fence device. If the node has none, returns a copy of the other nodes' device, provided
- * that there are several and all have the same options. That condition rules out node-specific options such
- * as a BMC address, whose copy would power off the wrong machine.
+ * Returns a node's fence device. If the node has none, tries to copy the device of another node.
+ *
+ * A copy is made only if there are at least two devices and all have the same options. This proves that no
+ * option is specific to one node. A copied BMC address, for example, would power off the wrong machine.
  */
 export function findOrDeriveNodeFenceDevice(
   devices: readonly FenceDevice[],

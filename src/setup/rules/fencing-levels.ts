@@ -30,9 +30,9 @@ const INDEX = { first: 1, second: 2, watchdog: 3 } as const;
 /**
  * The minimum timeout of a node's primary fence device, as a multiple of `stonith-watchdog-timeout`.
  *
- * Pacemaker 2.1.5 limits a whole fencing operation to 1.2 times the sum of its devices' timeouts, and adds
- * nothing for the watchdog (fenced_remote.c, get_op_total_timeout). If the device hangs until its timeout,
- * the wait for the watchdog must fit into the extra 20 %, which this factor ensures.
+ * Pacemaker 2.1.5 gives a whole fencing operation the sum of its devices' timeouts plus 20 %. It adds no time
+ * for the watchdog (fenced_remote.c, get_op_total_timeout). If the device hangs, only the 20 % are left. With
+ * a factor of 6, that is 1.2 times `stonith-watchdog-timeout`, which is enough.
  */
 const WAITS_PER_TIMEOUT = 6;
 
@@ -221,8 +221,8 @@ function listLevels(
   if (hasWatchdog) return levels;
   if (hasOther && own.length === 1) return [];
 
-  // Begin every level with the pseudo device that delays fencing. That device delays by failing its level, so
-  // Pacemaker would fence at once through any later level that lacked it.
+  // Begin every fencing level with the pseudo device that delays fencing. It works by failing, which makes
+  // Pacemaker try the next level. A level without it would therefore fence at once.
   return levels.map((level) => ({
     ...level,
     devices: [formatFenceDelayDeviceId(level.index), ...level.devices],

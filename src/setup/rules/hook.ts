@@ -155,10 +155,10 @@ export function findReasonToRejectNodeAdd(node: string, facts: AdditionFacts): s
 const FOLLOW = 'If another tool made the Pacemaker cluster, use that one. Otherwise run: gnt-ha setup';
 
 /**
- * Returns advice for the administrator if a node was added to or removed from Ganeti, but not Pacemaker.
+ * Returns advice for the administrator if Pacemaker does not yet reflect a `gnt-node add` or `remove`.
  *
- * @param seen The node in Pacemaker, if any. After `--readd` the entry exists, but a new machine has not
- *   joined.
+ * @param seen The node's entry in Pacemaker, if any. After `gnt-node add --readd`, an old entry may exist
+ *   although the node has not joined.
  */
 export function findAdviceAfterNodeChange(
   hook: string,
@@ -180,8 +180,8 @@ interface LeaveFacts {
 }
 
 /**
- * Whether a removed member may stop its Pacemaker. To keep quorum, all nodes must be up and none may be
- * leaving.
+ * Whether a node that was removed from Ganeti may stop its Pacemaker. To keep quorum, all nodes must be up,
+ * and none may be shutting down.
  *
  * @param inService How many nodes are online in Ganeti, including the removed one.
  */

@@ -46,11 +46,12 @@ export function findObserveModeObstacle(present: XmlElement | undefined): string
 /**
  * Returns why fencing must not be enabled now, or undefined if it may be.
  *
- * The obstacle is a node that has left the Pacemaker cluster and has not been fenced. Pacemaker would power
- * it off immediately, although somebody may be repairing it. If that node has no fence device, every later
- * failover would wait for its fencing.
+ * Enabling is unsafe while a node is missing from the cluster and has not been fenced:
+ * - With a fence device, the node would be powered off at once, perhaps while somebody repairs it.
+ * - Without one, every later failover would wait for the node to be fenced.
  *
- * @param offline The nodes that are offline in Ganeti. All others are members before fencing is enabled.
+ * @param offline The nodes that are offline in Ganeti. Only these can be missing, because setup waits for all
+ *   others to join.
  */
 export function findReasonNotToEnableFencing(
   offline: readonly string[],
@@ -91,10 +92,10 @@ interface ModePlan {
 /**
  * Plans the switch between armed mode (automatic failover) and observe mode (reports only).
  *
- * The observe-mode tag is added before fencing is disabled, and removed after fencing is enabled. An
- * interruption thus never leaves the cluster with neither, in which case the master role could move while the
- * old master still runs. The switch to observe mode comes before setup copies any file, so that a copy that
- * fails on a read-only disk cannot prevent the switch.
+ * At every moment, either fencing must be enabled or the cluster must have the observe-mode tag. Otherwise a
+ * new master could start while the old one still runs. The tag is therefore added first and removed last.
+ *
+ * The tag is also added before setup copies any file, so that a read-only disk cannot block the switch.
  */
 export function planModeChange(
   facts: SetupFacts,
@@ -127,8 +128,10 @@ const OBSERVE = 'switch to observe mode: nothing is fenced, moved or started unt
 const ARM = 'ARM the cluster: ganeti-ha then handles failures without asking';
 
 /**
- * Plans the steps that set the node attribute with which Pacemaker may start the master role on a candidate.
- * The next monitor operation on each node would set it too, but too late for the check at the end of setup.
+ * Plans the steps that mark the master candidates in Pacemaker as eligible for the master role.
+ *
+ * Each node's next monitor operation would set this node attribute too, but setup's final check needs it
+ * sooner.
  */
 function admitCandidates({ nodes, self }: SetupFacts): readonly SetupStep[] {
   const steps: SetupStep[] = [];

@@ -335,8 +335,8 @@ export function isManagedClusterRunning(facts: SetupFacts): boolean {
 }
 
 /**
- * Whether setup created the master's cluster and no node is in a foreign one, so that `--undo` may remove it.
- * Nodes that are offline, new, or already cleaned by an interrupted undo are no obstacle.
+ * Whether `gnt-ha setup --undo` may remove the Pacemaker cluster. Setup must have created the cluster, and no
+ * reachable node may belong to a cluster that somebody else configured.
  */
 export function mayTearDownCluster(facts: SetupFacts): boolean {
   return (
@@ -432,8 +432,8 @@ function waitUntilStopped(name: string): SetupStep {
 /**
  * Plans the distribution of corosync.conf and Corosync's key.
  *
- * corosync.conf is written last, after Debian's default single-node cluster has stopped and `serviceSteps`
- * have run. If setup is interrupted earlier, the next run still finds the old file and repeats those steps.
+ * corosync.conf is written last, because setup treats a node with the new file as finished. After an
+ * interruption, the next run thus repeats the earlier steps.
  */
 function planFiles(
   { self, hasSystemd }: SetupFacts,

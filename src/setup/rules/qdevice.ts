@@ -45,7 +45,8 @@ function describeDevice(conf: string): string | undefined {
 }
 
 /**
- * Plans the steps that create and distribute the key for the quorum device in `conf`, or disable the client.
+ * Plans the steps that create the TLS key for the quorum device and copy it to the members. If `conf` has no
+ * quorum device, the steps disable corosync-qdevice instead.
  */
 export function planQdevice(
   facts: SetupFacts,
@@ -90,11 +91,10 @@ export function planQdevice(
 }
 
 /**
- * Plans the step that starts the quorum device client.
- *
- * With systemd, the step uses `add-wants`, because the client stops with Corosync and would not start with it
- * again. Without systemd, the step creates the client's runtime directory, and first sleeps because the
- * client fails if it starts right after Corosync.
+ * Plans the step that starts corosync-qdevice.
+ * - With systemd, `add-wants` makes it start with Corosync. It would otherwise stay down after a restart of
+ *   Corosync.
+ * - Without systemd, the step sleeps first, because corosync-qdevice fails if it starts right after Corosync.
  */
 export function planQdeviceStart(
   { hasSystemd }: SetupFacts,

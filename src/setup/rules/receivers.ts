@@ -46,10 +46,10 @@ function toReceiver({ target, hash }: ReceiverTarget): ReceiverScript {
 }
 
 /**
- * Plans the steps that give all nodes the same notification receivers.
+ * Plans the steps that install the same notification scripts on all nodes.
  *
- * @param targets The targets that replace those of earlier runs, or undefined to distribute the master's
- *   receivers.
+ * @param targets The mail addresses and webhooks to notify from now on. If undefined, the master's current
+ *   scripts are copied.
  */
 export function planNotificationReceivers(
   facts: SetupFacts,

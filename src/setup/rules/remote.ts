@@ -92,8 +92,10 @@ export function findRemoteNodeSetupObstacle(
 }
 
 /**
- * Returns a message if a member is offline while the first remote nodes are added, and so would not get the
- * Pacemaker Remote key. That member would later fail to connect to a healthy remote node, and get it fenced.
+ * Returns an error message if a member is offline while setup adds the first remote nodes.
+ *
+ * That member would not get the Pacemaker Remote key. Its connections would later fail, and Pacemaker would
+ * fence healthy remote nodes.
  */
 export function explainMemberMissingRemoteKey(
   facts: SetupFacts,
@@ -180,8 +182,10 @@ function forbidCandidacy({ name }: SetupNode): readonly SetupStep[] {
 }
 
 /**
- * Plans the distribution of the Pacemaker Remote key. Each node first creates the key file with the group
- * haclient, because copying the master's key over it preserves that ownership.
+ * Plans the distribution of the Pacemaker Remote key.
+ *
+ * The key file must belong to the group haclient. Each node therefore first creates a file with that group.
+ * The master's key then replaces only the content.
  */
 function shareKey(keyless: readonly SetupNode[], self: string): readonly SetupStep[] {
   const others = keyless.filter(({ name }) => name !== self);

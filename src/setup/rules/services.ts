@@ -54,10 +54,10 @@ export function planCibElementDeletion(text: string, name: string, id: string): 
 }
 
 /**
- * Plans the steps that stop the cluster in maintenance mode, where the master role stays and no node is
- * fenced.
+ * Plans the steps that enable maintenance mode and then stop the cluster. Maintenance mode keeps Pacemaker
+ * from moving the master role or fencing a node meanwhile.
  *
- * @param mode Who has already enabled maintenance mode.
+ * @param mode Whether maintenance mode is off, or was enabled by setup (`own`) or somebody else (`foreign`).
  */
 export function planClusterStop(
   facts: SetupFacts,

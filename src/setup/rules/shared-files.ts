@@ -30,11 +30,12 @@ export type SharedFiles = ReadonlyMap<string, SharedFile>;
 /**
  * Chooses the node that has the newest configuration file and secrets.
  *
- * That is the master, unless it has no configuration file or was absent during the last setup. Its outdated
- * file would then revert that setup's changes. Only master candidates are considered, because Ganeti trusts
- * no other node to control the cluster, and such a node could win with a forged timestamp.
+ * This is normally the master. But the master may have missed the last setup, and its old files would then
+ * revert that setup's changes.
  *
- * @returns A failure if the master's old file was edited, because one of the two changes would be lost.
+ * Only master candidates are considered. Ganeti does not trust other nodes, which could forge a timestamp.
+ *
+ * @returns A failure if the master's file is both outdated and edited. Either choice would lose changes.
  */
 export function chooseNodeWithNewestFiles(facts: SetupFacts): Result<SetupNode> {
   // If several nodes have the same setup time, prefer one that has the configuration file, then the master.
@@ -89,8 +90,9 @@ export function buildSetupRunRecord(
  * Plans the steps that copy the configuration file and the secrets to the nodes. These steps must run before
  * the fence devices are created, because the devices read their passwords from the copies.
  *
- * @param hasDevices Whether the file describes the first fence devices. If not, their passwords are kept.
- * @param remote The nodes that this run makes remote nodes.
+ * @param hasDevices Whether the configuration file lists a primary fence device. If not, existing BMC
+ *   password files are kept.
+ * @param remote The nodes that become remote nodes in this run.
  */
 export function planFileDistribution(
   facts: SetupFacts,
@@ -117,7 +119,7 @@ export function planFileDistribution(
     steps.push(...planCommandOnNodes('remove secrets that are not used', [node], `rm -f ${quotedPaths}`));
   }
 
-  // Write the record of what setup has applied last. If setup is interrupted before that, the next run still
+  // As the last step, record which files were applied. If setup is interrupted earlier, the next run still
   // sees the files as changed, and applies them again.
   if (record !== undefined) {
     const recordText = JSON.stringify(record);

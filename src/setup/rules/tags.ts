@@ -19,7 +19,7 @@ const WITHOUT_MODE = SETTING_KEYS.filter((key) => key !== 'mode');
 /**
  * Lists the cluster tags that represent the settings of the configuration file.
  *
- * @param present The current cluster tags. Their mode is kept if the file sets none.
+ * @param present The current cluster tags. They supply the setting `mode` if the file omits it.
  */
 export function listWantedTags(entries: ConfigFileValues, present: readonly string[]): readonly string[] {
   const values = { mode: readSetting(present, 'mode'), ...entries };

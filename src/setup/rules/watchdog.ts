@@ -14,9 +14,10 @@ import { planClusterPropertyChange } from './services.ts';
 export const WATCHDOG_TIMEOUT_PROPERTY = 'stonith-watchdog-timeout';
 
 /**
- * Whether the cluster should use diskless sbd for watchdog fencing after setup. If `fencing.watchdog` is
- * unset, returns whether the cluster does so now. sbd with a shared disk yields false, because setup does not
- * manage it.
+ * Whether the cluster should use watchdog fencing (diskless sbd) after setup.
+ *
+ * The setting `fencing.watchdog` decides. Without it, the current state is kept. sbd with a shared disk does
+ * not count, because setup does not manage it.
  */
 export function wantsWatchdog(facts: SetupFacts): boolean {
   const report = findMasterHostReport(facts);
@@ -69,8 +70,11 @@ export function hasQuorumDevice(conf: string): boolean {
 /**
  * Returns how long Pacemaker must wait for a lost node to reset itself (`stonith-watchdog-timeout`).
  *
- * The wait is at least twice the longest sbd timeout. It also allows for the lost node noticing its isolation
- * one Corosync membership round later than the others. If the configured wait is already longer, it is kept.
+ * The result is the largest of:
+ * - the current value;
+ * - twice the longest sbd timeout;
+ * - that sbd timeout, plus a margin, plus the time that Corosync needs to form a membership. The lost node
+ *   may notice its isolation that much later than the other nodes.
  */
 export function computeWatchdogWaitSeconds(facts: SetupFacts, conf: string): number {
   const timeouts = facts.nodes.map(({ report }) => report?.sbd.timeoutSeconds ?? 0);
@@ -184,9 +188,10 @@ export function planSbd(
 }
 
 /**
- * Plans the step that disables an unused sbd, which Debian enables when the package is installed. If it
- * stayed enabled, Corosync would not start without a watchdog device, and with one the node would reset
- * unexpectedly.
+ * Plans the step that disables sbd where it is not used. Debian enables sbd when the package is installed.
+ *
+ * On a node without a watchdog device, an enabled sbd keeps Corosync from starting. On a node with one, it
+ * can cause unexpected resets.
  *
  * @param started The nodes on which setup starts the cluster.
  */
